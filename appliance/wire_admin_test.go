@@ -291,6 +291,8 @@ func TestDomainAdministratorCannotRedirectHigherMailOrAccess(t *testing.T) {
 		Smarthost: new("relay.example.net"), SmarthostUser: new("company"), SmarthostPassword: new("secret")}))
 	expectUnchangedIsAccepted()
 
+	c.check(api.ChangeSettings.Do(karel, c.node, apitypes.SettingsChange{Smarthost: new("other.example.net")})) // a released right
+
 	references, err := api.References.Call(karel, c.node, apitypes.ReferenceQuery{User: "anna@company.test"})
 	c.check(err)
 	i := slices.IndexFunc(references.References, func(r apitypes.Reference) bool { return r.Kind == apitypes.RefPostmaster })
@@ -298,9 +300,7 @@ func TestDomainAdministratorCannotRedirectHigherMailOrAccess(t *testing.T) {
 		api.TransferReference.Do(karel, c.node, apitypes.ReferenceTransfer{ReferenceKey: references.References[i].ReferenceKey, To: ida}),
 		api.CreateAlias.Do(karel, c.node, apitypes.Alias{Address: "Postmaster@company.test", Target: ida}),
 		api.ChangeUser.Do(karel, c.node, apitypes.UserChange{Address: ida, NewAddress: new("postmaster@company.test")})}
-	for _, r := range []apitypes.SettingsChange{{AdminsFrom: new("anywhere")}, {AdminsFrom: new("")}, {Postmaster: new(ida)},
-		{ClientName: new("other.company.test")}, {Smarthost: new("other.example.net")}, {SmarthostUser: new("")},
-		{SmarthostUser: new("karel"), SmarthostPassword: new("his own")}} {
+	for _, r := range []apitypes.SettingsChange{{AdminsFrom: new("anywhere")}, {AdminsFrom: new("")}, {Postmaster: new(ida)}} {
 		errs = append(errs, api.ChangeSettings.Do(karel, c.node, r))
 	}
 	for i, err := range errs {

@@ -109,9 +109,8 @@ func (s *Service) command(ctx context.Context, r apitypes.SettingsChange) (domai
 	return c, cmp.Or(s.checkRole(ctx, c), CheckTimeZone(c.Values[part.TimeZoneSetting]), CheckLanguage(c.Values[part.LanguageSetting]))
 }
 
-// checkRole reserves for company administrators the settings that lead to their access or mail: where the console is open,
-// who gets alerts, and the servers that receive outgoing mail and mail clients' passwords. Unchanged values are accepted,
-// because forms and scripts submit them with the other settings.
+// checkRole reserves for company administrators the settings that decide where the console is open and who gets their
+// security messages. Unchanged values are accepted, because forms and scripts submit them with the other settings.
 func (s *Service) checkRole(ctx context.Context, c *domain.SetSettings) error {
 	if apitypes.ActorFromContext(ctx).Role != apitypes.DomainAdmin {
 		return nil
@@ -119,26 +118,11 @@ func (s *Service) checkRole(ctx context.Context, c *domain.SetSettings) error {
 	stored := s.company.State().Settings()
 	current, _ := apitypes.ParseAdminNetworks(stored.Values[login.AdminNetworksSetting]) // it was checked when it was set
 	networks, hasNetworks := c.Values[login.AdminNetworksSetting]
-	if hasNetworks && networks != current.String() || differs(c.Postmaster, stored.Postmaster) || differs(c.ClientName, stored.ClientName) ||
-		differs(c.Smarthost, stored.Smarthost) || changesSecrets(c, stored) {
-		return apitypes.Errorf(apitypes.Denied, "denied", "Only a company administrator can change the administrators' networks, "+
-			"the postmaster, the smart host or the shared host name.")
+	if hasNetworks && networks != current.String() || c.Postmaster != nil && *c.Postmaster != stored.Postmaster {
+		return apitypes.Errorf(apitypes.Denied, "denied",
+			"Only a company administrator can change the administrators' networks or the postmaster.")
 	}
 	return nil
-}
-
-func differs[T comparable](requested *T, stored T) bool {
-	return requested != nil && *requested != stored
-}
-
-// changesSecrets reports whether c sets or removes a secret, which is the smart host's password.
-func changesSecrets(c *domain.SetSettings, stored domain.Settings) bool {
-	for key, secret := range c.Secrets {
-		if _, isStored := stored.Secrets[key]; secret != nil || isStored {
-			return true
-		}
-	}
-	return false
 }
 
 // Postmaster returns the contribution for the recipient of mail to postmaster@.

@@ -20,6 +20,6 @@ var (
 	// Settings returns the company-wide settings.
 	Settings = newRead[apitypes.Settings]("mesh/settings", domainAdmin|officeAdmin)
 	// ChangeSettings changes the company-wide settings. Omitted fields keep their values. Only a company administrator
-	// may change admins_from, postmaster, client_name and the smart host; others may submit them unchanged.
+	// may change admins_from and postmaster; others may submit them unchanged.
 	ChangeSettings = newOp[apitypes.SettingsChange, apitypes.Settings]("mesh/settings", domainAdmin, destructive)
 )
