@@ -250,6 +250,6 @@ func (l *Log) reportFloods(_ time.Time, add func(alerts.Condition)) {
 	if largest.branch != 0 {
 		name = l.h.Company.State().NodeName(largest.branch)
 	}
-	add(alerts.Warningf(alerts.AuditFlood, "The audit log has grown by more than 5 MB today because of %s.", name).
+	add(alerts.Warningf(alerts.AuditFlood, name, "The audit log has grown by more than 5 MB today because of %s.", name).
 		WithNext("Check the entries under Security > Audit log. If they are unexpected, disable the account or revoke the office."))
 }

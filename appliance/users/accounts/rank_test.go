@@ -62,8 +62,8 @@ var unrankedOperations = []api.Operation{
 	api.QueueHold, api.QueueDelete, api.DeleteQuarantined, api.DeleteSelection,
 	// Each entry of the list is checked.
 	api.PreviewUserList, api.ImportUserList,
-	// Reading everyone's archived mail is the purpose of the auditor's role.
-	api.SearchArchive, api.ShowArchived,
+	// Reading everyone's archived mail and actions is the purpose of the auditor's role.
+	api.SearchArchive, api.ShowArchived, api.SearchAudit,
 }
 
 func TestEveryOperationIsRankedOrExempt(t *testing.T) {
