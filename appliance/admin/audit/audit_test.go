@@ -136,7 +136,7 @@ func TestEntrySurvivesAFloodAndTheLossOfItsOffice(t *testing.T) {
 			praha.rename("mallory", fmt.Sprint("Anna ", i))
 		}
 		settle()
-		if text := praha.floodAlert(); !strings.Contains(text, "mallory") {
+		if text := praha.floodAlert(); !strings.Contains(text, "5 MB today because of mallory") {
 			t.Errorf("the alert is %q", text)
 		}
 		praha.IsCutOff.Store(true)
