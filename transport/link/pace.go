@@ -211,6 +211,10 @@ func (p *pacer) observe(now time.Time, st quic.ConnectionStats) {
 		delivered += p.flights[0].bytes
 		p.flights = p.flights[1:]
 	}
+	// A copy's small window can leave and return as one burst in every round trip, and would then never grow.
+	if p.yields && rtt-p.base < p.allowedDelay()/4 {
+		total = max(total, delivered)
+	}
 	p.inFlight -= delivered
 	if delivered > 0 && isTimely {
 		p.adjust(rtt, total, float64(delivered)/min(p.window, float64(st.CongestionWindow)))

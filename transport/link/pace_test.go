@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/testutils/simnet"
 )
 
@@ -43,6 +44,23 @@ func TestBulkLeavesLinkUsableForOtherTraffic(t *testing.T) {
 		t.Run(fmt.Sprintf("%.0f kbit a second", tc.rate*8/1000), func(t *testing.T) {
 			bulkBeside(t, tc.rate, tc.size, tc.share, tc.later, tc.worst)
 		})
+	}
+}
+
+func TestACopyGrowsWhenItsWholeWindowReturnsAtOnce(t *testing.T) {
+	st := quic.ConnectionStats{LatestRTT: 22 * time.Millisecond, MinRTT: 20 * time.Millisecond, CongestionWindow: 1 << 20}
+	p, now := newPacer(Copy.priority(), func() quic.ConnectionStats { return st }, new(uplink), st.MinRTT, 0), time.Now()
+	for range 4 {
+		for p.inFlight+packet <= int(p.window) {
+			p.inFlight += packet
+			p.flights = append(p.flights, flight{at: now, bytes: packet, total: p.inFlight})
+		}
+		now = now.Add(st.LatestRTT)
+		p.polledAt, st.PacketsReceived = now, st.PacketsReceived+1
+		p.observe(now, st)
+	}
+	if p.window < 2*initialWindow {
+		t.Errorf("the window stays at %.0f bytes on an empty line", p.window)
 	}
 }
 
