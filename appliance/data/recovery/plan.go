@@ -25,14 +25,14 @@ type plan struct {
 	request apitypes.RecoveryRequest
 	actor   apitypes.Actor
 
-	lost     *domain.Node   // the lost machine, as it was when the plan was made
-	machines []*domain.Node // lost, and the office's earlier machines, newest first; nil if the office is back
-	heir     string         // the name of the machine that continues the office; "" if there is none
-	host     *domain.Node   // hosts the mailboxes without a replica if there is no heir
-	users    []*domain.User // in the order of Mailboxes
-	diverged []string       // the mailboxes of an office that is back whose replicas may have newer mail
-	backups  map[mesh.NodeID]time.Time
-	work     []func(context.Context) error // in the order of Steps
+	lost      *domain.Node   // the lost machine, as it was when the plan was made
+	machines  []*domain.Node // lost, and the office's earlier machines, newest first; nil if the office is back
+	successor string         // the name of the machine that continues the office; "" if there is none
+	host      *domain.Node   // hosts the mailboxes without a replica if there is no successor
+	users     []*domain.User // in the order of Mailboxes
+	diverged  []string       // the mailboxes of an office that is back whose replicas may have newer mail
+	backups   map[mesh.NodeID]time.Time
+	work      []func(context.Context) error // in the order of Steps
 
 	isHarmful   bool // a step revokes an office or takes mailboxes from it
 	hasStale    bool // the backup is newer than a replica
@@ -88,7 +88,7 @@ func (p *plan) findMachines(ctx context.Context) error {
 		return nil
 	case len(p.machines) > 0 && r.Cause != apitypes.LineCut:
 		if isMeant, err := p.meansFormerMachine(ctx, member, isRunning); isMeant || err != nil {
-			p.lost, p.heir = p.machines[0], member.Name
+			p.lost, p.successor = p.machines[0], member.Name
 			return err
 		}
 	}
@@ -98,7 +98,7 @@ func (p *plan) findMachines(ctx context.Context) error {
 			p.diverged = list.Offices[i].Diverged
 		}
 		if p.IsBack = len(p.diverged) > 0 || p.hasUsersAway(member, member.ID); p.IsBack || err != nil {
-			p.heir, p.machines, p.request.Cause = member.Name, nil, apitypes.LineCut
+			p.successor, p.machines, p.request.Cause = member.Name, nil, apitypes.LineCut
 			return err
 		}
 	}
@@ -141,10 +141,10 @@ const repetitionWindow = 30 * 24 * time.Hour
 func (p *plan) findHosts() (err error) {
 	state, r := p.Company.State(), p.request
 	if current, ok := state.Node(state.CurrentOffice(p.lost.ID)); ok && current.Member() && current.ID != p.lost.ID {
-		p.heir = current.Name
+		p.successor = current.Name
 	}
-	p.heir = cmp.Or(p.heir, r.NewMachine)
-	if x, ok := state.NodeByName(p.heir); ok && !strings.EqualFold(x.Name, p.Office) && state.CurrentOffice(p.lost.ID) != x.ID &&
+	p.successor = cmp.Or(p.successor, r.NewMachine)
+	if x, ok := state.NodeByName(p.successor); ok && !strings.EqualFold(x.Name, p.Office) && state.CurrentOffice(p.lost.ID) != x.ID &&
 		!accounts.CanInherit(state, p.Office, x) {
 		return apitypes.Errorf(apitypes.Conflict, "recovery.machine", "%s is an office with users of its own, not a new machine.", x.Name)
 	}
@@ -219,11 +219,11 @@ func (p *plan) findSources(ctx context.Context) error {
 				m.Source = apitypes.FromBackup
 			}
 			if isGone {
-				m.To = cmp.Or(p.heir, p.host.Name)
+				m.To = cmp.Or(p.successor, p.host.Name)
 			}
 		}
-		if p.heir != "" && state.OfficeOf(u) == office {
-			m.To = p.heir
+		if p.successor != "" && state.OfficeOf(u) == office {
+			m.To = p.successor
 		}
 		p.users, p.Mailboxes = append(p.users, u), append(p.Mailboxes, m)
 	}
@@ -346,15 +346,15 @@ func (p *plan) addSteps(ctx context.Context) error {
 	if len(replicated) > 0 {
 		add(phrase.Plural("Fail over %d mailbox to its replica.|Fail over %d mailboxes to their replicas.", len(replicated)), p.failOver)
 	}
-	heir, hasJoined := p.joinedHeir()
-	if p.heir != "" && cause != apitypes.LineCut {
+	successor, hasJoined := p.joinedSuccessor()
+	if p.successor != "" && cause != apitypes.LineCut {
 		if !hasJoined && p.wasCandidate() {
-			add(phrase.New("Wait for the new machine %s to join as a master candidate.", p.heir), p.awaitHeir)
+			add(phrase.New("Wait for the new machine %s to join as a master candidate.", p.successor), p.awaitSuccessor)
 		} else if !hasJoined {
-			add(phrase.New("Wait for the new machine %s to join as a branch-only office.", p.heir), p.awaitHeir)
+			add(phrase.New("Wait for the new machine %s to join as a branch-only office.", p.successor), p.awaitSuccessor)
 		}
-		if !hasJoined || strands || state.CurrentOffice(p.lost.ID) != heir.ID {
-			add(phrase.New("Give the new machine %s the users, groups, rules and settings of the office.", p.heir), p.replace)
+		if !hasJoined || strands || state.CurrentOffice(p.lost.ID) != successor.ID {
+			add(phrase.New("Give the new machine %s the users, groups, rules and settings of the office.", p.successor), p.replace)
 		}
 	} else if strands {
 		add(phrase.New("Host the mailboxes without a replica at the office %s. Their users keep their own groups and rules.", p.host.Name),
@@ -367,18 +367,18 @@ func (p *plan) addSteps(ctx context.Context) error {
 		add(phrase.New("Restore the backup of %s.", name), p.restore)
 	}
 	office := state.CurrentOffice(p.lost.ID)
-	if p.heir != "" && slices.ContainsFunc(p.users, func(u *domain.User) bool {
-		return state.OfficeOf(u) == office && !isStranded(u) && (!hasJoined || u.Home != heir.ID || len(p.diverged) > 0)
+	if p.successor != "" && slices.ContainsFunc(p.users, func(u *domain.User) bool {
+		return state.OfficeOf(u) == office && !isStranded(u) && (!hasJoined || u.Home != successor.ID || len(p.diverged) > 0)
 	}) {
-		add(phrase.New("Move the users who work at other offices to %s.", p.heir), p.moveBack)
+		add(phrase.New("Move the users who work at other offices to %s.", p.successor), p.moveBack)
 	}
 	p.addWarnings(len(replicated) > 0)
 	return nil
 }
 
-// joinedHeir returns the machine that continues the office, if it is a member.
-func (p *plan) joinedHeir() (*domain.Node, bool) {
-	x, ok := p.Company.State().NodeByName(p.heir)
+// joinedSuccessor returns the machine that continues the office, if it is a member.
+func (p *plan) joinedSuccessor() (*domain.Node, bool) {
+	x, ok := p.Company.State().NodeByName(p.successor)
 	return x, ok && (x.ID != p.lost.ID || p.IsBack)
 }
 

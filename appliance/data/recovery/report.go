@@ -53,9 +53,9 @@ func (p *plan) report(ctx context.Context) {
 		p.advise(phrase.New("Review the restore report: forwarding and shares that were removed after the backup may be in effect again.").
 			String())
 	}
-	if away := p.awayFrom(p.lost.ID); p.heir == "" && len(away) > 0 && p.request.Cause == apitypes.LineCut {
+	if away := p.awayFrom(p.lost.ID); p.successor == "" && len(away) > 0 && p.request.Cause == apitypes.LineCut {
 		p.advise(phrase.New("When %s is back, repeat the recovery to move its users back.", p.Office).String())
-	} else if p.heir == "" && len(away) > 0 {
+	} else if p.successor == "" && len(away) > 0 {
 		p.advise(phrase.New("When %s has a new machine, repeat the recovery to move its users there.", p.Office).String())
 	}
 }
@@ -93,15 +93,16 @@ func (p *plan) adviseOnTheft(ctx context.Context) {
 
 func (p *plan) adviseOnDNS() {
 	state := p.Company.State()
-	heir, hasHeir := p.joinedHeir()
+	successor, hasSuccessor := p.joinedSuccessor()
 	switch away := p.awayFrom(p.lost.ID); {
 	case len(p.diverged) > 0: // its users have kept their server
 	case p.IsBack:
 		p.advise(phrase.New("Undo the changes that you made to the DNS and to mail clients while %s was cut off.", p.Office).String())
-	case hasHeir:
-		p.advise(phrase.New("In public and local DNS, point %s and every other name of the lost machine to the new one.", heir.Host).String())
-		if heir.ClientName == "" && heir.Host != p.lost.Host && !heir.Candidate() {
-			p.advise(phrase.New("Users must change the server in their mail clients from %s to %s.", p.lost.Host, heir.Host).String())
+	case hasSuccessor:
+		p.advise(phrase.New("In public and local DNS, point %s and every other name of the lost machine to the new one.", successor.Host).
+			String())
+		if successor.ClientName == "" && successor.Host != p.lost.Host && !successor.Candidate() {
+			p.advise(phrase.New("Users must change the server in their mail clients from %s to %s.", p.lost.Host, successor.Host).String())
 		}
 	case len(away) > 0:
 		if to, ok := state.Node(away[0].Home); ok { // any office serves any user

@@ -122,9 +122,9 @@ func (p *plan) failOver(ctx context.Context) error {
 	})
 }
 
-func (p *plan) awaitHeir(ctx context.Context) error {
+func (p *plan) awaitSuccessor(ctx context.Context) error {
 	if !p.Now().Before(p.token.Expires) {
-		r := apitypes.TokenRequest{Name: p.heir, Candidate: p.wasCandidate(), BranchOnly: !p.wasCandidate()}
+		r := apitypes.TokenRequest{Name: p.successor, Candidate: p.wasCandidate(), BranchOnly: !p.wasCandidate()}
 		token, err := api.CreateToken.Call(ctx, p.API(), r)
 		if err != nil {
 			return err
@@ -133,11 +133,11 @@ func (p *plan) awaitHeir(ctx context.Context) error {
 	}
 	p.update(func() { p.JoinCommand = fmt.Sprintf("posthouse join %s --at %s", p.token.Secret, p.token.At) })
 	return poll(ctx, func() (isDone bool, err error) {
-		x, hasJoined := p.joinedHeir()
+		x, hasJoined := p.joinedSuccessor()
 		isDone = hasJoined && p.Offices.IsOnline(x.ID)
 		p.update(func() {
 			if p.isAbandoned || !isDone && p.Now().After(p.token.Expires) {
-				err = apitypes.Errorf(apitypes.Unavailable, "recovery.machine", "The new machine %s has not joined.", p.heir).
+				err = apitypes.Errorf(apitypes.Unavailable, "recovery.machine", "The new machine %s has not joined.", p.successor).
 					WithNext("Start the recovery again.")
 			} else if isDone {
 				p.JoinCommand = ""
@@ -149,7 +149,7 @@ func (p *plan) awaitHeir(ctx context.Context) error {
 
 func (p *plan) replace(ctx context.Context) error {
 	return retry(ctx, settleTime, func() error {
-		return api.ChangeNode.Do(ctx, p.API(), apitypes.NodeChange{Name: p.heir, Replaces: p.lost.Name})
+		return api.ChangeNode.Do(ctx, p.API(), apitypes.NodeChange{Name: p.successor, Replaces: p.lost.Name})
 	})
 }
 
@@ -263,11 +263,11 @@ const maxMoves = 64
 
 // moveBack moves the office's users to the machine that continues it. Each move is tried once.
 func (p *plan) moveBack(ctx context.Context) error {
-	heir, ok := p.joinedHeir()
+	successor, ok := p.joinedSuccessor()
 	if !ok {
-		return apitypes.Errorf(apitypes.Unavailable, "recovery.machine", "The new machine %s has not joined.", p.heir)
+		return apitypes.Errorf(apitypes.Unavailable, "recovery.machine", "The new machine %s has not joined.", p.successor)
 	}
-	total, started, failed := len(p.awayFrom(heir.ID)), map[mesh.ID]bool{}, error(nil)
+	total, started, failed := len(p.awayFrom(successor.ID)), map[mesh.ID]bool{}, error(nil)
 	return poll(ctx, func() (bool, error) {
 		var moves []apitypes.Move
 		if err := retry(ctx, outageTime, func() (err error) { moves, err = api.Moves.Call(ctx, p.API()); return err }); err != nil {
@@ -275,11 +275,11 @@ func (p *plan) moveBack(ctx context.Context) error {
 		}
 		last := map[string]apitypes.Move{}
 		for _, m := range moves {
-			if !m.IsOldMail && m.To == heir.Name && !m.StartedAt.Before(last[m.User].StartedAt) {
+			if !m.IsOldMail && m.To == successor.Name && !m.StartedAt.Before(last[m.User].StartedAt) {
 				last[m.User] = m
 			}
 		}
-		away, running, text := p.awayFrom(heir.ID), 0, ""
+		away, running, text := p.awayFrom(successor.ID), 0, ""
 		for _, u := range away {
 			switch m, isKnown := last[u.Address]; {
 			case isKnown && (!m.IsFinished() || started[u.ID] && m.State == apitypes.MoveDone):
@@ -289,7 +289,7 @@ func (p *plan) moveBack(ctx context.Context) error {
 			case started[u.ID] && isKnown:
 				failed = errors.New(m.DescribeResult())
 			case !started[u.ID] && running < maxMoves:
-				move := apitypes.MoveRequest{User: u.Address, To: heir.Name}
+				move := apitypes.MoveRequest{User: u.Address, To: successor.Name}
 				if err := retry(ctx, settleTime, func() error { return api.MoveMailbox.Do(ctx, p.API(), move) }); err != nil {
 					failed = err
 				}
