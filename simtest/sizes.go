@@ -9,8 +9,11 @@ import (
 // slower without finding more faults.
 const randomBytes = 12 << 20
 
+// MeanSize is the mean of realistic body sizes, in bytes.
+const MeanSize = 70_000
+
 // realSize returns a realistic body size: 90% are text and small images, 9% are documents, and 1% are several
-// megabytes. The mean is 70 kB.
+// megabytes.
 func realSize(r *rand.Rand) int {
 	least, most := 2e3, 30e3
 	switch n := r.IntN(100); {
@@ -25,7 +28,6 @@ func realSize(r *rand.Rand) int {
 // RealSizes gives a plan's messages realistic body sizes, up to bytes in total over all mailboxes. If that is not
 // enough for all of them, a random selection across the whole plan stays small.
 func (p *Plan) RealSizes(r *rand.Rand, bytes int) {
-	const mean = 70e3
 	copies := func(e Event) (n int) {
 		for _, to := range e.B {
 			if n++; to == "all" {
@@ -40,7 +42,7 @@ func (p *Plan) RealSizes(r *rand.Rand, bytes int) {
 			all += float64(e.N * copies(e))
 		}
 	}
-	share := min(1, float64(bytes)/(all*mean))
+	share := min(1, float64(bytes)/(all*MeanSize))
 	for i, e := range p.Events {
 		if e.Do != EvMail {
 			continue

@@ -20,6 +20,9 @@ type Record struct {
 	FaultsEnd time.Duration // when all faults ended and all nodes were started
 	Length    time.Duration // of the whole run
 	Took      time.Duration // in real time
+	// Drained is the time from FaultsEnd until no mail was queued between offices, and CopiesDrained until the replicas and
+	// the archive's copies were current as well.
+	Drained, CopiesDrained time.Duration
 
 	Moments    []Moment
 	States     []State // by time
@@ -28,6 +31,8 @@ type Record struct {
 	Samples    []Sample
 	Deliveries []Delivery
 	Retries    []Retry // by time
+	Trials     []Trial
+	Traffic    []Traffic // in the order of Offices
 	Mail       Mail
 	Verdicts   []Verdict
 }
@@ -99,6 +104,39 @@ type Retry struct {
 	To     string // an office, "gateway", "local", or an external domain
 }
 
+// Service is something that an office does for its users or administrators.
+type Service string
+
+// The services that a survey tries.
+const (
+	LocalMail   Service = "local mail"             // within the office
+	OfficeMail  Service = "mail between offices"   // from the office to Peer
+	InternetIn  Service = "incoming Internet mail" // through any MX to the office
+	InternetOut Service = "outgoing Internet mail"
+	Changes     Service = "administrative changes" // requested at the office
+	FreeBusy    Service = "free/busy"              // about a user of Peer
+	Bookings    Service = "room bookings"          // of a room at Peer
+	Archive     Service = "archive"                // the office archives its mail, and can search it
+	Backups     Service = "backups"                // of the office, to Peer
+	Replicas    Service = "replicas"               // of the office's mailboxes, at Peer
+)
+
+// Trial is one attempt to use a service at an office.
+type Trial struct {
+	At      time.Duration // when the survey began
+	Office  string
+	Service Service
+	Peer    string // the other office concerned, if any
+	Works   bool
+	Detail  string // a limitation, or why it does not work; may be empty
+}
+
+// Traffic is what an office exchanged with the other offices during a run, in bytes of IP packets.
+type Traffic struct {
+	Office         string
+	Sent, Received int64
+}
+
 // Mail counts recipients of messages.
 type Mail struct {
 	Sent       int // attempts
@@ -110,6 +148,8 @@ type Mail struct {
 	Outside    int // accepted for external recipients
 	Excused    int // accepted at or for offices that were destroyed or revoked
 	Destroyed  int // of those excused, the ones that are missing from a mailbox that was failed over
+
+	Bytes int64 // size of the accepted messages, each counted once
 }
 
 // Verdict is the result of a run for one invariant.
@@ -250,6 +290,31 @@ func (k *Recorder) Seen(from, to string, accepted, seen time.Time) {
 	k.update(func(r *Record, _ time.Duration) {
 		r.Deliveries = append(r.Deliveries, Delivery{from, to, seen.Sub(k.began), max(0, seen.Sub(accepted))})
 	})
+}
+
+// Drained records that no mail is queued between offices.
+func (k *Recorder) Drained() {
+	k.update(func(r *Record, at time.Duration) { r.Drained = at - r.FaultsEnd })
+}
+
+// CopiesDrained records that the replicas and the archive's copies are current.
+func (k *Recorder) CopiesDrained() {
+	k.update(func(r *Record, at time.Duration) { r.CopiesDrained = at - r.FaultsEnd })
+}
+
+// Tried records the trials of a survey that began at the given time.
+func (k *Recorder) Tried(began time.Time, trials []Trial) {
+	k.update(func(r *Record, _ time.Duration) {
+		for _, t := range trials {
+			t.At = began.Sub(k.began)
+			r.Trials = append(r.Trials, t)
+		}
+	})
+}
+
+// Traffic records the traffic of all offices.
+func (k *Recorder) Traffic(traffic []Traffic) {
+	k.update(func(r *Record, _ time.Duration) { r.Traffic = traffic })
 }
 
 // Stop ends the recorded period.

@@ -50,7 +50,7 @@ func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 	p.flow()
 	p.probes()
 	slices.SortStableFunc(p.Events, func(a, b simtest.Event) int { return int(a.At - b.At) })
-	if s.Mail.Sizes == "real" {
+	if s.Mail.Sizes > 0 {
 		p.RealSizes(p.gen(12), realBytes)
 	}
 	for _, e := range p.Events {

@@ -30,18 +30,30 @@ type Scenario struct {
 	Latency Span `toml:"latency"`
 	// Replicas turns replicas on before the first event.
 	Replicas bool `toml:"replicas"`
+	// Archive turns the archive on before the first event.
+	Archive bool `toml:"archive"`
+	// Backups names the office that stores the backups. They are made before the first event and after the last one.
+	Backups string `toml:"backups"`
 
-	Office []Office `toml:"office"`
-	Line   []Line   `toml:"line"`
-	Mail   Mail     `toml:"mail"`
-	Event  []Event  `toml:"event"`
-	Short  Short    `toml:"short"`
+	Office   []Office `toml:"office"`
+	Line     []Line   `toml:"line"`
+	Mail     Mail     `toml:"mail"`
+	Group    []Group  `toml:"group"`
+	Calendar Calendar `toml:"calendar"`
+	Event    []Event  `toml:"event"`
+	Short    Short    `toml:"short"`
 }
 
 // Office is one office with its node. The first one creates the mesh.
 type Office struct {
 	// Name is a node name, such as "plzen".
 	Name string `toml:"name"`
+	// Users is the number of users whose mailboxes the office hosts. Default 1.
+	Users int `toml:"users"`
+	// Rooms is the number of bookable rooms that the office hosts. Default 0.
+	Rooms int `toml:"rooms"`
+	// BranchOnly keeps the office from becoming the master, voting and receiving Internet mail.
+	BranchOnly bool `toml:"branch_only"`
 	// Gateway lets the office send Internet mail by itself; others send it through the master.
 	Gateway bool `toml:"gateway"`
 	// Bandwidth limits the office's Internet connection in each direction, such as "1 Mbit/s". All traffic with other
@@ -74,9 +86,9 @@ type Mail struct {
 	Outside Percent `toml:"outside"`
 	// Probe is how often each office's local mail is timed. Default "5 min".
 	Probe Span `toml:"probe"`
-	// Sizes selects the message sizes. "real" is a realistic distribution with a mean of 70 kB and a maximum of 6 MB;
-	// beyond 64 MiB in total, messages stay small. Default: small.
-	Sizes string `toml:"sizes"`
+	// Sizes is the mean of a realistic distribution of message sizes, such as "75 kB". "real" means 70 kB, with a maximum
+	// of 6 MB. Beyond 64 MiB in total, messages stay small. Default: small.
+	Sizes Size `toml:"sizes"`
 }
 
 // Short shortens the scenario for `make stories`.
@@ -137,6 +149,9 @@ type Event struct {
 	Send    int    `toml:"send"`    // number of messages, from the offices From to the offices To, during For
 	Outside string `toml:"outside"` // "shut": external mail servers are unreachable
 
+	// Survey is "all": every running office tries each service that the company uses. It takes up to two minutes.
+	Survey string `toml:"survey"`
+
 	From   Names   `toml:"from"`
 	Toward Names   `toml:"toward"`
 	To     Names   `toml:"to"`
@@ -161,7 +176,7 @@ var verbs = map[string]verb{
 	"image": {}, "restore": {}, "lose_disk": {may: "for"},
 	"join": {may: "from"}, "revoke": {}, "promote": {}, "lead": {}, "change": {"for by", "for by"},
 	"fail_over": {}, "move_back": {}, "drain": {may: "for"}, "resume": {},
-	"send": {"for from to", "from to"}, "outside": {may: "for"},
+	"send": {"for from to", "from to"}, "outside": {may: "for"}, "survey": {},
 }
 
 // given returns the keys that are set in an event, except "at".
@@ -218,6 +233,7 @@ func Parse(text string) (*Scenario, []config.Problem) {
 	if s.Seed == 0 {
 		s.Seed = 1
 	}
+	s.setCompanyDefaults()
 	slices.SortStableFunc(c.problems, func(a, b config.Problem) int { return a.Line - b.Line })
 	return s, c.problems
 }
@@ -272,6 +288,7 @@ func (c *checker) check() {
 		}
 	}
 	c.routers()
+	c.company()
 	for i, l := range s.Line {
 		if len(l.Between) != 2 || l.Between[0] == l.Between[1] {
 			c.bad("line.between", i, "expected two offices, such as [\"hq\", \"plzen\"]")
@@ -283,9 +300,6 @@ func (c *checker) check() {
 	}
 	if s.Mail.Inside+s.Mail.Outside > 100 {
 		c.bad("mail.outside", 0, "inside and outside add up to more than 100 %%")
-	}
-	if s.Mail.Sizes != "" && s.Mail.Sizes != "real" {
-		c.bad("mail.sizes", 0, "%q: expected \"real\", or omit the key for small messages", s.Mail.Sizes)
 	}
 	for _, d := range []struct {
 		key string
@@ -337,6 +351,9 @@ func (c *checker) event(i int, e Event) {
 	}
 	if e.Outside != "" && e.Outside != "shut" {
 		c.bad("event.outside", i, "%q: expected \"shut\"", e.Outside)
+	}
+	if e.Survey != "" && e.Survey != "all" {
+		c.bad("event.survey", i, "%q: expected \"all\"", e.Survey)
 	}
 	if e.Send < 0 || e.Send > 1_000_000 {
 		c.bad("event.send", i, "expected 1 to 1,000,000 messages")

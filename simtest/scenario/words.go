@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"posthouse/simtest"
 )
 
 // Span is a duration written as "90 s", "2h", "1 day" or "1h 30min".
@@ -155,4 +157,25 @@ func (p *Percent) UnmarshalText(b []byte) error {
 	}
 	*p = Percent(f)
 	return nil
+}
+
+// Size is a mean message size in bytes, written as "75 kB" or "2 MB". "real" stands for simtest.MeanSize.
+type Size int
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *Size) UnmarshalText(b []byte) error {
+	word := strings.ToLower(strings.ReplaceAll(string(b), " ", ""))
+	if word == "real" {
+		*s = simtest.MeanSize
+		return nil
+	}
+	for unit, of := range map[string]float64{"kb": 1e3, "mb": 1e6} {
+		if n, ok := strings.CutSuffix(word, unit); ok {
+			if f, err := strconv.ParseFloat(n, 64); err == nil && f*of >= 100 && f*of <= 10e6 {
+				*s = Size(f * of)
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("%q: expected \"real\" or a mean size from 0.1 kB to 10 MB, such as \"75 kB\"", b)
 }
