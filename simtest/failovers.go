@@ -319,22 +319,22 @@ func drillProblems(r apitypes.Replicas, members []string) (problems []string) {
 	return problems
 }
 
-// awaitReplicaReport waits until check finds no problem in the list of replicas, and returns the remaining ones.
-func (w *World) awaitReplicaReport(check func(apitypes.Replicas, []string) []string) (problems []string) {
+// checkReplicaList returns the problems that check finds in the list of replicas.
+func (w *World) checkReplicaList(check func(apitypes.Replicas, []string) []string) []string {
 	var members []string
 	for _, o := range w.members() {
 		members = append(members, o.Name)
 	}
-	for began := time.Now(); time.Since(began) < returnLimit; time.Sleep(time.Second) {
-		list, err := api.Replicas.Call(Ctx(), w.Office(members[0]).API())
-		if problems = check(list, members); err != nil {
-			problems = []string{err.Error()}
-		}
-		if len(problems) == 0 {
-			break
-		}
+	list, err := api.Replicas.Call(Ctx(), w.admin())
+	if err != nil {
+		return []string{err.Error()}
 	}
-	return problems
+	return check(list, members)
+}
+
+// awaitReplicaReport waits until check finds no problem in the list of replicas, and returns the remaining ones.
+func (w *World) awaitReplicaReport(check func(apitypes.Replicas, []string) []string) []string {
+	return w.await(returnLimit, func() []string { return w.checkReplicaList(check) })
 }
 
 func (w *World) awaitReplicas() []string { return w.awaitReplicaReport(replicaProblems) }
@@ -352,7 +352,7 @@ func (x *player) checkReplicas() {
 	}
 	problems := w.awaitReplicas()
 	if len(problems) == 0 {
-		if err := api.VerifyReplicas.Do(Ctx(), w.members()[0].API(), api.None{}); err != nil {
+		if err := api.VerifyReplicas.Do(Ctx(), w.admin(), api.None{}); err != nil {
 			problems = append(problems, "start the drill: "+err.Error())
 		}
 		problems = append(problems, w.awaitReplicaReport(drillProblems)...)

@@ -43,6 +43,7 @@ type Ledger struct {
 
 	failovers []*failover
 	deletions map[delivery][]deletion
+	bookings  []booking
 }
 
 // attempt is one message to one recipient, as its client saw it.
@@ -56,6 +57,9 @@ type attempt struct {
 	answer  int // final reply code; 0 if none was read
 	when    time.Time
 	after   time.Time // when the reply was read
+	size    int       // of the body; 0 means small
+
+	isAppended bool // stored over IMAP instead of sent
 }
 
 // amnesiaPeriod is a period from which a node may have lost the replies that it received.
@@ -80,7 +84,8 @@ type Mail struct {
 	probe bool   // sent by the observer; not counted as users' mail
 	name  string // prefix of the subjects; set by To
 
-	sequence string // names the messages that must stay in order; empty means name
+	isAppended bool
+	sequence   string // names the messages that must stay in order; empty means name
 }
 
 // Send prepares n consecutive messages, as in w.Send(200).From("hq").To("plzen").
@@ -178,7 +183,8 @@ func (l *Ledger) enter(m *Mail, subject string, size int, rcpts []string) (out [
 		l.sizes[subject] = size
 	}
 	for _, r := range rcpts {
-		a := &attempt{subject: subject, client: cmp.Or(m.sequence, m.name), from: m.from, to: r, at: m.at, probe: m.probe, when: time.Now()}
+		a := &attempt{subject: subject, client: cmp.Or(m.sequence, m.name), from: m.from, to: r, at: m.at, probe: m.probe, when: time.Now(),
+			size: size, isAppended: m.isAppended}
 		l.attempts = append(l.attempts, a)
 		out = append(out, a)
 	}
@@ -237,6 +243,10 @@ func (l *Ledger) Check() {
 		l.checkInbox(viewKey{o.Name, w.Home(o.Name).Name}, b)
 		boxes[o.Name+"@"+Domain] = b
 	}
+	if err := w.readColleagues(boxes); err != nil {
+		w.violation(OneOutcome, "%v", err)
+		return
+	}
 	l.checkOutcomes(boxes)
 }
 
@@ -276,13 +286,9 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Inbox) {
 		case a.answer == 0:
 			want = [2]int{0, 1}
 		}
-		to := []string{a.to}
-		if a.to == everybody {
-			to = w.founders
-		}
-		for _, r := range to {
+		for _, r := range w.recipients(a.to) {
 			least := want[0]
-			if l.excused(a, r) {
+			if l.excused(a, firstUser(r)) {
 				least = 0
 				if d := (delivery{a.subject, r}); a.answer == 250 && count[d] == 0 && len(l.deletions[d]) == 0 && boxes[r] != nil && w.hasReplicas {
 					l.burnt++
@@ -299,7 +305,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Inbox) {
 		} else {
 			w.checked(RefusedIsNowhere, 1)
 		}
-		if o := w.officeOf(d.to); o != nil && w.Home(o.Name).apart.Load() {
+		if o := w.officeOf(firstUser(d.to)); o != nil && w.Home(o.Name).apart.Load() {
 			continue // its mailboxes are not read
 		}
 		if !strings.HasSuffix(d.to, "@"+Domain) {
@@ -335,12 +341,12 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Inbox) {
 	}
 	l.recordLatencies(count, place)
 	// A client's messages to one recipient must arrive in the order in which they were accepted.
-	maps.DeleteFunc(boxes, func(user string, _ *Inbox) bool { return !w.keepsOrder(w.officeOf(user).Name) })
+	maps.DeleteFunc(boxes, func(user string, _ *Inbox) bool { return !w.keepsOrder(w.officeOf(firstUser(user)).Name) })
 	last := map[[2]string]*attempt{}
 	for _, a := range l.attempts {
-		for user := range boxes {
+		for _, user := range w.recipients(a.to) {
 			d := delivery{a.subject, user}
-			if a.to != user && a.to != everybody || count[d] == 0 || a.answer != 250 {
+			if boxes[user] == nil || count[d] == 0 || a.answer != 250 {
 				continue
 			}
 			k := [2]string{a.client, user}
@@ -460,9 +466,14 @@ func (l *Ledger) Counts() (m record.Mail) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m.Arrived, m.Lost, m.Destroyed = l.arrived, l.lost, l.burnt
+	isCounted := map[string]bool{}
 	for _, a := range l.attempts {
 		if a.probe {
 			continue
+		}
+		if a.answer == 250 && !isCounted[a.subject] {
+			isCounted[a.subject] = true
+			m.Bytes += int64(len(text(a.from, a.to, a.subject)) + a.size)
 		}
 		m.Sent++
 		switch {
@@ -472,7 +483,7 @@ func (l *Ledger) Counts() (m record.Mail) {
 			switch {
 			case to != nil && l.w.Home(to.Name).lost.Load() || l.excused(a, a.to):
 				m.Excused++
-			case to == nil && a.to != everybody:
+			case !strings.HasSuffix(a.to, "@"+Domain):
 				m.Outside++
 			}
 		case a.answer == 0:

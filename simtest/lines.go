@@ -243,6 +243,8 @@ func (w *World) latency(p simnet.Packet) time.Duration {
 	way := [2]netip.Addr{udpAddr(p.From), udpAddr(p.To)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.sent[way[0]] += int64(len(p.Data) + headers)
+	w.received[way[1]] += int64(len(p.Data) + headers)
 	now := time.Now()
 	sent := now
 	if u := w.uplinks[way[0]]; u != nil {

@@ -59,6 +59,8 @@ func (x *player) checkRecovery() {
 		took, ok = w.within(10*time.Minute, w.drained)
 		w.note("waited another %v; queues drained: %v", took, ok)
 	}
+	w.keeper.Drained()
+	x.awaitCopies()
 	w.checked(OneMaster, 1)
 	// Raft's backoff toward a node that was cut off grows to about ten seconds.
 	if took, ok = w.within(15*time.Second, w.Equal); ok {
@@ -122,6 +124,9 @@ func (x *player) checkRecovery() {
 	x.checkRevoked()
 	x.checkReplicas()
 	w.ledger.Check()
+	w.checkBookings()
+	w.checkArchive()
+	w.checkBackups()
 }
 
 // drained reports whether no office has mail queued for a node or a mailbox.

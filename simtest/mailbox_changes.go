@@ -41,7 +41,7 @@ func (w *World) Append(user string) {
 func (l *Ledger) appendMessage(c *imapclient.Client, address string, host *Office) {
 	l.mu.Lock()
 	l.next++
-	m := &Mail{name: fmt.Sprintf("c%d", l.next), from: address, at: host.Name}
+	m := &Mail{name: fmt.Sprintf("c%d", l.next), from: address, at: host.Name, isAppended: true}
 	l.mu.Unlock()
 	subject := m.name + "-0"
 	entries, message := l.enter(m, subject, l.w.size, []string{address}), sizedText(address, address, subject, l.w.size)

@@ -69,7 +69,7 @@ func (w *World) Join(office, at string, limit time.Duration) error {
 	err := fmt.Errorf("%s is down", office)
 	w.within(time.Minute, func() bool { // until it has started
 		if p := o.process(); p != nil {
-			err = api.Join.Do(Ctx(), p.api, apitypes.JoinRequest{Target: w.token, At: netip.AddrPortFrom(w.Office(at).Addr, 44337).String()})
+			err = api.Join.Do(Ctx(), p.api, apitypes.JoinRequest{Target: w.tokenFor(o), At: netip.AddrPortFrom(w.Office(at).Addr, 44337).String()})
 		}
 		return err == nil
 	})
@@ -134,7 +134,7 @@ func (w *World) renewToken(o, door *Office) {
 	}
 	ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 	defer cancel()
-	if token, err := api.CreateToken.Call(ctx, by.api, apitypes.TokenRequest{Candidate: true}); err == nil {
+	if token, err := api.CreateToken.Call(ctx, by.api, o.tokenRequest()); err == nil {
 		w.note("%s requests to join with a new token: %s", o.Name,
 			outcomeText(api.Join.Do(Ctx(), p.api, apitypes.JoinRequest{Target: token.Secret, At: netip.AddrPortFrom(door.Addr, 44337).String()})))
 	}

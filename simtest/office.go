@@ -67,6 +67,9 @@ type Office struct {
 	rolledBack  atomic.Bool   // it was restored from an image
 	gateway     bool          // may send mail directly to the external server
 
+	isBranchOnly   bool         // set before it starts
+	surveyBookings atomic.Int32 // of its first room
+
 	userHome        atomic.Pointer[Office]   // hosts the office's user after a failover; nil means this office
 	pendingFailover atomic.Pointer[failover] // of the office's user; nil if none is expected
 	isAway          atomic.Bool              // a failover was attempted, and the user has not moved back

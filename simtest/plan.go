@@ -10,6 +10,7 @@ import (
 
 // Plan is a scenario to run. A random one is a pure function of its seed and size.
 type Plan struct {
+	Company
 	Seed     uint64
 	Offices  []string
 	Apart    []string // the offices that join later, if at all
@@ -18,6 +19,7 @@ type Plan struct {
 	Uplinks  []Uplink // offices with limited bandwidth
 	Routers  []Router // offices behind NAT
 	Size     int      // default body size in bytes; 0 means small
+	MeanSize int      // of the sizes that RealSizes assigns; 0 means the constant MeanSize
 	Follow   bool     // watch each mailbox, and sample queues and masters over time
 	Replicas bool     // turn replicas on and complete them before the first event
 	Latency  time.Duration
@@ -95,6 +97,10 @@ const (
 	EvResume   Kind = "resume"    // A leaves maintenance
 	EvAppend   Kind = "append"    // A's user stores N messages, Span apart, at every office that claims to be the home
 	EvDelete   Kind = "delete"    // A's user deletes the N newest messages
+
+	EvBook     Kind = "book"      // A's user requests the Room B for the slot N; see ContestedSlot
+	EvFreeBusy Kind = "free-busy" // A is asked when B's user is free
+	EvSurvey   Kind = "survey"    // every running office tries each service; see record.Trial
 )
 
 // Event is one step of a Plan. The meaning of its fields depends on Do.
@@ -136,6 +142,9 @@ func (p Plan) String() string {
 	if p.Replicas {
 		fmt.Fprintln(&b, "replicas are on")
 	}
+	if len(p.Sites) > 0 {
+		fmt.Fprintf(&b, "company: %+v\n", p.Company)
+	}
 	for _, u := range p.Uplinks {
 		fmt.Fprintf(&b, "%s: the Internet connection is limited to %d bit/s\n", u.Office, u.Bandwidth)
 	}
@@ -167,6 +176,9 @@ func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
 	}
 	p := plan(seed, nodes, length)
 	p.conditions(rand.New(rand.NewPCG(seed, 14)))
+	if r := rand.New(rand.NewPCG(seed, 15)); seed >= firstCompanySeed && r.IntN(2) == 0 {
+		p.company(r)
+	}
 	return p
 }
 

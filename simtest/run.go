@@ -57,6 +57,7 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 		defer closing() // also if the run aborts
 		w.Latency, w.trace, w.clock = p.Latency, watcher.Trace, watcher.Clock
 		w.size = p.Size
+		w.configure(p)
 		w.keeper = record.NewRecorder(watcher.Tell)
 		w.random = rand.New(rand.NewPCG(p.Seed, 9))
 		for _, l := range p.Lines {
@@ -164,11 +165,18 @@ func (x *player) play() {
 		if err := api.ChangeNode.Do(Ctx(), first.API(), apitypes.NodeChange{Name: n, Outbound: new("direct")}); err != nil {
 			w.tb.Fatal(err)
 		}
+		w.Office(n).gateway = true
 	}
-	w.Until("all replicas of the domain state match", 10*time.Second, w.Equal)
+	w.populate()
+	w.Until("all replicas of the domain state match", w.joiningTime(), w.Equal)
+	if p.usesCalendars() {
+		w.makeAppointments()
+	}
 	if p.Replicas {
 		w.TurnOnReplicas()
 	}
+	w.turnOnCopies()
+	w.resetTraffic()
 	x.before = w.resourceUsage()
 	w.note("the fault phase begins: %v", p.Kinds)
 	begin := time.Now()
@@ -196,7 +204,10 @@ func (x *player) play() {
 	unwatch()
 	x.checkRecovery()
 	w.stopReading()
+	_, busy := w.traffic()
 	x.checkResourceUsage()
+	_, total := w.traffic()
+	x.checkTraffic(time.Since(begin), float64(total-busy)/levelTime.Seconds())
 	w.keeper.Stop()
 }
 
@@ -246,6 +257,9 @@ func (x *player) do(e Event) {
 	case EvOpen:
 		w.note("external mail servers are reachable again")
 		w.Outside.Open()
+		return
+	case EvSurvey:
+		x.run(e.Do, x.survey)
 		return
 	}
 	o := w.Office(e.A[0])
@@ -308,7 +322,7 @@ func (x *player) do(e Event) {
 	case EvTransfer:
 		x.run(e.Do, func() {
 			for _, m := range w.Offices {
-				if p := m.process(); p != nil && m.Status().Master == m.Name && m != o {
+				if p := m.process(); p != nil && m.Status().Master == m.Name && m != o && !o.isBranchOnly {
 					ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 					w.note("transfer of the master role to %s: %s", o.Name, outcomeText(api.TransferMaster.Do(ctx, p.api, o.Name)))
 					cancel()
@@ -328,6 +342,10 @@ func (x *player) do(e Event) {
 		x.run(e.Do, func() { x.write(o, fmt.Sprintf("alias-%d@%s", e.N, Domain)) })
 	case EvProbe:
 		x.run(e.Do, func() { x.probe(o) })
+	case EvFreeBusy:
+		x.run(e.Do, func() { x.checkFreeBusy(o, w.Office(e.B[0])) })
+	case EvBook:
+		x.run(e.Do, func() { w.book(o, e.B[0], e.N) }) // a request that fails is not repeated
 	case EvJoin:
 		x.run(e.Do, func() { x.join(o, e.B...) })
 	case EvRevoke:
@@ -415,15 +433,14 @@ func (x *player) probe(o *Office) {
 
 // write requests a change of the domain state at an office. The change must fail if no majority is reachable at any
 // time between the request and the reply.
-func (x *player) write(o *Office, alias string) {
+func (x *player) write(o *Office, alias string) (isDone bool) {
 	p := o.process()
-	if p == nil {
-		return
+	if p == nil || o.isBranchOnly {
+		return false
 	}
 	w := x.w
 	quorum := func() bool {
-		n := len(w.members())
-		return n < 3 || len(w.component(o)) > min(n-(n+1)%2, 5)/2 || w.promoting.Load() // three of four offices vote
+		return len(candidates(w.component(o))) > w.voters()/2 || w.voters() == 1 || w.promoting.Load()
 	}
 	generation := o.Status().Generation
 	ctx, cancel := context.WithTimeout(Ctx(), 30*time.Second)
@@ -445,7 +462,7 @@ func (x *player) write(o *Office, alias string) {
 	}
 	w.checked(OneMaster, 1)
 	if err != nil {
-		return
+		return false
 	}
 	if !could && !quorum() {
 		w.violation(OneMaster, "%s changed the domain state without a reachable majority", o.Name)
@@ -453,6 +470,7 @@ func (x *player) write(o *Office, alias string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.writes[alias] = generation
+	return true
 }
 
 // startWatching starts watch and returns a function that stops it.

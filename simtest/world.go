@@ -75,16 +75,19 @@ type World struct {
 	checks         [1 + invariants]int
 	broken         [1 + invariants]int
 	keeper         *record.Recorder
-	size           int               // default body size in bytes; 0 means small, of varying length
-	nodes          map[string]string // office names by node ID
-	deferring      map[string]bool   // destinations or offices that may have deferred mail, for which order is not guaranteed
-	token          string            // a join token that is valid for a month
-	founders       []string          // the members of the group of all users
-	promoted       atomic.Uint64     // the generation of the latest promotion
-	promoting      atomic.Bool       // a promotion was attempted, so either side may accept writes
-	membershipLock chan struct{}     // held while changing the membership or an office's disk
-	hasReplicas    bool              // set before the faults begin
-	mailboxIDs     map[string]string // by local part; set with hasReplicas
+	size           int                  // default body size in bytes; 0 means small, of varying length
+	nodes          map[string]string    // office names by node ID
+	deferring      map[string]bool      // destinations or offices that may have deferred mail, for which order is not guaranteed
+	token          string               // a join token for master candidates that is valid for a month
+	branchToken    string               // the same for branch-only offices, if there are any
+	company        Company              // set before the offices start
+	groups         map[string][]string  // the members by the group's address; set before the faults begin
+	sent, received map[netip.Addr]int64 // bytes of the packets that were not dropped, with IP and UDP headers
+	promoted       atomic.Uint64        // the generation of the latest promotion
+	promoting      atomic.Bool          // a promotion was attempted, so either side may accept writes
+	membershipLock chan struct{}        // held while changing the membership or an office's disk
+	hasReplicas    bool                 // set before the faults begin
+	mailboxIDs     map[string]string    // by local part; set with hasReplicas
 
 	ledger  *Ledger
 	clock   func(time.Duration)
@@ -101,6 +104,7 @@ func NewWorld(tb testing.TB, offices ...string) *World {
 		membershipLock: make(chan struct{}, 1), random: mathrand.New(mathrand.NewPCG(1, 1)),
 		tcp: map[string]*bufpipe.Listener{}, conns: map[*conn]bool{}, served: map[*served]bool{}, nodes: map[string]string{},
 		routes: map[[2]netip.Addr]time.Duration{}, deferring: map[string]bool{}, began: time.Now(), NewVerifier: passwords.NewWeakVerifier}
+	w.groups, w.sent, w.received = map[string][]string{}, map[netip.Addr]int64{}, map[netip.Addr]int64{}
 	w.Outside = newOutside(w)
 	w.ledger = newLedger(w)
 	for i, name := range offices {
@@ -261,20 +265,16 @@ func (w *World) Found() {
 		return true
 	})
 	first := w.Offices[0]
-	for _, o := range offices { // all are candidates
+	for _, o := range candidates(offices) {
 		o.gateway = true
 	}
 	if _, err := api.Init.Call(Ctx(), first.API(),
 		apitypes.InitRequest{Domain: Domain, AdminName: "admin", AdminPassword: testPassword}); err != nil {
 		w.tb.Fatal(err)
 	}
-	token, err := api.CreateToken.Call(Ctx(), first.API(), apitypes.TokenRequest{Reusable: true, Candidate: true, Hours: 24 * 30})
-	if err != nil {
-		w.tb.Fatal(err)
-	}
-	w.token = token.Secret
+	w.createTokens()
 	for _, o := range offices[1:] {
-		if err := api.Join.Do(Ctx(), o.API(), apitypes.JoinRequest{Target: token.Secret, At: w.seenAt(first).String()}); err != nil {
+		if err := api.Join.Do(Ctx(), o.API(), apitypes.JoinRequest{Target: w.tokenFor(o), At: w.seenAt(first).String()}); err != nil {
 			w.tb.Fatal(err)
 		}
 	}
@@ -288,20 +288,38 @@ func (w *World) Found() {
 		}
 	}
 	for _, o := range offices {
-		w.founders = append(w.founders, o.Name+"@"+Domain)
+		w.groups[everybody] = append(w.groups[everybody], o.Name+"@"+Domain)
 	}
 	if _, err := api.PutGroup.Call(Ctx(), first.API(),
-		apitypes.GroupChange{Group: apitypes.Group{Address: everybody, Name: "Everybody", Members: w.founders}}); err != nil {
+		apitypes.GroupChange{Group: apitypes.Group{Address: everybody, Name: "Everybody", Members: w.groups[everybody]}}); err != nil {
 		w.tb.Fatal(err)
 	}
 	w.Until("all replicas of the domain state match", 10*time.Second, w.Equal)
-	if len(offices) < len(w.Offices) { // a new token that pins the keys of all candidates
-		if token, err = api.CreateToken.Call(Ctx(), first.API(),
-			apitypes.TokenRequest{Reusable: true, Candidate: true, Hours: 24 * 30}); err != nil {
+	if len(offices) < len(w.Offices) { // new tokens that pin the keys of all candidates
+		w.createTokens()
+	}
+}
+
+// createTokens creates a reusable join token for each role that an office has.
+func (w *World) createTokens() {
+	create := func(isBranchOnly bool) string {
+		token, err := api.CreateToken.Call(Ctx(), w.Offices[0].API(),
+			apitypes.TokenRequest{Reusable: true, Candidate: !isBranchOnly, BranchOnly: isBranchOnly, Hours: 24 * 30})
+		if err != nil {
 			w.tb.Fatal(err)
 		}
-		w.token = token.Secret
+		return token.Secret
 	}
+	if w.token = create(false); len(candidates(w.Offices)) < len(w.Offices) {
+		w.branchToken = create(true)
+	}
+}
+
+func (w *World) tokenFor(o *Office) string {
+	if o.isBranchOnly {
+		return w.branchToken
+	}
+	return w.token
 }
 
 // learnNodes records the office name of each node in a status.
@@ -379,7 +397,7 @@ func (w *World) isHealthy() bool {
 				votes++
 			}
 		}
-		if want := map[bool]int{len(offices) < 3: 1, len(offices) == 3 || len(offices) == 4: 3, len(offices) > 4: 5}[true]; votes != want {
+		if votes != w.voters() {
 			return false
 		}
 	}

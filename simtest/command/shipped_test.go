@@ -34,7 +34,8 @@ func TestBuiltInScenarios(t *testing.T) {
 			t.Log(report.Sentence(r.Record))
 			for _, v := range r.Record.Verdicts {
 				if must := map[string]int{"burnt-branch": 9, "one-line": 10, "two-offices": 10}[name]; v.Checked == 0 &&
-					(v.Number < 9 && v.Number != 2 || v.Number == must || name == "failover" && v.Number > 10) {
+					(v.Number < 9 && v.Number != 2 || v.Number == must || name == "failover" && v.Number > 10 && v.Number < 13 ||
+						name == "whole-company" && v.Number > 12) {
 					t.Errorf("invariant %d, %s: %s", v.Number, v.Text, v.Says())
 				}
 			}

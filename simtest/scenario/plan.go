@@ -21,7 +21,7 @@ func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 		p.time, p.mail = max(1, s.Short.DivideTimeBy), max(1, s.Short.DivideMailBy)
 	}
 	p.Seed, p.Latency, p.Length, p.Follow = seed, time.Duration(s.Latency), p.span(s.Length), true
-	p.Replicas = s.Replicas
+	p.Replicas, p.MeanSize, p.Company = s.Replicas, int(s.Mail.Sizes), s.company()
 	for i, o := range s.Office {
 		p.Offices = append(p.Offices, o.Name)
 		if o.Gateway && i > 0 {
@@ -48,6 +48,8 @@ func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 		p.event(e)
 	}
 	p.flow()
+	p.groupMail()
+	p.calendars()
 	p.probes()
 	slices.SortStableFunc(p.Events, func(a, b simtest.Event) int { return int(a.At - b.At) })
 	if s.Mail.Sizes > 0 {
@@ -204,6 +206,8 @@ func (p *planner) event(e Event) {
 	case "outside":
 		p.add(at, simtest.Event{Do: simtest.EvShut})
 		undo(simtest.Event{Do: simtest.EvOpen})
+	case "survey":
+		p.add(at, simtest.Event{Do: simtest.EvSurvey})
 	}
 }
 
@@ -238,7 +242,7 @@ func (p *planner) flow() {
 			return
 		}
 		there := p.members(at)
-		from := there[dice.IntN(len(there))]
+		from := p.pick(dice, there)
 		e := simtest.Event{Do: simtest.EvMail, A: []string{from}, Way: "port25", N: n, Span: 200 * time.Millisecond}
 		switch x := Percent(dice.Float64() * 100); {
 		case x < m.Inside || len(p.users(there)) == 1:
@@ -246,11 +250,7 @@ func (p *planner) flow() {
 		case x < m.Inside+m.Outside:
 			e.Way, e.B = "submission", []string{"keep@example.net"}
 		default:
-			to, users := from, p.users(there)
-			for to == from {
-				to = users[dice.IntN(len(users))]
-			}
-			e.B = []string{to}
+			e.B = []string{p.pickOther(dice, p.users(there), from)}
 		}
 		p.add(at, e)
 	}
