@@ -280,7 +280,7 @@ type Result struct {
 	// By is the host or node that reported the result.
 	By string `cbor:"5,keyasint,omitempty"`
 	// With Moved, Home is the mailbox's home according to the responding node, and Version is the version of that
-	// information. With Taken, Home is the gateway.
+	// information. With Taken, Home is the gateway. With Deferred, it is the gateway that has not answered an offer.
 	Home    mesh.NodeID `cbor:"6,keyasint,omitempty"`
 	Version uint64      `cbor:"7,keyasint,omitempty"`
 	// DSN is set, only with Relayed, if the next system has taken over sending reports (RFC 3461 section 5.2.2).

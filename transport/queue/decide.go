@@ -265,6 +265,9 @@ func (p *Policy) answered(now time.Duration, dest transport.Destination, l *row,
 		if res.Code != 0 { // Room applies only to recipients that got a reply
 			c.Tried = began
 		}
+		if dest == (transport.Destination{Scope: transport.ScopeGateway}) && res.Home != 0 { // that gateway may have the message
+			c.To = &transport.Destination{Scope: transport.ScopeGateway, Node: res.Home}
+		}
 	}
 	return c
 }
@@ -414,6 +417,11 @@ func awaitsRestore(d transport.Destination, last *transport.Result) bool {
 // origin, then expires it.
 func takenByGateway(d transport.Destination) bool {
 	return d.Scope == transport.ScopeGateway && d.Node != 0
+}
+
+// isUnconfirmed reports whether a recipient waits for a gateway that has not answered its offer.
+func isUnconfirmed(r *rcpt) bool {
+	return r.State == Waiting && r.Last.Outcome == transport.Deferred && r.Last.Home != 0
 }
 
 // withJitter scales d to between 80% and 120%, for f in [0,1).

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -172,4 +173,41 @@ func TestOfflineGatewayReturnsUnsentMessages(t *testing.T) {
 		want(t, ask(), transport.Relayed)
 		w.crash()
 	})
+}
+
+// After an unanswered offer the master changes. The old gateway may have the message, so it is asked first.
+func TestUnansweredOfferIsRepeatedOnlyIfItsGatewayLacksIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		reply  []transport.Result // nil: the gateway is unreachable
+		offers int
+	}{
+		"sent":        {all(1, transport.Result{Outcome: transport.Relayed}), 1},
+		"unknown":     {all(1, transport.Result{Outcome: transport.Moved}), 2},
+		"unreachable": {nil, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				w.routes["x@far.example"] = gateway
+				w.start()
+				var offers atomic.Int32
+				w.carry(gateway, eachLeg(func(*transport.Leg) []transport.Result {
+					if offers.Add(1) == 1 {
+						return all(1, transport.Result{Outcome: transport.Deferred, Home: plzen})
+					}
+					return all(1, transport.Result{Outcome: transport.Relayed})
+				}))
+				w.carry(byPlzen, eachLeg(func(*transport.Leg) []transport.Result { return c.reply }))
+				w.accept(1, anna, transport.OriginSubmission, one(gateway, far("x@far.example")))
+				time.Sleep(10 * time.Second)
+				w.q.Reroute()
+				time.Sleep(10 * time.Second)
+				want(t, int(offers.Load()), 1)
+				time.Sleep(20 * time.Second)
+				want(t, int(offers.Load()), c.offers)
+				want(t, w.left(), "")
+				w.crash()
+			})
+		})
+	}
 }

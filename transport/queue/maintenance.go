@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +44,12 @@ func (q *Queue) runMaintenance(ctx context.Context) {
 			free = append(free, n)
 		}
 	}
+	gateways := slices.Collect(maps.Keys(q.toReoffer))
+	clear(q.toReoffer)
 	q.mu.Unlock()
+	for _, key := range gateways {
+		q.reoffer(ctx, key)
+	}
 	if isAllDue {
 		q.rerouteAll(ctx)
 	}
@@ -311,6 +317,29 @@ func (q *Queue) rerouteLeg(n legID) {
 		q.rerouteSoon(n)
 	case err != nil:
 		q.d.Logger.Error("reroute", "dest", n.dest.String(), "err", err)
+	}
+}
+
+// reoffer reroutes the recipients whose offer an unreachable gateway has not answered, once they are due. A leg that is
+// busy is being asked about again.
+func (q *Queue) reoffer(ctx context.Context, gateway transport.Destination) {
+	err := q.forEachLeg(ctx, gateway, func(h head) bool { return h.counts.Waiting > 0 }, func(n legID) {
+		_, err := q.change(n, func(now time.Duration, r *row) []change {
+			ev := event{Kind: evRoutes}
+			for i := range r.Rcpts {
+				if x := &r.Rcpts[i]; isUnconfirmed(x) && x.Due <= now {
+					to, _ := q.d.Route(&x.R)
+					ev.Answers = append(ev.Answers, answer{N: x.N, Route: to})
+				}
+			}
+			return q.policy.Step(now, gateway, r, ev, q.rnd.float)
+		})
+		if err != nil && !errors.Is(err, errBusy) {
+			q.d.Logger.Error("reroute", "dest", gateway.String(), "err", err)
+		}
+	})
+	if err != nil && ctx.Err() == nil {
+		q.d.Logger.Error("reroute", "dest", gateway.String(), "err", err)
 	}
 }
 

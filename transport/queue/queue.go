@@ -157,11 +157,12 @@ type Queue struct {
 	busy         map[legID]int          // LEG records appended, not yet applied
 	reportsDue   map[legID]struct{}     // legs with a report due
 	quarantined  quarantineIndex
-	routes       uint64             // number of route changes; see Reroute
-	rerouteDue   bool               // maintain must reroute all legs
-	toReroute    map[legID]struct{} // legs to reroute as soon as they are not busy
-	windowLegs   int                // legs in the windows of all destinations
-	expiredUntil int64              // day up to which expired IDs have been deleted
+	routes       uint64                             // number of route changes; see Reroute
+	rerouteDue   bool                               // maintain must reroute all legs
+	toReroute    map[legID]struct{}                 // legs to reroute as soon as they are not busy
+	toReoffer    map[transport.Destination]struct{} // gateways that could not be asked for outcomes
+	windowLegs   int                                // legs in the windows of all destinations
+	expiredUntil int64                              // day up to which expired IDs have been deleted
 
 	pendingRecords []pendingRecord // in log order
 	lastRecord     *journal.Ticket // of the latest tracked record
@@ -187,6 +188,7 @@ func New(j *journal.Journal, d Deps) *Queue {
 		dests: map[transport.Destination]*dest{}, unapplied: map[uint64]*acceptMeta{}, lastRows: map[legID]*row{},
 		quarantined: quarantineIndex{},
 		busy:        map[legID]int{}, reportsDue: map[legID]struct{}{}, toReroute: map[legID]struct{}{},
+		toReoffer: map[transport.Destination]struct{}{},
 	}
 	if q.d.Parse == nil {
 		q.d.Parse = mime.Parse

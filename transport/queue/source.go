@@ -342,6 +342,10 @@ func (q *Queue) endCarry(ctx context.Context, s *source, tried bool, err error) 
 		q.d.Logger.Log(ctx, level, "destination waits", "dest", d.key.String(), "attempt", d.failures, "err", err)
 		d.rescan = true
 		q.rewind(d) // frees the window
+		if takenByGateway(d.key) {
+			q.toReoffer[d.key] = struct{}{}
+			q.poke(q.maintenance)
+		}
 	} else if err == nil {
 		d.failures, d.notBefore, d.lastErr = 0, 0, ""
 	}

@@ -158,11 +158,10 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 		left -= int64(n)
 	}
 	if kind == frameOffer {
-		// Without a response, the gateway may still have the message and send it. Defer it before trying another gateway;
-		// by then this one has usually recovered.
+		// Without a response, the gateway may still have the message and send it. The queue asks it before trying another one.
 		s.onNoAnswer(f.N, func() {
 			src.Finish(leg, repeatResult(len(leg.Rcpts),
-				transport.Result{Outcome: transport.Deferred, Text: s.r.d.Name(s.peer) + " has not confirmed receipt of the message"}))
+				transport.Result{Outcome: transport.Deferred, Home: s.peer, Text: s.r.d.Name(s.peer) + " has not confirmed receipt of the message"}))
 		})
 	}
 	return s.send(ctx, b)
