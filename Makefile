@@ -99,8 +99,8 @@ prove: ## run every power cut, bit flip and kill test on real processes (over an
 	PROVE=full RAPID_SEED=0 $(GO) test -count=1 -v -timeout 180m ./simtest/processes
 
 MINUTES ?= 10
-# Lower seeds keep their recorded plans, which have no rising delay or competing traffic.
-FROM    ?= 600
+# Lower seeds keep their recorded plans, which have fewer kinds of faults and load.
+FROM    ?= 10000
 sim: posthouse-sim ## simulate random faults and load for MINUTES from seed FROM, then failovers and outages of 25 hours and 8 days
 	@bin/posthouse-sim random --minutes $(MINUTES) --seed $(FROM) --length 2h
 	@bin/posthouse-sim random --seeds 10 --seed $(FROM) --with failover
