@@ -91,7 +91,7 @@ func (o *Office) tokenRequest() apitypes.TokenRequest {
 
 // configure prepares the offices for a plan. Call it before they start.
 func (w *World) configure(p Plan) {
-	w.company = p.Company
+	w.company, w.refusesTunnels = p.Company, true
 	for _, o := range w.Offices {
 		o.isBranchOnly = p.Sites[o.Name].IsBranchOnly
 		if p.usesCalendars() {

@@ -156,7 +156,7 @@ func (w *World) dial(ctx context.Context, from netip.AddrPort, address string) (
 		<-ctx.Done()
 		return nil, os.ErrDeadlineExceeded
 	}
-	if l == nil {
+	if l == nil || w.refusesTunnels && from.Port() == nodePort && to.Port() == 443 {
 		return nil, errRefused
 	}
 	p, err := l.Dial(net.TCPAddrFromAddrPort(from))

@@ -52,6 +52,8 @@ type World struct {
 	// otherHosts are further names in the DNS, and oldServerRoots the CAs that imports trust. Both are set before the offices start.
 	otherHosts     map[string]netip.Addr
 	oldServerRoots *x509.CertPool
+	// refusesTunnels keeps nodes from using the HTTPS ports, because simulated TCP bypasses the lines' limits and faults.
+	refusesTunnels bool
 
 	mu        sync.Mutex
 	lines     map[[2]netip.Addr]line          // faults by source and destination; absent means none

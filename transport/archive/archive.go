@@ -21,7 +21,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +30,7 @@ import (
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mesh/iolock"
 	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
@@ -115,8 +115,8 @@ type Archive struct {
 	expired   time.Time
 	expiredBy time.Duration
 
-	mu    sync.Mutex // held while a record is written
-	ended bool       // Run has ended
+	mu    iolock.Mutex // held while a record is written
+	ended bool         // Run has ended
 	file  log.File
 	at    int64 // end of file
 	next  uint64

@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"filippo.io/age"
 
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
+	"posthouse/mesh/iolock"
 )
 
 // PartialOptions describes the backup that FetchPartial reads and where the copy goes.
@@ -77,7 +77,7 @@ type partialFS struct {
 	outlined map[string]*outlinedSegment
 
 	// downloading serializes the downloads, and guards readers and each outlinedSegment.
-	downloading sync.Mutex
+	downloading iolock.Mutex
 	readers     map[string]int // of each body file that is on disk
 }
 

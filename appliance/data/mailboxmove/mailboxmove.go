@@ -23,6 +23,7 @@ import (
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/iolock"
 	"posthouse/transport"
 )
 
@@ -113,8 +114,8 @@ type Mover struct {
 	begin chan *moveJob
 	look  task.Signal // makes returnOld look for old mailboxes
 
-	coming  ioLock // held while a copy becomes the mailbox, or is removed
-	merging ioLock // held while an old mailbox is received
+	coming  iolock.Mutex // held while a copy becomes the mailbox, or is removed
+	merging iolock.Mutex // held while an old mailbox is received
 
 	mu    sync.Mutex
 	jobs  map[mesh.MailboxID]*moveJob // the latest move of each mailbox
@@ -131,7 +132,7 @@ type Mover struct {
 // served.
 func New(h part.Host, deps Deps) *Mover {
 	d := dependencies{h, deps}
-	return &Mover{dependencies: d, restorer: newRestorer(d), coming: newIOLock(), merging: newIOLock(),
+	return &Mover{dependencies: d, restorer: newRestorer(d),
 		begin: make(chan *moveJob, 1000), handovers: make(chan *handover, 1), losses: map[mesh.MailboxID]oldLoss{},
 		jobs: map[mesh.MailboxID]*moveJob{}, came: map[mesh.MailboxID]Arrival{}, takes: map[mesh.MailboxID]*reception{}}
 }
