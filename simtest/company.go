@@ -167,7 +167,7 @@ func (p *Plan) company(r *rand.Rand) {
 		return slices.Contains([]Kind{EvPromote, EvRestore, EvLoseDisk, EvRevoke, EvFailOver}, k)
 	})
 	for i, name := range p.Offices {
-		site := Site{Users: 1 + r.IntN(4), IsBranchOnly: keepsMembers && i > 0 && r.IntN(2) == 0}
+		site := Site{Users: 1 + r.IntN(4), IsBranchOnly: keepsMembers && i > 0 && r.IntN(2) == 0 && !slices.Contains(p.Gateways, name)}
 		if i == 0 || r.IntN(3) == 0 {
 			site.Rooms, rooms = 1, append(rooms, Room(name, 1))
 		}

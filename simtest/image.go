@@ -227,7 +227,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 	w.note("%s joined after %v", office, took.Round(time.Second))
 	moved := false // a request may succeed although its reply is lost
 	if err := asked("reassign users to "+office, func(ctx context.Context, by *Office, node *api.Client) error {
-		err := api.ChangeNode.Do(ctx, node, apitypes.NodeChange{Name: office, Replaces: office, MX: new(o.gateway && !o.isBranchOnly)})
+		err := api.ChangeNode.Do(ctx, node, apitypes.NodeChange{Name: office, Replaces: office, MX: &o.gateway})
 		if e := (*apitypes.Error)(nil); moved && errors.As(err, &e) && e.Code == "node.nobody" {
 			return nil
 		}

@@ -165,7 +165,6 @@ func (x *player) play() {
 		if err := api.ChangeNode.Do(Ctx(), first.API(), apitypes.NodeChange{Name: n, Outbound: new("direct")}); err != nil {
 			w.tb.Fatal(err)
 		}
-		w.Office(n).gateway = true
 	}
 	w.populate()
 	w.Until("all replicas of the domain state match", w.joiningTime(), w.Equal)

@@ -239,15 +239,16 @@ func (w *World) explain() {
 	}
 }
 
-// joiningTime returns how long offices may take to join concurrently. In a dozen runs, four offices took 59 to 127 s
+// joiningTime returns how long offices may take to join, ten at a time. In a dozen runs, four offices took 59 to 127 s
 // over one line of 64 kbit/s, and 35 to 66 s over 94 kbit/s.
 func (w *World) joiningTime() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	rounds := time.Duration(1 + len(w.Offices)/10)
 	if len(w.uplinks) > 0 {
-		return 4 * time.Minute
+		return rounds * 4 * time.Minute
 	}
-	return time.Minute
+	return rounds * time.Minute
 }
 
 // Found starts all offices that are not apart, creates the mesh at the first, and joins the others. Each office gets

@@ -69,6 +69,9 @@ func (c *checker) company() {
 		if s.joinsLater(o.Name) && (o.Users > 1 || o.Rooms > 0) {
 			c.bad("office", i, "%s joins later, so it has one user and no rooms; remove \"users\" and \"rooms\"", o.Name)
 		}
+		if o.BranchOnly && o.Gateway {
+			c.bad("office.gateway", i, "cannot be combined with branch_only, because only master candidates send mail to the Internet")
+		}
 		if o.BranchOnly && i == 0 {
 			c.bad("office.branch_only", i, "the first office creates the mesh and cannot be branch-only; list another office first")
 		}

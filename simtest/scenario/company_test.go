@@ -16,6 +16,7 @@ func TestCompanyProblems(t *testing.T) {
 		praha + "rooms = -1":                                      "x:16: office.rooms: expected 0 to 100 rooms",
 		praha + "users = 2\n[[event]]\njoin = \"praha\"":          "praha joins later, so it has one user",
 		praha + "branch_only = true\n[[event]]\nlead = \"praha\"": "event.lead: praha is branch-only",
+		praha + "branch_only = true\ngateway = true":              "x:17: office.gateway: cannot be combined with branch_only",
 		"[[group]]\nname = \"hq\"":                                `"hq" is already the name of a group or an office`,
 		"[[group]]\nname = \"sales\"\nmembers = 3":                "x:16: group.members: expected 1 to 2 members",
 		"[[group]]\nname = \"sales\"\noffices = \"brno\"":         `"brno": unknown office`,
