@@ -51,6 +51,32 @@ func TestAWrongFileNamesKeyLineAndSuggestion(t *testing.T) {
 	}
 }
 
+func TestUnknownKeysListTheValidOnes(t *testing.T) {
+	var dest struct {
+		Seed   int `toml:"seed"`
+		Office []struct {
+			Name  string `toml:"name"`
+			Rooms int    `toml:"rooms"`
+		} `toml:"office"`
+	}
+	for text, want := range map[string]string{
+		"users = 4":               `x:1: users: unknown key; the valid keys are seed, office`,
+		"sede = 4":                `x:1: sede: unknown key; did you mean "seed"? The valid keys are seed, office`,
+		"rooms = 4":               `x:1: rooms: unknown key; did you mean "office.rooms"? The valid keys are seed, office`,
+		"[[office]]\nroles = 4":   `x:2: office.roles: unknown key; the valid keys are name, rooms`,
+		"[[Office]]\nroom = 4":    `x:2: Office.room: unknown key; did you mean "Office.rooms"? The valid keys are name, rooms`,
+		"[[offices]]\nname = 'a'": `x:1: offices: unknown key; did you mean "office"? The valid keys are seed, office`,
+		"site.name = 'a'":         `x:1: site.name: unknown key; the valid keys are seed, office`,
+		"[[office]]\nseed = 4": `x:2: office.seed: unknown key; it belongs at the top of the file, before the first table. ` +
+			`The valid keys are name, rooms`,
+	} {
+		list, _ := Decode(text, &dest)
+		if got := (&Problems{File: "x", List: list}).Error(); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestTypesAreToldInPlainWords(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
 		{`name = 5`, `x:1: name: expected text in quotes, such as "plzen"`},

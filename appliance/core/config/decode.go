@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -51,21 +52,24 @@ func (p *Problems) Error() string {
 }
 
 // Decode decodes handwritten TOML into the struct that dest points to. Each unknown key is reported
-// as a problem, with its line number and the most similar known key. ok is false if the text cannot
-// be decoded at all.
+// as a problem, with its line number and the valid keys of its table. A table's type can word that list
+// itself, with a method ValidKeys() string. ok is false if the text cannot be decoded at all.
 func Decode(text string, dest any) (problems []Problem, ok bool) {
 	md, err := toml.Decode(text, dest)
 	if err != nil {
 		return []Problem{problemOf(err)}, false
 	}
-	known, seen := keys(reflect.TypeOf(dest).Elem(), ""), map[string]int{}
+	root, seen := reflect.TypeOf(dest).Elem(), map[string]int{}
 	for _, k := range md.Undecoded() {
-		key := k.String()
-		what := "unknown key"
-		if s := nearest(key, known); s != "" {
-			what += fmt.Sprintf("; did you mean %q?", s)
+		table, depth := root, 0
+		for ; depth < len(k)-1 && subtable(table, k[depth]) != nil; depth++ {
+			table = subtable(table, k[depth])
 		}
-		problems = append(problems, Problem{key, nthLine(text, key, seen[key]), what})
+		if depth < len(k)-1 && seen[k[:depth+1].String()] > 0 {
+			continue // its table is unknown, and has been reported
+		}
+		key := k.String()
+		problems = append(problems, Problem{key, nthLine(text, key, seen[key]), describeUnknown(root, table, k[:depth+1])})
 		seen[key]++
 	}
 	return problems, true
@@ -111,37 +115,61 @@ func plain(text string) string {
 	return strings.TrimPrefix(text, "toml: ")
 }
 
-// keys lists the dotted TOML keys of a struct type.
-func keys(t reflect.Type, prefix string) (all []string) {
-	for f := range t.Fields() {
-		if !f.IsExported() {
-			continue
-		}
-		name := prefix + f.Tag.Get("toml")
-		all = append(all, name)
-		of := f.Type
-		if of.Kind() == reflect.Slice {
-			of = of.Elem()
-		}
-		if of.Kind() == reflect.Struct {
-			all = append(all, keys(of, name+".")...)
+// keys lists the TOML keys of a struct type.
+func keys(table reflect.Type) (names []string) {
+	for f := range table.Fields() {
+		if f.IsExported() {
+			names = append(names, f.Tag.Get("toml"))
 		}
 	}
-	return all
+	return names
 }
 
-// nearest returns the known key closest to key, or "" when none is close.
-func nearest(key string, known []string) string {
-	best, at := "", 1+len(key)/3
-	last := func(s string) string { return s[strings.LastIndexByte(s, '.')+1:] }
-	for _, k := range known {
-		if d := min(spelling.Distance(key, k, at), spelling.Distance(last(key), last(k), at)+1); d <= at {
-			if d < at || best == "" {
-				best, at = k, d
+// subtable returns the type of the table or array of tables with the given name, or nil if there is none.
+func subtable(table reflect.Type, name string) reflect.Type {
+	for f := range table.Fields() {
+		t := f.Type
+		if t.Kind() == reflect.Slice {
+			t = t.Elem()
+		}
+		if t.Kind() == reflect.Struct && strings.EqualFold(f.Tag.Get("toml"), name) { // the decoder ignores case too
+			return t
+		}
+	}
+	return nil
+}
+
+// describeUnknown returns the text of the problem that table does not have the last element of key.
+func describeUnknown(root, table reflect.Type, key toml.Key) string {
+	valid := "valid keys are " + strings.Join(keys(table), ", ")
+	if t, ok := reflect.Zero(table).Interface().(interface{ ValidKeys() string }); ok {
+		valid = t.ValidKeys()
+	}
+	if hint := suggest(root, table, key); hint != "" {
+		return "unknown key; " + hint + " The " + valid
+	}
+	return "unknown key; the " + valid
+}
+
+// suggest returns a sentence about an unknown key if it is a typing error or belongs in another table, and otherwise "".
+func suggest(root, table reflect.Type, key toml.Key) string {
+	parent, name := key[:len(key)-1], key[len(key)-1]
+	for limit := 1; limit <= min((len(name)+1)/4, 2); limit++ {
+		for _, k := range keys(table) {
+			if spelling.Distance(name, k, limit) <= limit {
+				return fmt.Sprintf("did you mean %q?", append(slices.Clone(parent), k).String())
 			}
 		}
 	}
-	return best
+	for _, k := range keys(root) {
+		switch t := subtable(root, k); {
+		case t == nil && k == name:
+			return "it belongs at the top of the file, before the first table."
+		case t != nil && slices.Contains(keys(t), name):
+			return fmt.Sprintf("did you mean %q?", k+"."+name)
+		}
+	}
+	return ""
 }
 
 // LineOf returns the line number of a dotted key in text, or 0 if the key is absent. In an array of
