@@ -157,10 +157,10 @@ compare: build ## measure Posthouse against Debian 13's Postfix and Dovecot (as 
 	$(GO) build -o bin/posthouse-compare ./simtest/compare
 	@bin/posthouse-compare $(ARGS)
 
-deb: ## build the package dist/posthouse_VERSION_amd64.deb
+deb: ## build the packages posthouse and posthouse-sim in dist (SIMULATOR=no omits the second)
 	@packaging/deb
 
-release: ## build the package, VM image and signed repository in dist/release, to be published at URL (as root)
+release: ## build the packages, VM image and signed repository in dist/release, to be published at URL (as root)
 	@packaging/release
 
 apt: deb ## build dist/apt, a signed update repository of the packages in dist

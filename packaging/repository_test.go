@@ -33,10 +33,10 @@ func (r *repository) run(env []string, name string, args ...string) {
 	}
 }
 
-// publish adds a package of this source tree.
+// publish adds the office's package of this source tree. make fresh tests the simulator's.
 func (r *repository) publish(version string) {
 	r.t.Helper()
-	r.run([]string{"VERSION=" + version}, "./deb")
+	r.run([]string{"VERSION=" + version, "SIMULATOR=no"}, "./deb")
 	r.run(nil, "./apt")
 }
 
