@@ -44,7 +44,7 @@ func contents() []section {
 		{"Administration", "installation layouts offices users migration renames security domains mailing-lists filtering replicas backup " +
 			"recovery updates proxies monitoring troubleshooting"},
 		{"Reference", "limits commands configuration api stored"},
-		{"Evaluation and development", "demo flow performance simulator testing"},
+		{"Evaluation and development", "demo flow performance simulator scenarios testing"},
 	}
 	unlisted, _ := fs.Glob(docs.Files, "*.md") // the pattern is valid
 	sections := make([]section, len(outline))
