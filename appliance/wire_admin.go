@@ -38,6 +38,7 @@ import (
 	"posthouse/appliance/monitor/logs"
 	"posthouse/appliance/monitor/meshhealth"
 	"posthouse/appliance/monitor/metrics"
+	"posthouse/appliance/monitor/scenariofile"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/security/forwarding"
 	"posthouse/appliance/security/policy"
@@ -245,7 +246,7 @@ func newDiskMonitor(n *Node) *diskspace.Monitor {
 	return diskspace.New(n.host("diskspace"), func() (total, free int64, err error) { return n.store.Journal.View().Capacity() })
 }
 
-func meshHealthPart(n *Node) Part {
+func newMeshHealth(n *Node) *meshhealth.Monitor {
 	return meshhealth.New(n.host("mesh"), meshhealth.Deps{Ports: &n.ports, UserCounts: n.accounts.UserCounts,
 		FullMailboxes: n.space.FullMailboxes, IsDiskFull: func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
 		Links:       func() []link.PeerInfo { return n.cluster.Link.Peers() },
@@ -255,7 +256,12 @@ func meshHealthPart(n *Node) Part {
 		Certificate: func() (*tls.Certificate, error) { return n.certs.Show(&tls.ClientHelloInfo{ServerName: n.cfg.Host}) },
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
 			return n.cluster.Link.Dial(ctx, to, service, link.Control)
-		}}).Part()
+		}})
+}
+
+func scenarioPart(n *Node, health *meshhealth.Monitor) Part {
+	return scenariofile.New(n.host("scenario"),
+		scenariofile.Deps{Health: health.DescribeMesh, Statistics: n.timeline.Statistics, IsArchiveOn: n.archives.IsOn}).Part()
 }
 
 func logsPart(n *Node) Part { return logs.Service{Host: n.host("logs"), Buffer: n.recentLog}.Part() }

@@ -19,6 +19,7 @@ func makeParts(n *Node) (parts, error) {
 		return p
 	}
 	snoozed := snooze.New(n.host("snooze"), n.mailAccess.OpenOwn)
+	health := newMeshHealth(n)
 	all := parts{
 		n.status.Part(),
 		n.status.AcknowledgePart(),
@@ -28,7 +29,8 @@ func makeParts(n *Node) (parts, error) {
 		{Name: "proxies", Conditions: n.proxies.Conditions},
 		n.disk.Part(),
 		n.timeline.Part(),
-		meshHealthPart(n),
+		health.Part(),
+		scenarioPart(n, health),
 		clocks.Part(n.host("clocks")),
 		n.logo.Part(),
 		manual.Part(n.logger("web")),

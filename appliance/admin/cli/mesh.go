@@ -11,13 +11,13 @@ import (
 )
 
 func (a *app) mesh() *cobra.Command {
-	c := &cobra.Command{Use: "mesh", Short: "Manage the master role",
+	c := &cobra.Command{Use: "mesh", Short: "Manage the master role, and export the mesh for the simulator",
 		Long: `Manages the master role. One office is elected as the master, and only the master changes
 shared data, such as users and settings. The other offices forward their changes to the
 master.`,
 		Example: `  posthouse mesh transfer praha
   posthouse mesh promote`}
-	c.AddCommand(a.promote(), a.forked(),
+	c.AddCommand(a.promote(), a.forked(), a.scenario(),
 		withHelp(a.one("transfer OFFICE", "Transfer the master role to another office", "%s is now the master office.\n", api.TransferMaster.Do),
 			`Transfers the master role to another office, for example before maintenance. An office
 with a higher priority takes the role back after it has been reachable for a while.`,
@@ -33,6 +33,23 @@ posthouse mesh promote at one branch-only office. Then run this command at every
 office.`,
 			`  posthouse mesh follow plzen`))
 	return c
+}
+
+func (a *app) scenario() *cobra.Command {
+	return &cobra.Command{Use: "scenario", Short: "Print the company as a scenario file for the simulator", Args: usage(cobra.NoArgs),
+		Long: `Prints a scenario file that describes the company: its offices and their roles, the numbers
+of users and rooms, the measured latencies, the mail volume and the sizes of the largest
+groups. Comments mark what is assumed instead of measured.
+
+The file names the offices, but no users, groups, rooms, domains or addresses. Run this
+command at a master candidate. The simulator is in the package posthouse-sim, and can run
+on any other machine.`,
+		Example: `  posthouse mesh scenario > ours.toml
+  posthouse mesh scenario | less`,
+		RunE: onRead(a, api.Scenario, func(f apitypes.ScenarioFile) error {
+			_, err := fmt.Fprint(a.Out, f.TOML)
+			return err
+		})}
 }
 
 func (a *app) forked() *cobra.Command {

@@ -14,6 +14,9 @@ var (
 	// OfficeHealth returns the condition of one office. The request is the office name. It is cached like MeshHealth.
 	// A branch-only office knows only its own.
 	OfficeHealth = newOp[string, apitypes.OfficeHealth]("mesh/health/office", domainAdmin|officeAdmin, readOnly)
+	// Scenario returns the company as a scenario file for the simulator. The file names offices, but no users, groups, rooms,
+	// domains or addresses. A branch-only office refuses, because it has no measurements of the other offices.
+	Scenario = newRead[apitypes.ScenarioFile]("mesh/scenario", companyAdmin)
 	// Overview returns mail statistics and events for the last 24 hours, as known to this office.
 	Overview = newRead[apitypes.Overview]("overview", domainAdmin|officeAdmin)
 	// Trace searches all offices for messages by sender, recipient, subject, ID or status and returns their

@@ -8,6 +8,11 @@ type MeshHealth struct {
 	Offices []OfficeSummary `json:"offices"`
 }
 
+// ScenarioFile describes the company for the simulator.
+type ScenarioFile struct {
+	TOML string `json:"toml"` // contents of the file
+}
+
 // OfficeSummary is one office's view of the mesh.
 type OfficeSummary struct {
 	Name  string `json:"name"`  // name of the office

@@ -42,6 +42,15 @@ func placeOf(settings map[string]string) string {
 	return cmp.Or(settings[settingTo], settings[settingToOld])
 }
 
+// Receiver reports whether backups are on, and returns the office that receives them, or 0 if each office uses a folder.
+func Receiver(state *domain.Machine) (office mesh.NodeID, isOn bool) {
+	place := placeOf(state.Settings().Values)
+	if id, err := mesh.ParseNodeID(place); err == nil {
+		return id, true
+	}
+	return 0, place != ""
+}
+
 // Deps holds the dependencies of Backups.
 type Deps struct {
 	// EncodeOffice returns this node's identity and company configuration as an encoded Office, or

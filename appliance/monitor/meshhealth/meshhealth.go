@@ -62,7 +62,7 @@ func New(h part.Host, d Deps) *Monitor {
 // Part returns the operations, the service for other offices, and the loops that fetch reports and log outages.
 func (m *Monitor) Part() part.Part {
 	serve := func(ctx context.Context, c *link.Conn) error { return m.serve(ctx, c, c.Peer()) }
-	return part.Part{Name: "mesh", Ops: []api.Route{api.MeshHealth.Handle(m.describeMesh), api.OfficeHealth.Handle(m.describeOffice)},
+	return part.Part{Name: "mesh", Ops: []api.Route{api.MeshHealth.Handle(m.DescribeMesh), api.OfficeHealth.Handle(m.describeOffice)},
 		// Registering early ensures that only an older version refuses the stream.
 		Services: []part.Service{{Name: service, Serve: serve, RegisterEarly: true}},
 		Run:      []func(context.Context) error{m.runFetches, m.logOutages},
@@ -73,8 +73,8 @@ func (m *Monitor) Part() part.Part {
 		})}}}
 }
 
-// describeMesh implements api.MeshHealth.
-func (m *Monitor) describeMesh(ctx context.Context) (apitypes.MeshHealth, error) {
+// DescribeMesh implements api.MeshHealth.
+func (m *Monitor) DescribeMesh(ctx context.Context) (apitypes.MeshHealth, error) {
 	out := apitypes.MeshHealth{Offices: []apitypes.OfficeSummary{}}
 	reports, err := m.collect(ctx, 0)
 	if err != nil {

@@ -88,7 +88,7 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 
 func (o *testOffice) summary(t *testing.T, index int) apitypes.OfficeSummary {
 	t.Helper()
-	h, err := o.describeMesh(t.Context())
+	h, err := o.DescribeMesh(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
