@@ -98,7 +98,8 @@ func TestUnknownEventKeyListsTheActions(t *testing.T) {
 		t.Fatalf("got %v", problems)
 	}
 	actions, others, _ := strings.Cut(strings.TrimPrefix(problems[0].Text, "unknown key; the actions are "), "; the other keys are ")
-	if !slices.Equal(slices.Sorted(strings.SplitSeq(actions, ", ")), slices.Sorted(maps.Keys(verbs))) || !strings.HasPrefix(others, "at, for") {
+	if !slices.Equal(slices.Sorted(strings.SplitSeq(actions, ", ")), slices.Sorted(maps.Keys(verbs))) ||
+		!strings.HasPrefix(others, "at, for") {
 		t.Errorf("got %q", problems[0].Text)
 	}
 }
