@@ -190,7 +190,7 @@ func (w *messageRows) put(m *msg) {
 	if cap(w.free) < typicalMessageRow {
 		n := min(max(w.expected, 1), rowsPerAllocation)
 		w.free = make([]byte, 0, n*typicalMessageRow)
-		w.batch.Grow(n)
+		w.batch.Grow(w.expected + 1) // the folder's row follows
 	}
 	w.expected--
 	b := appendMessageKey(w.free, w.folder.mb.id, w.folder.id, m.uid)

@@ -124,20 +124,26 @@ func (v *View) drain() bool {
 
 // A backlog that nobody waits for yields to the node's other work: after each commit, the committer rests restFactor times as
 // long as it took. maxRest bounds the delay for a caller that starts to wait meanwhile.
+// The rows of a run come from one finished command, so they yield more, and delay the client's next commands less.
 const (
-	restFactor = 3
-	maxRest    = 100 * time.Millisecond
+	restFactor    = 3
+	runRestFactor = 9
+	maxRest       = 100 * time.Millisecond
 )
 
 // rest pauses between two commits of a backlog. It returns false if the view was stopped.
 func (v *View) rest(worked time.Duration) bool {
 	v.mu.RLock()
 	mayRest := len(v.gens) > 1 && v.flushing == 0 && !v.isHalfFull() && v.durable >= v.meta.Target
+	factor := time.Duration(restFactor)
+	if v.gens[0].run != nil {
+		factor = runRestFactor
+	}
 	v.mu.RUnlock()
 	if !mayRest || worked <= 0 {
 		return true
 	}
-	t := time.NewTimer(min(restFactor*worked, maxRest))
+	t := time.NewTimer(min(factor*worked, maxRest))
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -181,7 +187,7 @@ func (v *View) commit() error {
 	v.base, v.meta, v.durable = v.share(s), m, g.seq
 	v.gens = append(v.gens[:0:0], v.gens[1:]...)
 	v.bytes -= g.bytes
-	v.ops -= g.rows.Len()
+	v.ops -= g.len()
 	v.wake()
 	v.mu.Unlock()
 	old.drop()

@@ -21,25 +21,19 @@ import (
 
 // Batch collects the rows that one record changes. The zero value is an empty batch. It takes ownership of keys and
 // values.
-type Batch struct{ ops []op }
-
-type op struct {
-	key, value []byte
-	del        bool
-	first      bool // the key was never used before
-}
+type Batch struct{ ops []row }
 
 // Put sets a row. The value may have at most MaxValue bytes.
-func (b *Batch) Put(key, value []byte) { b.ops = append(b.ops, op{key: key, value: value}) }
+func (b *Batch) Put(key, value []byte) { b.ops = append(b.ops, row{key: key, value: value}) }
 
 // Insert is Put for a key that no earlier record has used. If the row is deleted before its commit, neither operation
 // is written.
 func (b *Batch) Insert(key, value []byte) {
-	b.ops = append(b.ops, op{key: key, value: value, first: true})
+	b.ops = append(b.ops, row{key: key, value: value, first: true})
 }
 
 // Delete removes a row, if it exists.
-func (b *Batch) Delete(key []byte) { b.ops = append(b.ops, op{key: key, del: true}) }
+func (b *Batch) Delete(key []byte) { b.ops = append(b.ops, row{key: key, del: true}) }
 
 // Grow makes room for n more operations.
 func (b *Batch) Grow(n int) { b.ops = slices.Grow(b.ops, n) }

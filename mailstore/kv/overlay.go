@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/google/btree"
 )
@@ -19,9 +20,10 @@ func rowLess(a, b row) bool { return bytes.Compare(a.key, b.key) < 0 }
 // flags, header).
 const rowCost = 32
 
-// generation is a part of the overlay that becomes one commit: the rows of adjacent records, each key once. Apply
-// writes to the last generation under View.mu; the others are immutable.
+// generation is a part of the overlay that becomes one commit: the rows of adjacent records, each key once in run and once in
+// rows. Apply writes to the last generation under View.mu; the others are immutable.
 type generation struct {
+	run   []row // immutable, in key order, and older than rows
 	rows  *btree.BTreeG[row]
 	shot  *btree.BTreeG[row] // clone of rows as they are now, or nil
 	bytes int
@@ -30,9 +32,34 @@ type generation struct {
 
 func newGeneration() *generation { return &generation{rows: btree.NewG(32, rowLess)} }
 
-func (g *generation) put(o op) (bytes, rows int) {
+// minRun is the number of rows from which avoiding the tree is worth starting a generation.
+const minRun = 2048
+
+// leadingRun returns the rows at the start of a batch whose keys ascend, and their size, if there are at least minRun. A change
+// of many messages has such rows.
+func leadingRun(rows []row) (run []row, size int) {
+	if len(rows) < minRun {
+		return nil, 0
+	}
+	n := 0
+	for ; n < len(rows) && (n == 0 || rowLess(rows[n-1], rows[n])); n++ {
+		size += len(rows[n].key) + len(rows[n].value) + rowCost
+	}
+	if n < minRun {
+		return nil, 0
+	}
+	return rows[:n], size
+}
+
+// search returns the index of the first row whose key is at least key, and whether it is equal.
+func search(run []row, key []byte) (int, bool) {
+	return slices.BinarySearchFunc(run, key, func(r row, key []byte) int { return bytes.Compare(r.key, key) })
+}
+
+func (g *generation) len() int { return len(g.run) + g.rows.Len() }
+
+func (g *generation) put(r row) (bytes, rows int) {
 	g.shot = nil
-	r := row(o)
 	old, had := g.rows.ReplaceOrInsert(r)
 	n := len(r.key) + len(r.value) + rowCost
 	if had {
@@ -48,9 +75,27 @@ func (g *generation) put(o op) (bytes, rows int) {
 	return n, rows
 }
 
-func (g *generation) get(key []byte) (row, bool) { return g.rows.Get(row{key: key}) }
+func (g *generation) get(key []byte) (row, bool) {
+	if r, ok := g.rows.Get(row{key: key}); ok {
+		return r, true
+	}
+	if i, ok := search(g.run, key); ok {
+		return g.run[i], true
+	}
+	return row{}, false
+}
 
-// touches reports whether the generation has a row in [from, end).
+// runIn returns the part of the run in [from, end).
+func (g *generation) runIn(from, end []byte) []row {
+	first, _ := search(g.run, from)
+	last := len(g.run)
+	if end != nil {
+		last, _ = search(g.run, end)
+	}
+	return g.run[first:last]
+}
+
+// touches reports whether the generation's tree has a row in [from, end).
 func (g *generation) touches(from, end []byte) (found bool) {
 	g.rows.AscendGreaterOrEqual(row{key: from}, func(r row) bool {
 		found = end == nil || bytes.Compare(r.key, end) < 0
@@ -60,9 +105,15 @@ func (g *generation) touches(from, end []byte) (found bool) {
 }
 
 func (g *generation) sorted() []row {
-	rs := make([]row, 0, g.rows.Len())
-	g.rows.Ascend(func(r row) bool { rs = append(rs, r); return true })
-	return rs
+	rs, run := make([]row, 0, g.len()), g.run
+	g.rows.Ascend(func(r row) bool {
+		i, isReplaced := search(run, r.key)
+		if rs, run = append(append(rs, run[:i]...), r), run[i:]; isReplaced {
+			run = run[1:]
+		}
+		return true
+	})
+	return append(rs, run...)
 }
 
 // prefixEnd returns the first key after all that start with prefix; nil: none.
@@ -77,7 +128,7 @@ func prefixEnd(prefix []byte) []byte {
 	return nil
 }
 
-// treeIter iterates over an immutable tree in chunks, so that a scan that ends early is cheap.
+// treeIter iterates over an immutable tree in chunks, so that a scan that ends early is cheap. Without a tree, buf is all.
 type treeIter struct {
 	tree *btree.BTreeG[row]
 	end  []byte

@@ -109,6 +109,7 @@ func (v *View) Apply(seq uint64, b *Batch) error {
 		size += len(o.key) + len(o.value) + rowCost
 	}
 	maxBytes, maxOps := v.st.limits()
+	run, runBytes := leadingRun(b.ops)
 	v.mu.Lock()
 	for v.ops > 0 && (v.bytes+size > v.opt.OverlayBytes || v.ops+len(b.ops) > v.opt.OverlayOps) && v.failed == nil && !v.closed && !v.unbound {
 		v.urgent = true
@@ -128,12 +129,15 @@ func (v *View) Apply(seq uint64, b *Batch) error {
 		return fmt.Errorf("record %d applied after %d", seq, v.applied)
 	}
 	g := v.gens[len(v.gens)-1]
-	if g.seq != 0 && (g.bytes+size > maxBytes || g.rows.Len()+len(b.ops) > maxOps) {
+	if g.seq != 0 && (run != nil || g.bytes+size > maxBytes || g.len()+len(b.ops) > maxOps) {
 		g = newGeneration()
 		v.gens = append(v.gens, g)
 		v.urgent = true
 	}
-	for _, o := range b.ops {
+	if run != nil {
+		g.run, g.bytes, v.bytes, v.ops = run, runBytes, v.bytes+runBytes, v.ops+len(run)
+	}
+	for _, o := range b.ops[len(run):] {
 		n, rows := g.put(o)
 		v.bytes += n
 		v.ops += rows
@@ -298,17 +302,19 @@ func (v *View) scan(prefix, from []byte, at *uint64, f func(key, value []byte) b
 	var layers []*treeIter
 	for i := len(v.gens) - 1; i >= 0; i-- {
 		g := v.gens[i]
-		if !g.touches(from, end) {
-			continue
-		}
-		tree := g.rows
-		if i == len(v.gens)-1 {
-			if tree = g.shot; tree == nil { // written between the two locks
-				v.mu.RUnlock()
-				return v.scan(prefix, from, at, f)
+		if g.touches(from, end) {
+			tree := g.rows
+			if i == len(v.gens)-1 {
+				if tree = g.shot; tree == nil { // written between the two locks
+					v.mu.RUnlock()
+					return v.scan(prefix, from, at, f)
+				}
 			}
+			layers = append(layers, newTreeIter(tree, from, end))
 		}
-		layers = append(layers, newTreeIter(tree, from, end))
+		if run := g.runIn(from, end); len(run) > 0 {
+			layers = append(layers, &treeIter{buf: run})
+		}
 	}
 	if at != nil {
 		*at = v.applied
