@@ -422,7 +422,7 @@ func (s *Store) DeltaBody(m *DeltaMessage) (body transport.Body, id transport.Me
 		}
 		id = delivered.ID
 	}
-	content, _, err := s.decodeContent(m.ref, &rec, true)
+	content, _, err := s.decodeContent(m.ref, &rec, nil)
 	if err != nil {
 		return nil, id, err
 	}

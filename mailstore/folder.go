@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/mailstore/log"
+	"posthouse/mailstore/mime"
 	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
@@ -293,16 +294,15 @@ func (f *Folder) ListFrom(first UID, buf []Info) ([]Info, error) {
 
 // Infos returns those of the messages that exist, in ascending UID order.
 func (f *Folder) Infos(uids []UID) ([]Info, error) {
-	msgs, err := f.lockMessages(sortedUnique(uids))
-	if err != nil {
+	return f.AppendInfos(make([]Info, 0, len(uids)), uids)
+}
+
+// AppendInfos is Infos that appends to dst.
+func (f *Folder) AppendInfos(dst []Info, uids []UID) ([]Info, error) {
+	if err := f.visit(sortedUnique(uids), func(m *msg) { dst = append(dst, f.info(m)) }); err != nil {
 		return nil, err
 	}
-	defer f.mb.mu.Unlock()
-	infos := make([]Info, len(msgs))
-	for i := range msgs {
-		infos[i] = f.info(&msgs[i])
-	}
-	return infos, nil
+	return dst, nil
 }
 
 // ChangesSince returns the changes after since, including expunges. A message that was both added and expunged is in
@@ -379,16 +379,11 @@ func (f *Folder) Message(uid UID) (*Message, error) {
 }
 
 // locate returns a message and the place of its record, or ErrExpunged.
-func (f *Folder) locate(uid UID) (Info, log.Ref, error) {
-	msgs, err := f.lockMessages([]UID{uid})
-	if err != nil {
-		return Info{}, log.Ref{}, err
+func (f *Folder) locate(uid UID) (info Info, ref log.Ref, err error) {
+	if err = f.visit([]UID{uid}, func(m *msg) { info, ref = f.info(m), m.ref() }); err == nil && info.UID == 0 {
+		err = ErrExpunged
 	}
-	defer f.mb.mu.Unlock()
-	if len(msgs) == 0 {
-		return Info{}, log.Ref{}, ErrExpunged
-	}
-	return f.info(&msgs[0]), msgs[0].ref(), nil
+	return info, ref, err
 }
 
 // content reads the message in the record at ref.
@@ -403,24 +398,25 @@ func (s *Store) content(ref log.Ref) (*Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	msg, _, err := s.decodeContent(ref, &rec, false)
+	msg, _, err := s.decodeContent(ref, &rec, decodeStructure)
 	return msg, err
 }
 
-// decodeContent returns the message in the record at ref, and the record that has its body.
-func (s *Store) decodeContent(ref log.Ref, rec *log.Record, skipsStructure bool) (*Message, log.Ref, error) {
+// decodeContent returns the message in the record at ref, and the record that has its body. structureOf decodes the structure; if
+// it is nil, the message has none.
+func (s *Store) decodeContent(ref log.Ref, rec *log.Record, structureOf func([]byte) (*mime.Structure, error)) (*Message, log.Ref, error) {
 	switch rec.Kind {
 	case log.KindAppend:
 		msg := &Message{Body: s.j.BodyOfSize(ref, rec.BodySize)}
-		if skipsStructure {
+		if structureOf == nil {
 			return msg, ref, nil
 		}
-		var r appendRecord
+		var r appendedPart
 		if err := decode(rec.Meta, &r); err != nil {
 			return nil, ref, err
 		}
 		var err error
-		msg.Structure, err = decodeStructure(r.Structure)
+		msg.Structure, err = structureOf(r.Structure)
 		return msg, ref, err
 	case log.KindDeliver:
 		var r deliverRecord
@@ -429,11 +425,11 @@ func (s *Store) decodeContent(ref log.Ref, rec *log.Record, skipsStructure bool)
 		}
 		msg := &Message{}
 		msg.Body, ref = s.servedBody(ref, &r)
-		if skipsStructure {
+		if structureOf == nil {
 			return msg, ref, nil
 		}
 		var err error
-		if msg.Structure, err = decodeStructure(r.Structure); err != nil {
+		if msg.Structure, err = structureOf(r.Structure); err != nil {
 			return nil, ref, err
 		}
 		shiftStructure(msg.Structure, r.shift(), r.Trace)

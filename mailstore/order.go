@@ -168,38 +168,39 @@ func (f *Folder) LastRecords(first uint64, limit int) (found []RecordUID, err er
 	return found, nil
 }
 
-// lockMessages takes mb.mu, unless it fails, and returns those of the messages that exist. If the
-// folder is not loaded, a few messages are read from their rows, so that a conversation does not
-// load every folder that it spans.
-func (f *Folder) lockMessages(uids []UID) ([]msg, error) {
+// visit calls use, under mb.mu, with those of the messages that exist. uids ascend. If the folder is not loaded, a few messages
+// are read from their rows, so that a conversation does not load every folder that it spans.
+func (f *Folder) visit(uids []UID, use func(*msg)) error {
 	if err := f.lock(); err != nil {
-		return nil, err
+		return err
 	}
 	// The view has all rows of a folder that is not loaded, except those in addedUnindexed.
 	if mod := f.mod; !f.loaded && len(f.addedUnindexed) == 0 && len(uids) <= maxPointReads {
 		f.mb.mu.Unlock()
 		msgs, err := f.readRows(uids)
 		if err != nil {
-			return nil, fmt.Errorf("read messages of %s: %w", f.mb.id, err)
+			return fmt.Errorf("read messages of %s: %w", f.mb.id, err)
 		}
 		if err := f.lock(); err != nil {
-			return nil, err
+			return err
 		}
 		if f.mod == mod {
-			return msgs, nil
+			defer f.mb.mu.Unlock()
+			for i := range msgs {
+				use(&msgs[i])
+			}
+			return nil
 		}
 	}
 	f.mb.mu.Unlock()
 	if err := f.lockLoaded(); err != nil {
-		return nil, err
+		return err
 	}
-	msgs := make([]msg, 0, len(uids))
-	for _, uid := range uids {
-		if i, ok := f.find(uid); ok {
-			msgs = append(msgs, f.msgs[i])
-		}
+	defer f.mb.mu.Unlock()
+	for m := range f.each(uids) {
+		use(m)
 	}
-	return msgs, nil
+	return nil
 }
 
 func (f *Folder) readRows(uids []UID) (msgs []msg, err error) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"posthouse/mailstore/log"
+	"posthouse/mailstore/mime"
 )
 
 // maxWholeRead is the size in bytes up to which a MessageReader reads a message together with its record.
@@ -17,10 +18,11 @@ type MessageReader struct {
 	SkipsStructure bool
 
 	record, text []byte
+	decoder      mime.Decoder
 }
 
 // Read is like Folder.Message, and also returns the bytes of a small message, which are valid until the
-// next call. If text is nil, the caller opens Message.Body.
+// next call, as is Message.Structure. If text is nil, the caller opens Message.Body.
 func (r *MessageReader) Read(f *Folder, uid UID) (msg *Message, text []byte, err error) {
 	info, ref, err := f.locate(uid)
 	if err != nil {
@@ -44,7 +46,11 @@ func (r *MessageReader) readSmall(s *Store, ref log.Ref, size int) (*Message, []
 	if err != nil {
 		return nil, nil, err
 	}
-	msg, source, err := s.decodeContent(ref, &rec, r.SkipsStructure)
+	structureOf := func(b []byte) (*mime.Structure, error) { return r.decoder.Decode(string(b)) }
+	if r.SkipsStructure {
+		structureOf = nil
+	}
+	msg, source, err := s.decodeContent(ref, &rec, structureOf)
 	if err != nil {
 		return nil, nil, err
 	}

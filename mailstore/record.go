@@ -72,6 +72,12 @@ type appendRecord struct {
 	Deleted []byte `cbor:"12,keyasint,omitempty"`
 }
 
+// appendedPart is what a reader of the message needs of an appendRecord. Skipping the other fields is faster than decoding them.
+type appendedPart struct {
+	Version   uint8  `cbor:"1,keyasint"`
+	Structure []byte `cbor:"10,keyasint"`
+}
+
 // flagsRecord is KindFlags. UIDs are packed by packUIDs, here and below.
 type flagsRecord struct {
 	Version        uint8          `cbor:"1,keyasint"`
@@ -230,6 +236,7 @@ func encode(v any) []byte {
 type record interface{ version() uint8 }
 
 func (r *deliveredPart) version() uint8 { return r.Version }
+func (r *appendedPart) version() uint8  { return r.Version }
 func (r *deliverRecord) version() uint8 { return r.Version }
 func (r *contentRecord) version() uint8 { return r.Version }
 func (r *appendRecord) version() uint8  { return r.Version }
@@ -286,7 +293,7 @@ func unpackUIDs(b []byte) ([]UID, error) {
 		if m <= 0 || more >= perRecord || len(uids)+int(more) >= perRecord || gap == 0 || gap > 1<<32 || end+gap+more >= 1<<32 {
 			return nil, errUIDs
 		}
-		b = b[n+m:]
+		b, uids = b[n+m:], slices.Grow(uids, int(more)+1)
 		for u := end + gap; u <= end+gap+more; u++ {
 			uids = append(uids, UID(u))
 		}

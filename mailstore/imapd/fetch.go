@@ -78,9 +78,10 @@ func (s *session) writeMessages(at []int, items *fetchItems) error {
 			f.needsWholeHeader[i] = needsWholeHeader(sec)
 		}
 	}
+	var infos []mailstore.Info
 	for batch := range slices.Chunk(at, fetchBatch) {
-		infos, err := s.view.folder.Infos(s.view.at(batch))
-		if err != nil {
+		var err error
+		if infos, err = s.view.folder.AppendInfos(infos[:0], s.view.at(batch)); err != nil {
 			return err
 		}
 		infos = slices.DeleteFunc(infos, func(m mailstore.Info) bool { return uint64(m.ModSeq) <= items.ChangedSince })

@@ -1,6 +1,7 @@
 package imapd
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"os"
@@ -23,7 +24,7 @@ func (a fakeAddr) String() string { return string(a) }
 type half struct {
 	mu     sync.Mutex
 	cond   *sync.Cond
-	buf    []byte
+	buf    bytes.Buffer
 	closed bool // by the writer or the reader
 	late   bool // the reader's deadline has passed
 	timer  *time.Timer
@@ -42,16 +43,14 @@ func (p *pipeEnd) Read(b []byte) (int, error) {
 	h := p.r
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for len(h.buf) == 0 && !h.closed && !h.late {
+	for h.buf.Len() == 0 && !h.closed && !h.late {
 		h.cond.Wait()
 	}
 	switch {
 	case h.late:
 		return 0, os.ErrDeadlineExceeded
-	case len(h.buf) > 0:
-		n := copy(b, h.buf)
-		h.buf = h.buf[n:]
-		return n, nil
+	case h.buf.Len() > 0:
+		return h.buf.Read(b)
 	}
 	return 0, io.EOF
 }
@@ -63,7 +62,7 @@ func (p *pipeEnd) Write(b []byte) (int, error) {
 	if h.closed {
 		return 0, io.ErrClosedPipe
 	}
-	h.buf = append(h.buf, b...)
+	h.buf.Write(b)
 	h.cond.Broadcast()
 	return len(b), nil
 }

@@ -16,7 +16,7 @@ import (
 // sort implements SORT (RFC 5256 section 3).
 func (s *session) sort(c *command) error {
 	var order []sortthread.Criterion
-	needs := needsAttributes
+	var needs sortData
 	c.space()
 	c.nonEmptyList(func() {
 		isReverse := c.acceptWord("REVERSE")
@@ -24,10 +24,16 @@ func (s *session) sort(c *command) error {
 			c.space()
 		}
 		key := sortthread.Key(c.word())
-		if !key.IsValid() {
+		switch key {
+		case sortthread.Arrival, sortthread.Size:
+		case sortthread.Date:
+			needs |= needsDate
+		case sortthread.Subject:
+			needs |= needsSubject
+		case sortthread.From, sortthread.To, sortthread.Cc:
+			needs |= needsEnvelope
+		default:
 			c.expected("a sort key")
-		} else if key.NeedsHeader() {
-			needs = needsEnvelope
 		}
 		order = append(order, sortthread.Criterion{Key: key, Reverse: isReverse})
 	})
@@ -44,7 +50,7 @@ func (s *session) thread(c *command) error {
 	c.space()
 	algorithm, needs := sortthread.Algorithm(c.word()), needsEnvelope
 	if algorithm == sortthread.References {
-		needs = needsReferences
+		needs |= needsReferences
 	} else if algorithm != sortthread.OrderedSubject {
 		c.expected("REFERENCES or ORDEREDSUBJECT")
 	}
@@ -59,12 +65,13 @@ func (s *session) thread(c *command) error {
 	return s.conn.endLine(b)
 }
 
-// sortData says how much of each message SORT or THREAD has to read.
+// sortData is the set of values that SORT or THREAD has to read of each message.
 type sortData uint8
 
 const (
-	needsAttributes sortData = iota
-	needsEnvelope
+	needsDate sortData = 1 << iota
+	needsSubject
+	needsEnvelope // includes the date and the subject
 	needsReferences
 )
 
@@ -93,8 +100,9 @@ func (s *session) collect(c *command, capability string, needs sortData, add fun
 	defer reader.Close()
 	var highest mailstore.ModSeq
 	var m sortthread.Message
+	var infos []mailstore.Info
 	for batch := range slices.Chunk(uids, fetchBatch) {
-		infos, err := s.view.folder.Infos(batch)
+		infos, err = s.view.folder.AppendInfos(infos[:0], batch)
 		if err := errors.Join(err, s.ctx.Err()); err != nil {
 			return 0, err
 		}
@@ -121,8 +129,8 @@ func (s *session) collect(c *command, capability string, needs sortData, add fun
 }
 
 // readSortData fills in m's header fields, which are valid until the next use of reader.
-func readSortData(reader *listing.Reader, info *mailstore.Info, needs sortData, m *sortthread.Message) error {
-	if needs == needsReferences {
+func readSortData(reader *listing.Reader, info *mailstore.Info, needs sortData, m *sortthread.Message) (err error) {
+	if needs&needsReferences != 0 {
 		header, err := reader.ShortHeader(info)
 		if err != nil {
 			return err
@@ -134,8 +142,14 @@ func readSortData(reader *listing.Reader, info *mailstore.Info, needs sortData, 
 			}
 		}
 	}
-	if needs == needsAttributes {
-		return nil
+	if needs&needsEnvelope == 0 {
+		if needs&needsDate != 0 {
+			m.Sent, err = reader.Date(info)
+		}
+		if needs&needsSubject != 0 && err == nil {
+			m.Subject, err = reader.Subject(info)
+		}
+		return err
 	}
 	structure, err := reader.Structure(info)
 	if err != nil {

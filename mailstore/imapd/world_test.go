@@ -47,8 +47,11 @@ var users = map[string]byte{"ada": 1, "bob": 2}
 func boxID(user string) mesh.MailboxID { return mesh.MailboxID{0: users[user], 15: 1} }
 
 func newWorld(t testing.TB, cfg Config) *world {
-	w := &world{t: t, imap: newPipeListener(), imaps: newPipeListener(), plain: newPipeListener()}
-	w.j = journaltest.NewDisk(t).Open(t)
+	return newWorldOn(t, cfg, journaltest.NewDisk(t).Open(t))
+}
+
+func newWorldOn(t testing.TB, cfg Config, j *journal.Journal) *world {
+	w := &world{t: t, j: j, imap: newPipeListener(), imaps: newPipeListener(), plain: newPipeListener()}
 	w.store = mailstore.New(w.j, mailstore.Options{Quota: func(mesh.MailboxID) int64 { return w.quota }})
 	ctx, cancel := context.WithCancel(context.Background())
 	if err := w.j.Start(ctx); err != nil {

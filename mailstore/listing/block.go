@@ -14,6 +14,8 @@ type block struct {
 	added    int  // the number of entries that the file lacks
 	lastUID  mailstore.UID
 
+	wasFilled bool // another goroutine read its messages from the log
+
 	data []byte            // entries
 	text string            // for columnStructure, a copy of data as of the load; decoded strings are parts of it
 	ends [blockSize]uint32 // by slot, the offset in data of the end of the entry's head; 0 if there is no entry
@@ -31,17 +33,30 @@ func (b *block) enter(c *Cache, key fileKey) {
 	}
 }
 
-// leave writes the file if enough was added, and empties the block.
+// leave saves the block and empties it.
 func (b *block) leave(c *Cache) {
-	if b.added >= minRun {
-		b.out = b.out[:0]
-		for slot := range b.ends {
-			b.out = append(b.out, b.entry(slot)...)
-		}
-		b.out = b.key.seal(b.out)
-		c.write(b.key, b.out)
-	}
+	b.save(c)
 	*b = block{data: b.data[:0], out: b.out}
+}
+
+// save writes the file if enough was added, and reports whether that was the case.
+func (b *block) save(c *Cache) bool {
+	if b.added < minRun {
+		return false
+	}
+	b.out, b.added = b.out[:0], 0
+	for slot := range b.ends {
+		b.out = append(b.out, b.entry(slot)...)
+	}
+	b.out = b.key.seal(b.out)
+	c.write(b.key, b.out)
+	return true
+}
+
+// recycle leaves a block and releases it.
+func (c *Cache) recycle(b *block) {
+	b.leave(c)
+	c.blocks.Put(b)
 }
 
 // load adds the file's entries to those that were read from the log before.

@@ -54,8 +54,8 @@ var bulkyFields = [...]string{
 // IsInShortHeader reports whether Reader.ShortHeader includes the fields of a name.
 func IsInShortHeader[T string | []byte](name T) bool {
 next:
-	for _, prefix := range bulkyFields {
-		if len(name) < len(prefix) {
+	for _, prefix := range &bulkyFields {
+		if len(name) < len(prefix) || name[0]|0x20 != prefix[0] {
 			continue
 		}
 		for i := range len(prefix) {

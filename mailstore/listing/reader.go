@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"posthouse/mailstore"
@@ -28,6 +29,9 @@ type Reader struct {
 	key    folderKey
 	blocks [columnCount]*block
 
+	ahead    [columnCount][]chan *block // the blocks that follow the current one; see advance
+	isClosed atomic.Bool
+
 	decoder       mime.Decoder
 	messages      mailstore.MessageReader
 	header, value []byte
@@ -42,12 +46,13 @@ func NewReader(c *Cache, mailbox mesh.MailboxID, f *mailstore.Folder) *Reader {
 	return r
 }
 
-// Close stores what was last read from the log.
+// Close stores what was last read from the log, and waits for the Reader's goroutines.
 func (r *Reader) Close() {
+	r.isClosed.Store(true)
 	for i, b := range r.blocks {
 		if b != nil {
-			b.leave(r.cache)
-			r.cache.blocks.Put(b)
+			r.dropAhead(column(i))
+			r.cache.recycle(b)
 			r.blocks[i] = nil
 		}
 	}
@@ -63,7 +68,8 @@ func (r *Reader) lookup(col column, info *mailstore.Info) (value []byte, ok bool
 		b = r.cache.blocks.Get().(*block)
 		r.blocks[col], b.key = b, fileKey{r.key, number, col}
 	} else if b.key.block != number {
-		b.enter(r.cache, fileKey{r.key, number, col})
+		r.advance(fileKey{r.key, number, col})
+		b = r.blocks[col]
 	}
 	return b.lookup(r.cache, info)
 }
@@ -91,6 +97,20 @@ func (r *Reader) Date(info *mailstore.Info) (time.Time, error) {
 		return time.Time{}, err
 	}
 	return st.Envelope.Date, nil
+}
+
+// Subject returns the subject in a message's envelope.
+func (r *Reader) Subject(info *mailstore.Info) (string, error) {
+	if value, ok := r.lookup(columnStructure, info); ok {
+		if subject, err := r.decoder.Subject(value); err == nil {
+			return subject, nil
+		}
+	}
+	st, err := r.readStructure(info)
+	if err != nil {
+		return "", err
+	}
+	return st.Envelope.Subject, nil
 }
 
 func (r *Reader) readStructure(info *mailstore.Info) (*mime.Structure, error) {

@@ -139,6 +139,7 @@ func unusual(t testing.TB) []string {
 		"Return-Path: <a@example.net>\r\n" + message("long body") + strings.Repeat("epilogue\r\n", 8000),
 		"X-First: 1\r\nReturn-Path: <a@example.net>\r\n" + message("return path"),
 		"Subject: no line end",
+		message("report"), // a word that the stored form has as an index
 	}
 	names, _ := filepath.Glob("../mime/testdata/*.eml")
 	for _, name := range names {
@@ -233,6 +234,9 @@ func (w *world) compare(f *mailstore.Folder, infos []mailstore.Info) error {
 		}
 		if got, err := r.Date(info); err != nil || got.Format(time.RFC3339) != want.Structure.Envelope.Date.Format(time.RFC3339) {
 			return fmt.Errorf("Date(%d) = %v, %v; want %v", info.UID, got, err, want.Structure.Envelope.Date)
+		}
+		if got, err := r.Subject(info); err != nil || got != want.Structure.Envelope.Subject {
+			return fmt.Errorf("Subject(%d) = %q, %v; want %q", info.UID, got, err, want.Structure.Envelope.Subject)
 		}
 		if got, err := r.Structure(info); err != nil || !reflect.DeepEqual(got, want.Structure) {
 			return fmt.Errorf("Structure(%d) = %+v, %v; want %+v", info.UID, got, err, want.Structure)

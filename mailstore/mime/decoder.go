@@ -2,7 +2,6 @@ package mime
 
 import (
 	"encoding/binary"
-	"errors"
 	"time"
 )
 
@@ -26,27 +25,44 @@ func (d *Decoder) Decode(data string) (*Structure, error) {
 
 // Date decodes only Envelope.Date of a stored Structure.
 func (d *Decoder) Date(data []byte) (time.Time, error) {
+	date, _, err := d.cutDate(data)
+	return date, err
+}
+
+// Subject decodes only Envelope.Subject of a stored Structure.
+func (d *Decoder) Subject(data []byte) (string, error) {
+	_, data, err := d.cutDate(data)
+	switch v, n := binary.Uvarint(data); {
+	case err != nil || n <= 0:
+	case v&1 == 1 && v/2 < uint64(len(words)):
+		return words[v/2], nil
+	case v&1 == 0 && v/2 <= uint64(len(data)-n):
+		return string(data[n:][:v/2]), nil
+	}
+	return "", ErrCodec
+}
+
+// cutDate returns the date of a stored Structure, and the data after it.
+func (d *Decoder) cutDate(data []byte) (date time.Time, rest []byte, err error) {
 	// The stored form starts with its version, flags, the number of Received fields and the envelope's flags.
 	if len(data) < 2 || data[0] != codecVersion {
-		return time.Time{}, errStoredDate
+		return date, nil, ErrCodec
 	}
 	_, n := binary.Uvarint(data[2:])
 	if n <= 0 || len(data) == 2+n {
-		return time.Time{}, errStoredDate
+		return date, nil, ErrCodec
 	}
 	if data[2+n]&bitDate == 0 {
-		return time.Time{}, nil
+		return date, data[3+n:], nil
 	}
 	data = data[3+n:]
 	seconds, n := binary.Varint(data)
 	minutes, m := binary.Varint(data[max(n, 0):])
 	if n <= 0 || m <= 0 {
-		return time.Time{}, errStoredDate
+		return date, nil, ErrCodec
 	}
-	return d.d.timeIn(seconds, minutes), nil
+	return d.d.timeIn(seconds, minutes), data[n+m:], nil
 }
-
-var errStoredDate = errors.New("stored structure has no valid date")
 
 func (d *Decoder) reset(data string) { d.d.s, d.d.pos, d.d.bad, d.d.parts = data, 0, nil, 0 }
 

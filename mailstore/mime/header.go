@@ -38,7 +38,11 @@ func Fields(block []byte) iter.Seq[Field] {
 			for end < len(block) && (block[end] == ' ' || block[end] == '\t') {
 				end = lineEnd(block, end)
 			}
-			f := Field{Name: bytes.TrimRight(block[pos:pos+n], " \t"), Value: trimEnd(block[pos+n+1 : end]), Start: pos, End: end}
+			name := line[:n]
+			for name[len(name)-1] <= ' ' { // whitespace before the colon
+				name = name[:len(name)-1]
+			}
+			f := Field{Name: name, Value: trimEnd(block[pos+n+1 : end]), Start: pos, End: end}
 			if !yield(f) {
 				return
 			}

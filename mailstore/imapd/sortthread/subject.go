@@ -12,11 +12,15 @@ import (
 // character is titlecased and then fully decomposed (RFC 5051 section 2).
 func appendCasemap(dst []byte, s string) []byte {
 	for _, r := range s {
-		start := len(dst)
-		dst = utf8.AppendRune(dst, unicode.ToTitle(r))
 		if r < utf8.RuneSelf {
+			if 'a' <= r && r <= 'z' {
+				r -= 'a' - 'A'
+			}
+			dst = append(dst, byte(r))
 			continue
 		}
+		start := len(dst)
+		dst = utf8.AppendRune(dst, unicode.ToTitle(r))
 		if decomposed := norm.NFKD.Properties(dst[start:]).Decomposition(); decomposed != nil {
 			dst = append(dst[:start], decomposed...)
 		}
@@ -61,7 +65,7 @@ func baseSubject(subject string) (base string, isReply bool) {
 
 // collapseSpace replaces each run of whitespace with one space, except that it may drop a run at either end.
 func collapseSpace(s string) string {
-	if !strings.ContainsAny(s, "\t\r\n") && !strings.Contains(s, "  ") {
+	if !strings.Contains(s, "\t") && !strings.Contains(s, "\r") && !strings.Contains(s, "\n") && !strings.Contains(s, "  ") {
 		return s
 	}
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == ' ' || r == '\t' || r == '\r' || r == '\n' }), " ")
