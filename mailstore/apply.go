@@ -14,11 +14,14 @@ func (s *Store) Apply(rec log.Record, kb *kv.Batch, live bool) error {
 	b := &batch{Batch: kb, seq: rec.Seq}
 	switch rec.Kind {
 	case log.KindDeliver:
-		var r deliverRecord
-		if err := decode(rec.Meta, &r); err != nil {
-			return err
+		r, ok := rec.Decoded.(*deliverRecord)
+		if !ok {
+			r = new(deliverRecord)
+			if err := decode(rec.Meta, r); err != nil {
+				return err
+			}
 		}
-		return s.applyDeliver(rec, &r, b)
+		return s.applyDeliver(rec, r, b)
 	case log.KindContent:
 		return s.applyContent(rec, b)
 	case log.KindAppend:

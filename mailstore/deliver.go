@@ -118,7 +118,7 @@ func (s *Store) StartDelivery(ctx context.Context, d *Delivery) (*Pending, error
 		Structure: structure, Trace: countReceived(d.Trace),
 	}
 	if d.Draft == nil {
-		rec.Source = &d.Source
+		rec.Source = new(d.Source)
 	}
 	switch root := d.Structure.Root; {
 	case root == nil:
@@ -370,10 +370,10 @@ func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *
 		}
 		s.claims.abandon(t.claim)
 	}
-	all := rec.Copies
-	for part := range slices.Chunk(all, copiesPerRecord) {
-		rec.Copies = part
-		entries = append(entries, log.Entry{Kind: log.KindDeliver, Meta: encode(rec), Body: d.Draft})
+	for part := range slices.Chunk(rec.Copies, copiesPerRecord) {
+		r := *rec
+		r.Copies = part
+		entries = append(entries, log.Entry{Kind: log.KindDeliver, Meta: encode(&r), Body: d.Draft, Decoded: &r})
 	}
 	delivering := len(entries)
 	for _, r := range p.after {

@@ -199,11 +199,23 @@ func DecodeDelivered(meta []byte) (Delivered, error) {
 	if err := decode(meta, &r); err != nil {
 		return Delivered{}, err
 	}
+	return r.delivered(), nil
+}
+
+// ReadDelivered is DecodeDelivered for a record that may have been decoded already.
+func ReadDelivered(rec log.Record) (Delivered, error) {
+	if r, ok := rec.Decoded.(*deliverRecord); ok {
+		return deliveredPart{ID: r.ID, LegSeq: r.LegSeq, Copies: r.Copies}.delivered(), nil
+	}
+	return DecodeDelivered(rec.Meta)
+}
+
+func (r deliveredPart) delivered() Delivered {
 	d := Delivered{ID: r.ID, LegSeq: r.LegSeq, Mailboxes: make([]mesh.MailboxID, len(r.Copies))}
 	for i, c := range r.Copies {
 		d.Mailboxes[i] = c.Mailbox
 	}
-	return d, nil
+	return d
 }
 
 // maxRecordElements is the longest list in a record. Applying a record with a longer one would stop the store.

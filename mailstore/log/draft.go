@@ -69,6 +69,13 @@ func (d *Draft) Write(p []byte) (int, error) {
 	return int(d.size - before), d.err
 }
 
+// Grow reserves memory for n more bytes, so that several writes need only one allocation.
+func (d *Draft) Grow(n int) {
+	if !d.spooled() && int64(len(d.mem)+n) <= d.l.opt.SpoolThreshold {
+		d.mem = slices.Grow(d.mem, n)
+	}
+}
+
 // WriteString implements io.StringWriter.
 func (d *Draft) WriteString(s string) (int, error) { return d.Write([]byte(s)) }
 

@@ -39,13 +39,18 @@ const patience = 2 * time.Millisecond
 // maxHeldBack is the number of pending AppendBehind calls that justifies a sync of their own.
 const maxHeldBack = 16
 
+// mayHold reports whether there are pending entries and all of them can wait. l.mu is held.
+func (l *Log) mayHold() bool {
+	n := len(l.pending)
+	return n > 0 && n < maxHeldBack && l.urgent == 0 && !l.closing && l.dead == nil && l.waiting <= lingerMaxBytes && l.room == nil
+}
+
 // hold waits while all pending entries are from AppendBehind.
 func (l *Log) hold() {
 	var timer *time.Timer
 	for {
 		l.mu.Lock()
-		n := len(l.pending)
-		now := n == 0 || n >= maxHeldBack || l.urgent > 0 || l.closing || l.dead != nil || l.waiting > lingerMaxBytes || l.room != nil
+		now := !l.mayHold()
 		l.mu.Unlock()
 		if now {
 			break
@@ -60,6 +65,26 @@ func (l *Log) hold() {
 			return
 		}
 	}
+}
+
+// Applying one small group at a time costs more in thread wakeups and cache misses than the work itself. Once groups have
+// followed each other closely for streamAfter, those that no client waits for are applied together, after applyDelay.
+const (
+	streamAfter = 20 * time.Millisecond
+	applyDelay  = 5 * time.Millisecond
+)
+
+// mayApplyLater notes that the group bs has been synced, and reports whether the applier may leave it for applyDelay.
+func (l *Log) mayApplyLater(bs []batch) bool {
+	w, now := &l.w, time.Now()
+	if now.Sub(w.lastSync) >= l.opt.Patience {
+		w.streamStart = now
+	}
+	w.lastSync = now
+	isAwaited := func(b batch) bool {
+		return b.urgent && slices.ContainsFunc(b.entries, func(e Entry) bool { return !e.ApplyLater })
+	}
+	return now.Sub(w.streamStart) >= streamAfter && !slices.ContainsFunc(bs, isAwaited)
 }
 
 func (l *Log) take() (bs []batch, waited int, mark uint64, marked, closing bool) {

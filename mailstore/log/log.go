@@ -67,6 +67,9 @@ type Record struct {
 	Ref      Ref
 	// Compacted means that the record was rewritten: it describes existing state, not a new event. Only Replay sets it.
 	Compacted bool
+	// Decoded is the value that Meta encodes, which saves decoding it. It is nil unless Options.Synced receives the
+	// record and its Entry had one.
+	Decoded any
 }
 
 // Entry is a record to be written.
@@ -74,6 +77,10 @@ type Entry struct {
 	Kind Kind
 	Meta []byte // at most MaxMeta bytes; Append takes ownership
 	Body *Draft // sealed, and used in no other entry; nil for none
+	// Decoded is passed on as Record.Decoded. It must not be modified after Append.
+	Decoded any
+	// ApplyLater means that the caller waits only for the sync, so the call of Options.Synced may be delayed briefly.
+	ApplyLater bool
 }
 
 // ErrDamaged is wrapped by every error that reports corrupt data on disk. The message names the file and offset.
@@ -292,12 +299,15 @@ func (l *Log) append(urgent bool, entries []Entry) *Ticket {
 			l.urgent++
 		}
 	}
+	isHeld := len(l.pending) > 1 && l.mayHold() // the writer has already been woken for the first
 	l.mu.Unlock()
 	if err != nil {
 		b.t.complete(err)
 		return b.t
 	}
-	poke(l.wake)
+	if !isHeld {
+		poke(l.wake)
+	}
 	return b.t
 }
 

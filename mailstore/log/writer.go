@@ -95,6 +95,8 @@ type writer struct {
 	prev uint64
 	last uint64 // number of the last log segment
 	buf  []byte
+
+	lastSync, streamStart time.Time // see mayApplyLater
 }
 
 // write is the writer goroutine. It writes the pending batches as one group, syncs once and completes their tickets.
@@ -180,7 +182,6 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 	if len(recs) > 0 {
 		w.prev = recs[len(recs)-1].Seq
 	}
-	complete(bs, nil)
 	l.mu.Lock()
 	var size, metas int64
 	for i := range bs {
@@ -194,6 +195,7 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 		}
 	}
 	l.release(size - metas)
+	isFirst := len(l.handed) == 0
 	if len(recs) > 0 {
 		l.handed = append(l.handed, recs)
 	}
@@ -205,7 +207,12 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 	s.SyncTime += took
 	s.SyncMax = max(s.SyncMax, took)
 	l.mu.Unlock()
-	poke(l.apply)
+	if !l.mayApplyLater(bs) {
+		poke(l.apply)
+	} else if isFirst {
+		time.AfterFunc(applyDelay, func() { poke(l.apply) })
+	}
+	complete(bs, nil) // last, because the scheduler runs the most recently woken goroutine first
 	if cap(w.buf) > maxGroupBytes+(1<<20) {
 		w.buf = nil
 	}
@@ -244,6 +251,7 @@ func (l *Log) encode(bs []batch, mark uint64) []Record {
 			}
 			r.encode(buf[at:], w.seed)
 			recs = append(recs, r.record(w.h.number, w.off+int64(at), e.Meta))
+			recs[len(recs)-1].Decoded = e.Decoded
 		}
 	}
 	g := group{count: uint32(count), length: int64(len(buf) - groupSize), first: w.prev + 1, prev: w.prev, mark: mark}
@@ -508,24 +516,18 @@ func (l *Log) end() {
 func (l *Log) runApplier() {
 	defer close(l.applied)
 	for {
-		if l.applySynced() {
-			continue
-		}
 		select {
 		case <-l.written:
-			l.mu.Lock()
-			empty := len(l.handed) == 0
-			l.mu.Unlock()
-			if empty {
-				return
-			}
+			l.applySynced()
+			return
 		case <-l.apply:
+			l.applySynced()
 		}
 	}
 }
 
-// applySynced calls Synced with the groups that are on disk, and reports whether there were any.
-func (l *Log) applySynced() bool {
+// applySynced calls Synced with the groups that are on disk.
+func (l *Log) applySynced() {
 	l.mu.Lock()
 	groups := l.handed
 	l.handed = nil
@@ -540,5 +542,4 @@ func (l *Log) applySynced() bool {
 		l.release(metas)
 		l.mu.Unlock()
 	}
-	return len(groups) > 0
 }

@@ -39,7 +39,8 @@ func ParseDate(value []byte) (t time.Time, ok bool) {
 	day, month, year := -1, time.Month(0), -1
 	clock, zone, haveClock, haveZone := time.Duration(0), 0, false, false
 	for _, tok := range tokens[:n] {
-		if parts := strings.Split(tok, "-"); len(parts) == 3 && month == 0 && day < 0 { // 2-Jan-2006
+		if month == 0 && day < 0 && strings.Count(tok, "-") == 2 { // 2-Jan-2006
+			parts := strings.Split(tok, "-")
 			day, month, year = number(parts[0]), monthOf(parts[1]), yearOf(parts[2])
 			continue
 		}

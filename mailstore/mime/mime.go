@@ -133,7 +133,7 @@ type Structure struct {
 // Parse parses a message of the given size in linear time. It reads r once, sequentially, and holds at most a header
 // block and a buffer in memory. All errors come from r.
 func Parse(r io.ReaderAt, size int64) (*Structure, error) {
-	w := walk{s: newScanner(r, size), out: &Structure{}, room: MaxText}
+	w := walk{s: newScanner(r, size), out: &Structure{}, room: MaxText, hdr: make([]byte, 0, min(max(size, 0), 1<<10))}
 	root := w.open(0, "text", "plain")
 	w.out.Root = root
 	if err := w.run(); err != nil {

@@ -227,11 +227,12 @@ func (l list) version() int { return l.Version }
 
 // read reads a JSON row. It returns the zero value if the row is missing, and on an error.
 func read[T interface{ version() int }](s *Store, key string) (T, error) {
-	var x, none T
+	var none T
 	b, err := s.row(key)
 	if err != nil || b == nil {
 		return none, err
 	}
+	var x T // not before, because it is allocated on the heap
 	if err := json.Unmarshal(b, &x); err != nil {
 		return none, fmt.Errorf("%w: %s: %w", ErrUnreadable, key, err)
 	}

@@ -154,11 +154,12 @@ func toldKey(m mesh.MailboxID) string    { return prefix(m) + "told/" }
 func sentKey(m mesh.MailboxID) string    { return prefix(m) + "sent/" }
 
 // Get returns a user's settings.
-func (s *Store) Get(m mesh.MailboxID) (r Rules, err error) {
+func (s *Store) Get(m mesh.MailboxID) (Rules, error) {
 	b, err := s.row(setKey(m))
 	if err != nil || b == nil {
-		return r, err
+		return Rules{}, err
 	}
+	var r Rules
 	if err := cbor.Unmarshal(b, &r); err != nil {
 		return Rules{}, fmt.Errorf("%w: mailbox %s: %w", ErrUnreadable, m, err)
 	}

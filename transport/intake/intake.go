@@ -118,7 +118,12 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 	}
 	env.EntryNode, env.EntryTime = in.d.Node, in.d.Now().UTC()
 
-	head, rest, err := readHeader(body)
+	buf, ok := in.buffers.Get().(*[copySize]byte)
+	if !ok {
+		buf = new([copySize]byte)
+	}
+	defer in.buffers.Put(buf)
+	head, bodyStart, rest, err := readHeader(body, buf[:0])
 	if err != nil {
 		return "", err
 	}
@@ -138,8 +143,8 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 	}
 	draft := in.d.NewDraft()
 	defer func() { draft.Discard() }() // a closure, because draft may be replaced below
-	trace := in.authResults(env) + in.trace(env, rcpts)
-	if err := in.write(draft, trace, head, rest); err != nil {
+	trace := in.appendTrace(append(make([]byte, 0, 256), in.authResults(env)...), env, rcpts)
+	if err := write(draft, buf[:], rest, trace, head, bodyStart); err != nil {
 		return "", err
 	}
 	if err := draft.Seal(ctx); err != nil {
@@ -218,34 +223,20 @@ func (in *Intake) parse(ctx context.Context, draft *log.Draft) (*mime.Structure,
 // copySize is the size of the copy buffer. It matches smtpd's read buffer, so a larger one would only cost memory.
 const copySize = 32 << 10
 
-// write assembles the message in draft. It pools buffers, because most messages are smaller than the buffer that
-// io.Copy would allocate.
-func (in *Intake) write(draft *log.Draft, trace string, head []byte, rest io.Reader) error {
-	if _, err := io.WriteString(draft, trace); err != nil {
-		return err
+// write assembles the message in draft from parts and rest. It copies rest through buf, which the parts may share.
+func write(draft *log.Draft, buf []byte, rest io.Reader, parts ...[]byte) error {
+	size := 0
+	for _, p := range parts {
+		size += len(p)
 	}
-	if _, err := draft.Write(head); err != nil {
-		return err
-	}
-	b, ok := in.buffers.Get().(*[copySize]byte)
-	if !ok {
-		b = new([copySize]byte)
-	}
-	defer in.buffers.Put(b)
-	for {
-		n, err := rest.Read(b[:])
-		if n > 0 {
-			if _, err := draft.Write(b[:n]); err != nil {
-				return err
-			}
-		}
-		switch {
-		case err == io.EOF:
-			return nil
-		case err != nil:
+	draft.Grow(size)
+	for _, p := range parts {
+		if _, err := draft.Write(p); err != nil {
 			return err
 		}
 	}
+	_, err := io.CopyBuffer(draft, rest, buf)
+	return err
 }
 
 // prepend returns a sealed copy of a draft with header lines prepended.
@@ -271,10 +262,9 @@ func (in *Intake) prepend(ctx context.Context, old *log.Draft, lines []string) (
 // errHeader rejects a header that is too large to process.
 var errHeader = transport.Faultf(552, "5.3.4", "The message header is larger than %d bytes", mime.MaxHeaderSize)
 
-// readHeader returns the header, including its empty line, and a reader for the rest. A message without an empty line
-// is all header.
-func readHeader(body io.Reader) (head []byte, rest io.Reader, err error) {
-	buf := make([]byte, 0, 4096)
+// readHeader appends to the empty buf until it has the header. It returns the header, including its empty line, the
+// bytes that it read beyond that, and a reader for the rest. A message without an empty line is all header.
+func readHeader(body io.Reader, buf []byte) (head, bodyStart []byte, rest io.Reader, err error) {
 	seen := 0
 	for {
 		if len(buf) == cap(buf) {
@@ -283,22 +273,22 @@ func readHeader(body io.Reader) (head []byte, rest io.Reader, err error) {
 		n, err := body.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		if bytes.HasPrefix(buf, []byte("\r\n")) {
-			return buf[:2], io.MultiReader(bytes.NewReader(buf[2:]), remainder{body, err}), nil
+			return buf[:2], buf[2:], remainder{body, err}, nil
 		}
 		if i := bytes.Index(buf[max(0, seen-3):], []byte("\r\n\r\n")); i >= 0 {
 			end := max(0, seen-3) + i + 4
-			return buf[:end], io.MultiReader(bytes.NewReader(buf[end:]), remainder{body, err}), nil
+			return buf[:end], buf[end:], remainder{body, err}, nil
 		}
 		seen = len(buf)
 		if err == io.EOF {
-			return buf, bytes.NewReader(nil), nil
+			return buf, nil, remainder{body, err}, nil
 		}
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, nil, err
 		}
 		if len(buf) > mime.MaxHeaderSize {
 			drain(body)
-			return nil, nil, errHeader
+			return nil, nil, nil, errHeader
 		}
 	}
 }
@@ -345,7 +335,8 @@ func (in *Intake) checkLoop(head []byte) *transport.Fault {
 func removeFields(head []byte, removes func(*mime.Field) bool) []byte {
 	var out []byte
 	last := 0
-	for f := range mime.Fields(head) {
+	var f mime.Field // declared once, because it escapes to the heap
+	for f = range mime.Fields(head) {
 		if removes(&f) {
 			out = append(out, head[last:f.Start]...)
 			last = f.End
@@ -427,31 +418,32 @@ func (in *Intake) authResults(env *transport.Envelope) string {
 	return "Authentication-Results: " + in.d.Host() + "; auth=pass\r\n"
 }
 
-// trace returns this hop's Received field (RFC 5321 section 4.4, RFC 3848).
-func (in *Intake) trace(env *transport.Envelope, rcpts []transport.Recipient) string {
-	var b strings.Builder
-	helo := env.Helo
-	if helo == "" {
-		helo = "unknown"
+// appendTrace appends this hop's Received field (RFC 5321 section 4.4, RFC 3848).
+func (in *Intake) appendTrace(b []byte, env *transport.Envelope, rcpts []transport.Recipient) []byte {
+	add := func(texts ...string) {
+		for _, text := range texts {
+			b = append(b, text...)
+		}
 	}
-	fmt.Fprintf(&b, "Received: from %s", helo)
+	add("Received: from ", cmp.Or(env.Helo, "unknown"))
 	if env.ClientAddr != "" {
 		literal := env.ClientAddr
 		if strings.Contains(literal, ":") {
 			literal = "IPv6:" + literal // RFC 5321 section 4.1.3
 		}
 		if env.ClientName != "" {
-			fmt.Fprintf(&b, " (%s [%s])", env.ClientName, literal)
+			add(" (", env.ClientName, " [", literal, "])")
 		} else {
-			fmt.Fprintf(&b, " ([%s])", literal)
+			add(" ([", literal, "])")
 		}
 	}
-	fmt.Fprintf(&b, "\r\n\tby %s with %s id %s", in.d.Host(), protocol(env), hex.EncodeToString(env.ID[:8]))
+	add("\r\n\tby ", in.d.Host(), " with ", protocol(env), " id ")
+	b = hex.AppendEncode(b, env.ID[:8])
 	if len(rcpts) == 1 && rcpts[0].Path().IsASCII() { // listing more would disclose the recipients to each other
-		fmt.Fprintf(&b, "\r\n\tfor <%s>", rcpts[0].Address)
+		add("\r\n\tfor <", rcpts[0].Address, ">")
 	}
-	fmt.Fprintf(&b, ";\r\n\t%s\r\n", env.EntryTime.Format(dateLayout))
-	return b.String()
+	add(";\r\n\t")
+	return append(env.EntryTime.AppendFormat(b, dateLayout), "\r\n"...)
 }
 
 // protocol returns the "with" keyword (RFC 3848, RFC 6531 section 4.3).

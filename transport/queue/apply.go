@@ -27,7 +27,8 @@ type edited struct {
 
 // Apply implements journal.Engine.
 func (q *Queue) Apply(rec log.Record, b *kv.Batch, live bool) error {
-	e := &edit{q: q, b: b, seq: rec.Seq, rows: map[legID]*edited{}, seen: map[string]*seenRow{}}
+	defer clear(q.edited)
+	e := &edit{q: q, b: b, seq: rec.Seq, rows: q.edited, seen: map[string]*seenRow{}}
 	q.mu.Lock()
 	if err := q.load(); err != nil {
 		q.mu.Unlock()
@@ -38,7 +39,7 @@ func (q *Queue) Apply(rec log.Record, b *kv.Batch, live bool) error {
 	switch rec.Kind {
 	case log.KindAccept:
 		var meta *acceptMeta
-		if meta, err = q.takeUnapplied(rec); err == nil {
+		if meta, err = acceptMetaOf(rec); err == nil {
 			err = e.accept(rec, meta)
 			e.commit(live, meta, nil)
 		}
@@ -51,7 +52,7 @@ func (q *Queue) Apply(rec log.Record, b *kv.Batch, live bool) error {
 		}
 	case log.KindDeliver:
 		var d Delivered
-		if d, err = q.d.Decode(rec.Meta); err == nil && d.LegSeq != 0 {
+		if d, err = q.d.Decode(rec); err == nil && d.LegSeq != 0 {
 			err = e.deliver(&d)
 			e.commit(live, nil, nil)
 		}
@@ -62,15 +63,11 @@ func (q *Queue) Apply(rec log.Record, b *kv.Batch, live bool) error {
 	return nil
 }
 
-func (q *Queue) takeUnapplied(rec log.Record) (*acceptMeta, error) {
-	q.mu.Lock()
-	m := q.unapplied[rec.Seq]
-	delete(q.unapplied, rec.Seq)
-	q.mu.Unlock()
-	if m != nil {
+func acceptMetaOf(rec log.Record) (*acceptMeta, error) {
+	if m, ok := rec.Decoded.(*acceptMeta); ok {
 		return m, nil
 	}
-	m = new(acceptMeta)
+	m := new(acceptMeta)
 	return m, decMode.Unmarshal(rec.Meta, m)
 }
 
@@ -217,6 +214,7 @@ func (e *edit) accept(rec log.Record, m *acceptMeta) error {
 	if len(msg.Dests) == 0 {
 		return nil
 	}
+	e.rows[legID{msg.Dests[0], rec.Seq}].row.isOnlyLeg = len(msg.Dests) == 1
 	return e.putMsg(rec.Seq, &msg)
 }
 
@@ -290,6 +288,7 @@ func (e *edit) leg(m *legMeta, live bool) error {
 
 // move adds a recipient to the same message's leg for another destination.
 func (e *edit) move(from *row, x rcpt, seq uint64, to transport.Destination) error {
+	from.isOnlyLeg = false
 	name := legID{to, seq}
 	r, err := e.row(name)
 	if err != nil {
@@ -381,7 +380,9 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 		if live && meta != nil && meta.Routes != q.routes && now.Waiting > 0 {
 			q.rerouteSoonLocked(n) // routes changed between routing and now
 		}
-		if x.had && gone || !x.had && e.seq != n.seq {
+		if x.had && gone && x.row.isOnlyLeg {
+			e.b.Delete(msgKey(n.seq))
+		} else if x.had && gone || !x.had && e.seq != n.seq {
 			e.relink(n, gone)
 		}
 	}

@@ -477,7 +477,7 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		entries = append(entries, log.Entry{Kind: log.KindAccept, Meta: b, Body: draft})
+		entries = append(entries, log.Entry{Kind: log.KindAccept, Meta: b, Body: draft, Decoded: am})
 		accepts = append(accepts, am)
 	}
 	if entries[0].Meta, err = encMode.Marshal(&legMeta{V: version, Seq: n.seq, Dest: n.dest, Stamp: now, Changes: cs}); err != nil {
@@ -489,13 +489,12 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 	events := q.mailLogEvents(n, r, now.Q, cs) // before the record changes r
 	q.mu.Lock()
 	q.busy[n]++
+	for _, am := range accepts {
+		am.Routes = q.routes // rerouting runs on this goroutine, so only after this is applied
+	}
 	t := q.j.Append(entries...)
 	q.lastAccept = t
-	for i, am := range accepts {
-		am.Routes = q.routes // rerouting runs on this goroutine, so only after this is applied
-		q.unapplied[t.First()+1+uint64(i)] = am
-	}
-	q.trackRecord(pendingRecord{n: n, t: t, accepts: acceptSeqs(t, len(accepts))})
+	q.trackRecord(pendingRecord{n: n, t: t})
 	q.mu.Unlock()
 	for _, e := range events {
 		q.d.Event(e)

@@ -3,7 +3,6 @@ package queue
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"posthouse/mailstore/journal"
@@ -18,8 +17,7 @@ type pendingRecord struct {
 	t *journal.Ticket
 	// retry is the group of a LEG record that must be appended again after a rejection, because it holds the results of
 	// an attempt. If nil, the record is undone instead.
-	retry   []log.Entry
-	accepts []uint64 // sequence numbers of the ACCEPT records in the group
+	retry []log.Entry
 }
 
 // recordRetry is the delay before a record that a full disk rejected is appended again.
@@ -104,12 +102,6 @@ func (q *Queue) retryRecords() {
 func (q *Queue) undoRecord(u pendingRecord) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, seq := range u.accepts {
-		delete(q.unapplied, seq)
-	}
-	if u.n == (legID{}) {
-		return
-	}
 	if q.busy[u.n]--; q.busy[u.n] <= 0 {
 		delete(q.busy, u.n)
 		q.legIdle(u.n)
@@ -140,13 +132,4 @@ func (q *Queue) waitFor(ctx context.Context, wake <-chan struct{}) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-}
-
-// acceptSeqs returns the sequence numbers of the n records that follow a ticket's first.
-func acceptSeqs(t *journal.Ticket, n int) []uint64 {
-	out := make([]uint64, 0, n)
-	for i := range n {
-		out = append(out, t.First()+1+uint64(i))
-	}
-	return slices.Clip(out)
 }

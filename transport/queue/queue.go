@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -62,8 +63,8 @@ type Deps struct {
 	// GiveBack reports whether this gateway cannot send, so that Reroute returns the unsent messages of other nodes to
 	// their origins. Optional.
 	GiveBack func() bool
-	// Decode decodes the meta of a KindDeliver record (mailstore.DecodeDelivered).
-	Decode func(meta []byte) (Delivered, error)
+	// Decode reads a KindDeliver record (mailstore.ReadDelivered).
+	Decode func(log.Record) (Delivered, error)
 	// Host returns this node's host name, and Postmaster the sender address, for reports.
 	Host       func() string
 	Postmaster func() string
@@ -110,7 +111,7 @@ type Event struct {
 type ID uint64
 
 // String returns the ID in decimal.
-func (i ID) String() string { return fmt.Sprintf("%d", uint64(i)) }
+func (i ID) String() string { return strconv.FormatUint(uint64(i), 10) }
 
 // Message is a message to be accepted.
 type Message struct {
@@ -143,19 +144,20 @@ type Queue struct {
 	maintenance chan struct{} // wakes maintain
 	rnd         *lockedRand   // jitter
 
+	edited map[legID]*edited // used only by Apply, which reuses it for each record
+
 	mu           sync.Mutex
 	loaded       bool
 	clock        clock
 	savedClock   time.Duration // queue time last stored in the view
 	dests        map[transport.Destination]*dest
-	toCheck      []*dest                // destinations for Run to examine
-	timers       timers                 // of dests
-	running      int                    // running carries to external domains
-	retrying     int                    // those of running whose domain failed last time
-	unapplied    map[uint64]*acceptMeta // appended, not yet applied
-	lastRows     map[legID]*row         // rows of the last applied record; nil if deleted
-	busy         map[legID]int          // LEG records appended, not yet applied
-	reportsDue   map[legID]struct{}     // legs with a report due
+	toCheck      []*dest            // destinations for Run to examine
+	timers       timers             // of dests
+	running      int                // running carries to external domains
+	retrying     int                // those of running whose domain failed last time
+	lastRows     map[legID]*row     // rows of the last applied record; nil if deleted
+	busy         map[legID]int      // LEG records appended, not yet applied
+	reportsDue   map[legID]struct{} // legs with a report due
 	quarantined  quarantineIndex
 	routes       uint64                             // number of route changes; see Reroute
 	rerouteDue   bool                               // maintain must reroute all legs
@@ -185,7 +187,7 @@ func New(j *journal.Journal, d Deps) *Queue {
 		j: j, d: d, policy: d.Policy.withDefaults(),
 		kick: make(chan struct{}, 1), maintenance: make(chan struct{}, 1), recordAdded: make(chan struct{}, 1),
 		rnd:   &lockedRand{r: d.Rand},
-		dests: map[transport.Destination]*dest{}, unapplied: map[uint64]*acceptMeta{}, lastRows: map[legID]*row{},
+		dests: map[transport.Destination]*dest{}, edited: map[legID]*edited{}, lastRows: map[legID]*row{},
 		quarantined: quarantineIndex{},
 		busy:        map[legID]int{}, reportsDue: map[legID]struct{}{}, toReroute: map[legID]struct{}{},
 		toReoffer: map[transport.Destination]struct{}{},
@@ -300,9 +302,8 @@ func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle,
 	if err != nil {
 		return nil, fmt.Errorf("accept message: %w", err)
 	}
-	t := q.j.Append(log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body})
-	q.unapplied[t.First()], q.lastAccept = &meta, t
-	q.trackRecord(pendingRecord{t: t, accepts: []uint64{t.First()}})
+	t := q.j.Append(log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body, Decoded: &meta, ApplyLater: meta.OfferedBy == 0})
+	q.lastAccept = t
 	return t, nil
 }
 

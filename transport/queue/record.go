@@ -80,7 +80,8 @@ type row struct {
 	// Original is transport.Envelope.Original.
 	Original transport.MessageID `cbor:"11,keyasint,omitzero"`
 
-	more int // continuation rows in the view
+	more      int  // continuation rows in the view
+	isOnlyLeg bool // the message is known to have no other leg; false in a row that was read from the view
 }
 
 // clone returns a copy that shares no mutable data.

@@ -129,7 +129,7 @@ func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan stru
 			}
 		}
 	}
-	ref := r.Ref
+	ref, size := r.Ref, r.Size
 	q.mu.Unlock()
 	if meta == nil {
 		if meta, err = q.readMeta(ref); err != nil {
@@ -138,7 +138,7 @@ func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan stru
 		}
 	}
 	out.Envelope = meta.Envelope
-	out.Body = &Stored{Body: q.j.Body(ref), ref: ref, structure: meta.Structure}
+	out.Body = &Stored{Body: q.j.BodyOfSize(ref, size), ref: ref, structure: meta.Structure}
 	return out, nil, 0, nil
 }
 

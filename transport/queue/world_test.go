@@ -149,9 +149,9 @@ func (w *world) deps() Deps {
 		Member:   func(n mesh.NodeID) bool { w.mu.Lock(); defer w.mu.Unlock(); return w.members[n] },
 		Lost:     func(n mesh.NodeID) bool { w.mu.Lock(); defer w.mu.Unlock(); return !w.members[n] },
 		GiveBack: w.offline.Load,
-		Decode: func(meta []byte) (d Delivered, err error) {
+		Decode: func(rec log.Record) (d Delivered, err error) {
 			var m deliverMeta
-			err = cbor.Unmarshal(meta, &m)
+			err = cbor.Unmarshal(rec.Meta, &m)
 			return Delivered(m), err
 		},
 		Host:       func() string { return "praha.ours.example" },
@@ -312,8 +312,8 @@ func (w *world) left() string {
 			fmt.Fprintf(&b, "%s: %d rows %+v; ", k, d.rows, d.counts)
 		}
 	}
-	if len(w.q.busy)+len(w.q.reportsDue)+len(w.q.unapplied) > 0 {
-		fmt.Fprintf(&b, "busy %v owed %v fresh %d", w.q.busy, w.q.reportsDue, len(w.q.unapplied))
+	if len(w.q.busy)+len(w.q.reportsDue) > 0 {
+		fmt.Fprintf(&b, "busy %v owed %v", w.q.busy, w.q.reportsDue)
 	}
 	return b.String()
 }

@@ -297,7 +297,7 @@ func (n *node) start() {
 		Lost:       func(g mesh.NodeID) bool { n.w.mu.Lock(); defer n.w.mu.Unlock(); return g == n.w.lost },
 		Resolve:    func(*transport.Envelope, string) []transport.Bundle { return nil },
 		Member:     func(m mesh.NodeID) bool { return n.w.nodes[m] != nil },
-		Decode:     func([]byte) (queue.Delivered, error) { return queue.Delivered{}, nil },
+		Decode:     func(log.Record) (queue.Delivered, error) { return queue.Delivered{}, nil },
 		Host:       func() string { return name(n.id) },
 		Postmaster: func() string { return "postmaster@ours.example" },
 	}

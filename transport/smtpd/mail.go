@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"time"
 
 	"posthouse/mesh"
@@ -238,8 +239,9 @@ func (s *session) verdict(t *text, queued string, err error) {
 	} else {
 		s.accepted++
 		s.idleCommands, s.bad, s.refused, s.outOfSequence = 0, 0, 0, 0
-		s.srv.deps.Logger.Info("message accepted", "session", s.ID, "msg_id", queued, "client", s.Remote.String(),
-			"from", clean(s.From.String()), "rcpts", len(s.rcpts), "size", t.size, "tls", s.TLS != "")
+		s.srv.deps.Logger.LogAttrs(s.ctx, slog.LevelInfo, "message accepted", slog.Any("session", s.ID), slog.String("msg_id", queued),
+			slog.String("client", s.Remote.String()), slog.String("from", clean(s.From.String())), slog.Int("rcpts", len(s.rcpts)),
+			slog.Int64("size", t.size), slog.Bool("tls", s.TLS != ""))
 		s.w.reply(250, "2.0.0", "Queued as "+publicText(queued, false))
 	}
 	s.reset()

@@ -1,6 +1,7 @@
 package localstore
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal"
+	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -19,8 +21,8 @@ import (
 // stopped node: how the queue reads the mail store's records, and where a gateway sends mail for an external address.
 func RegisterQueue(j *journal.Journal, d queue.Deps) *queue.Queue {
 	d.Domain = route.ToDomain
-	d.Decode = func(meta []byte) (queue.Delivered, error) {
-		x, err := mailstore.DecodeDelivered(meta)
+	d.Decode = func(rec log.Record) (queue.Delivered, error) {
+		x, err := mailstore.ReadDelivered(rec)
 		return queue.Delivered{ID: x.ID, LegSeq: x.LegSeq, Mailboxes: x.Mailboxes}, err
 	}
 	return queue.New(j, d)
@@ -83,6 +85,7 @@ func (l MailLog) Record(e queue.Event) {
 			l.History.Add(tracking.FailedForwardStep(step, e.Original))
 		}
 	}
-	l.Log.Info(e.What, "msg_id", e.ID.String(), "queue", e.Queue.String(), "dest", e.Dest.String(), "rcpt", e.Recipient,
-		"code", e.Result.Code, "text", e.Result.Text, "by", e.Result.By, "waited", e.Waited.Round(time.Millisecond).String())
+	l.Log.LogAttrs(context.Background(), slog.LevelInfo, e.What, slog.String("msg_id", e.ID.String()), slog.String("queue", e.Queue.String()),
+		slog.String("dest", e.Dest.String()), slog.String("rcpt", e.Recipient), slog.Int("code", e.Result.Code),
+		slog.String("text", e.Result.Text), slog.String("by", e.Result.By), slog.String("waited", e.Waited.Round(time.Millisecond).String()))
 }
