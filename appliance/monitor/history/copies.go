@@ -139,7 +139,8 @@ func (s *Service) copyAll(ctx context.Context) (time.Duration, error) {
 		}
 		until[office.ID] = max(until[office.ID], office.Admitted.Std().Add(-time.Minute).Unix())
 		if office.ID != self {
-			calls.Go(func() { batches[i] = s.fetch(ctx, office.ID, sources, until[office.ID]) })
+			since := until[office.ID] // not in the goroutine, because the loop still writes to the map
+			calls.Go(func() { batches[i] = s.fetch(ctx, office.ID, sources, since) })
 		}
 	}
 	calls.Wait()
