@@ -26,6 +26,7 @@ type raftInstance struct {
 	stores  *stores
 	streams *streams
 	trans   *guarded
+	sparse  *sparseHeartbeats // wraps trans
 	raft    *raft.Raft
 
 	notify    chan bool // Raft blocks until it is read
@@ -85,6 +86,7 @@ func (e *Election) open() (*raftInstance, error) {
 		Logger:                  newHclog(e.log),
 		MsgpackUseNewTimeFormat: true}) // must never change: nodes with different settings cannot communicate
 	l.trans = newGuarded(inner, e.d.Trusted, e.mayLead)
+	l.sparse = &sparseHeartbeats{guarded: l.trans, l: l, followers: map[raft.ServerID]lastAppend{}}
 	return l, nil
 }
 
@@ -131,7 +133,7 @@ func (l *raftInstance) restore() error {
 
 // start runs Raft on what open prepared.
 func (l *raftInstance) start() error {
-	r, err := raft.NewRaft(l.e.raftConfig(l), &fsm{l}, l.stores.log, l.stores.stable, l.stores.snapshots, l.trans)
+	r, err := raft.NewRaft(l.e.raftConfig(l), &fsm{l}, l.stores.log, l.stores.stable, l.stores.snapshots, l.sparse)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", err)
 	}
@@ -176,6 +178,7 @@ func (l *raftInstance) standAtOnce() {
 
 // attend drains Raft's channels and wakes Run when something has changed.
 func (l *raftInstance) attend() {
+	var graceEnds <-chan time.Time // when State stops reporting a master that Raft has given up
 	for {
 		select {
 		case leads := <-l.notify:
@@ -183,6 +186,11 @@ func (l *raftInstance) attend() {
 				l.kickBarrier()
 			}
 		case <-l.observe:
+			graceEnds = nil
+			if left := time.Until(l.raft.LastContact().Add(l.e.cfg.nonVoterGrace())); left > 0 && !l.leads() {
+				graceEnds = time.After(left)
+			}
+		case <-graceEnds:
 		case <-l.quit:
 			return
 		}

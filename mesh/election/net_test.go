@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"posthouse/mesh"
 )
 
@@ -19,6 +21,9 @@ type simNet struct {
 	hosts map[mesh.NodeID]*simHost
 	cuts  map[[2]mesh.NodeID]bool
 	lines map[*simLine]struct{}
+
+	writes map[[2]mesh.NodeID]int // Raft's requests and replies between two nodes
+	older  map[mesh.NodeID]bool   // nodes that reply as a version without HasGrace does
 }
 
 const (
@@ -46,7 +51,8 @@ type simLine struct {
 }
 
 func newSimNet() *simNet {
-	return &simNet{hosts: map[mesh.NodeID]*simHost{}, cuts: map[[2]mesh.NodeID]bool{}, lines: map[*simLine]struct{}{}}
+	return &simNet{hosts: map[mesh.NodeID]*simHost{}, cuts: map[[2]mesh.NodeID]bool{}, lines: map[*simLine]struct{}{},
+		writes: map[[2]mesh.NodeID]int{}, older: map[mesh.NodeID]bool{}}
 }
 
 func pair(a, b mesh.NodeID) [2]mesh.NodeID { return [2]mesh.NodeID{min(a, b), max(a, b)} }
@@ -142,9 +148,13 @@ func (h *simHost) Forward(ctx context.Context, to mesh.NodeID, req []byte) ([]by
 		return nil, err
 	}
 	h.net.mu.Lock()
-	e := h.net.hosts[to].e
+	e, isOlder := h.net.hosts[to].e, h.net.older[to]
 	h.net.mu.Unlock()
 	rep := e.HandleForward(h.id, req)
+	if r := (reply{}); isOlder && cbor.Unmarshal(rep, &r) == nil {
+		r.HasGrace = false
+		rep, _ = cbor.Marshal(r)
+	}
 	return rep, h.cross(ctx, to)
 }
 
@@ -250,6 +260,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 	}
 	c.net.mu.Lock()
 	dead := c.line.dead
+	c.net.writes[c.line.key]++
 	c.net.mu.Unlock()
 	if dead {
 		return len(b), nil

@@ -51,6 +51,8 @@ type reply struct {
 	Text   string `cbor:"2,keyasint,omitempty"`
 	Index  uint64 `cbor:"3,keyasint,omitempty"`
 	Result []byte `cbor:"4,keyasint,omitempty"`
+	// HasGrace, in a reply to askStatus, declares that the node applies Config.nonVoterGrace. Older versions do not.
+	HasGrace bool `cbor:"5,keyasint,omitempty"`
 }
 
 const (
@@ -210,7 +212,7 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 		if q.Last > 0 && l.trans.mute.Load() && l.raft.LastIndex() >= q.Last {
 			e.later(func() { e.caughtUp(l) })
 		}
-		return reply{Code: replyOK, Index: l.raft.AppliedIndex()}
+		return reply{Code: replyOK, Index: l.raft.AppliedIndex(), HasGrace: true}
 	case askPropose, askCurrent:
 		ctx, cancel := context.WithTimeout(context.Background(), forwardTime) // the peer gives up after this time too
 		defer cancel()
@@ -301,6 +303,7 @@ func (e *Election) ask(ctx context.Context, id mesh.NodeID, l *raftInstance) Con
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
 	r, err := e.forward(ctx, id, request{Kind: askStatus, Last: l.raft.LastIndex()})
+	l.sparse.setGrace(id, err == nil && r.HasGrace)
 	if err != nil || r.Code != replyOK {
 		return Contact{ID: id}
 	}
@@ -361,6 +364,7 @@ func (e *Election) noMaster() error {
 func (e *Election) State() State {
 	e.mu.Lock()
 	l, rec, stopped, damaged, apart := e.instance, e.rec, e.stopped, e.damaged, time.Since(e.apart) < apartFor
+	lastMaster, lastAuthority := e.last.Master, e.last.Authority
 	e.mu.Unlock()
 	s := State{Self: e.cfg.Self, Cause: stopped, Damaged: damaged, Forked: slices.Clone(rec.Forked), Lineages: slices.Clone(rec.Chain),
 		Role: mesh.RoleMember, Apart: apart,
@@ -398,6 +402,9 @@ func (e *Election) State() State {
 		}
 	}
 	s.Needs = len(s.Voters)/2 + 1
+	if s.Master == 0 && s.Role == mesh.RoleMember && s.Authority == lastAuthority && time.Since(s.Contact) < e.cfg.nonVoterGrace() {
+		s.Master = lastMaster // Raft's timeout is meant for the voters' rate of heartbeats
+	}
 	if l.raft.State() == raft.Leader {
 		s.Master, s.Role, s.Contact = e.cfg.Self, mesh.RoleMaster, time.Now()
 	} else if s.Master == e.cfg.Self {
