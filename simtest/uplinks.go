@@ -45,11 +45,13 @@ func (p *Plan) fits() int {
 
 // Measured with one large message between two idle offices, at 64 kbit/s to 2 Mbit/s, mail gets 1.13 to 1.23 of an
 // uplink, because compression removes the quarter that base64 adds. idleTraffic is what the master sends to each further
-// office, in bits per second, and messageCost is the overhead per message in bytes.
+// voter, in bits per second, and messageCost is the overhead per message in bytes.
 const (
 	uplinkShare      = 1.1
 	uplinkOffices    = 2 // offices whose idle traffic uplinkShare already includes
 	idleTraffic      = 7500
+	nonVoterTraffic  = 2500 // replaces idleTraffic for the offices beyond maxVoters
+	maxVoters        = 5
 	uplinkLeast      = 0.5 // share of the line that remains, however much the mesh needs
 	messageCost      = 1000
 	sharedLineFactor = 1.5 // slowdown from concurrent transfers and retransmissions
@@ -127,6 +129,7 @@ func transferTime(bytes int64, bitsPerSecond float64) time.Duration {
 
 // mailBandwidth returns the part of an uplink that is available to mail, in bits per second.
 func mailBandwidth(bandwidth int64, offices int) float64 {
-	left := float64(bandwidth - idleTraffic*int64(offices-uplinkOffices))
+	voters := min(offices, maxVoters)
+	left := float64(bandwidth - idleTraffic*int64(voters-uplinkOffices) - nonVoterTraffic*int64(offices-voters))
 	return uplinkShare * max(uplinkLeast*float64(bandwidth), left)
 }
