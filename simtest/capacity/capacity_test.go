@@ -59,7 +59,7 @@ func TestADayOfFiveHundredOffices(t *testing.T) {
 		Cut: 24 * time.Hour, Seed: 1}
 	began := time.Now()
 	a := c.Answer()
-	t.Logf("%d messages in %v: %+v", a.Simulated.Messages, time.Since(began).Round(time.Millisecond), a)
+	t.Logf("%d messages in %v: %+v", a.Simulated.Messages, time.Since(began).Round(time.Millisecond), a.Simulated)
 	if a.Thinned {
 		t.Error("it was thinned")
 	}

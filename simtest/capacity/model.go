@@ -1,9 +1,9 @@
-// Package capacity estimates how much mail a mesh can handle. It combines queueing theory with a
-// message-level model that simulates neither packets nor nodes, and so scales to days of traffic
-// and hundreds of offices.
+// Package capacity estimates what mail and its copies need of the offices' lines and disks. It combines
+// mean flows and queueing theory with a message-level model that simulates neither packets nor nodes,
+// and so scales to days of traffic and hundreds of offices.
 //
 // It performs no I/O, and the same seed produces the same run. See simtest/DESIGN.md for the limits
-// of the model. The posthouse-sim capacity command uses it.
+// of the model. The commands capacity and what-if of posthouse-sim use it.
 package capacity
 
 import (
@@ -109,7 +109,7 @@ func (m Model) Run() Outcome {
 			e.at = to + reconnect.Seconds()
 			heap.Push(&q, e)
 		}
-		out.Waiting, out.Bytes = len(held), float64(len(held))*(m.Size+512)
+		out.Waiting, out.Bytes = len(held), float64(len(held))*(m.Size+recordBytes)
 	}
 	for len(q) > 0 || len(held) > 0 && !healed {
 		if !healed && (len(q) == 0 || q[0].at >= to) {

@@ -1,7 +1,8 @@
 package capacity
 
 import (
-	"math"
+	"fmt"
+	"slices"
 	"time"
 )
 
@@ -10,7 +11,7 @@ import (
 func WaitMD1(rate float64, service time.Duration) time.Duration {
 	load := rate * service.Seconds()
 	if load >= 1 {
-		return math.MaxInt64
+		return Never
 	}
 	return seconds(load * service.Seconds() / (2 * (1 - load)))
 }
@@ -23,7 +24,7 @@ func Drain(cut time.Duration, coming float64, service time.Duration) time.Durati
 	}
 	going := 1 / service.Seconds()
 	if coming >= going {
-		return math.MaxInt64
+		return Never
 	}
 	return seconds(coming * cut.Seconds() / (going - coming))
 }
@@ -44,9 +45,27 @@ type Company struct {
 	Latency   time.Duration // one way
 	Cut       time.Duration
 	Seed      uint64
+	GroupMail float64 // messages per day to a group of all users
+	Replicas  bool
+	Archive   bool
+	Backups   bool // stored at the first office
 }
 
-// Answer is the capacity estimate for a Company.
+// mesh returns the company with the default roles: three master candidates, and branch-only offices after them.
+func (c Company) mesh() Mesh {
+	m := Mesh{Daily: float64(c.Offices*c.People) * c.Mail, Size: c.Size, Inside: c.Inside, Outside: c.Outside, Incoming: c.Outside,
+		Groups:    []Group{{c.GroupMail, slices.Repeat([]float64{float64(c.People)}, c.Offices)}},
+		IsWorkday: true, Replicas: c.Replicas, Archive: c.Archive}
+	for i := range c.Offices {
+		m.Offices = append(m.Offices, Office{Name: fmt.Sprint("office ", i+1), Users: c.People, Bandwidth: c.Bandwidth, BranchOnly: i >= 3})
+	}
+	if c.Backups {
+		m.Backups = m.Offices[0].Name
+	}
+	return m
+}
+
+// Answer is the capacity estimate for a Company. Figures about one office are for the last, which has no special role.
 type Answer struct {
 	Daily       float64       // messages sent per day in the company
 	Busy        float64       // total messages per second between offices in the peak hour
@@ -60,6 +79,8 @@ type Answer struct {
 	MasterDaily float64       // bytes of Internet mail per day, both directions
 	Simulated   Outcome       // the message-level model, run over the outage and the drain
 	Thinned     bool          // the model ran with fewer offices to limit the number of messages
+	Loads       []Load        // of the first four offices; the others are like the fourth
+	Outages     []Outage      // of the same offices
 }
 
 // maxMessages limits the messages that are simulated for one estimate.
@@ -68,36 +89,29 @@ const maxMessages = 3e6
 // Answer computes the estimate.
 func (c Company) Answer() Answer {
 	var a Answer
-	perOffice := float64(c.People) * c.Mail // per day
-	away := perOffice * (1 - c.Inside - c.Outside)
-	a.Daily = perOffice * float64(c.Offices)
-	busiest := 0.0
-	for _, share := range day {
-		busiest = max(busiest, share/100/3600)
+	mesh := c.mesh()
+	e, last := mesh.Estimate(), c.Offices-1
+	a.Loads = e.Loads[:min(c.Offices, 4)]
+	for i := range a.Loads {
+		a.Outages = append(a.Outages, e.Outage(i, c.Cut))
 	}
-	a.Busy = away * float64(c.Offices) * busiest
-	out := c.Outside * perOffice * float64(c.Offices) // per day from all offices; as much comes in
+	peak, _ := worst(time.Hour)
+	busiest := peak / 3600
+	a.Daily = mesh.Daily + c.GroupMail
+	a.Busy = (mesh.Daily*(1-c.Inside-c.Outside) + c.GroupMail*float64(last)) * busiest
+	out := c.Outside * mesh.Daily // as much comes in
 	a.MasterRate, a.MasterDaily = 2*out*busiest, 2*out*Wire(c.Size)
 
-	// An office's connection carries its mail to other offices and its Internet mail, in each direction. The master's
-	// connection, which carries everyone's Internet mail, is not modeled.
-	service := seconds(Wire(c.Size) * 8 / c.Bandwidth)
-	rate := (away + c.Outside*perOffice) * busiest
-	a.Line, a.Wait = rate*service.Seconds(), WaitMD1(rate, service)
+	// Copies yield to mail, so only mail delays mail.
+	l := e.Loads[last]
+	a.Line, a.Wait = l.Line, WaitMD1(max(l.Sent.Mail, l.Received.Mail)/Wire(c.Size)*busiest, seconds(Wire(c.Size)*8/c.Bandwidth))
 
-	share, after := worst(c.Cut)
-	oneWay := (away + c.Outside*perOffice) * share // messages each way during the outage
-	a.Waiting = 2 * oneWay
-	a.AtOffice = oneWay * (c.Size + 512)
-	a.AtPeers = a.AtOffice / float64(max(1, c.Offices-1))
-	coming := (away + c.Outside*perOffice) * after / 3600
-	a.Drain = Drain(c.Cut, oneWay/max(c.Cut.Seconds(), 1), service)
-	if going := 1 / service.Seconds(); coming < going { // after the outage, mail arrives at the next hour's rate
-		a.Drain = seconds(oneWay/(going-coming)) + reconnect
-	}
+	o := e.Outage(last, c.Cut)
+	a.Waiting, a.AtOffice, a.AtPeers, a.Drain = o.Waiting, o.AtOffice, o.AtPeers/float64(last), o.Drain
+	oneWay := o.Waiting / 2
 	m := Model{Seed: c.Seed, Offices: c.Offices, Rate: oneWay / max(c.Cut.Seconds(), 1), Size: c.Size, Bandwidth: c.Bandwidth,
 		Latency: c.Latency,
-		Length:  c.Cut + min(max(2*a.Drain, 10*time.Minute), 24*time.Hour), Cut: true, To: c.Cut}
+		Length:  c.Cut + 2*min(max(a.Drain, 5*time.Minute), 12*time.Hour), Cut: true, To: c.Cut}
 	if most := maxMessages / (m.Rate * m.Length.Seconds()); float64(m.Offices) > most {
 		m.Offices, a.Thinned = int(max(2, most)), true
 	}

@@ -7,6 +7,7 @@
 package command
 
 import (
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -45,6 +46,14 @@ the nodes.
 
   posthouse-sim run FILE.toml|NAME [--report OUT.html] [--seed N] [--short] [--json]
         Run a scenario from a file, or a built-in scenario (see list).
+  posthouse-sim what-if FILE.toml|NAME [--cut 24h] [--office NAME] [--report OUT.html]
+                        [--json] [--jobs N]
+        Cut off each office in turn. Shows who is affected, how long the queues take
+        to drain, and which single failure stops what. To describe your own company,
+        run this at a master candidate: posthouse mesh scenario > ours.toml
+        --cut     duration of the outage
+        --office  cut off only this office
+        --jobs    number of parallel runs (default: number of processors, at most 4)
   posthouse-sim random [--seeds N | --minutes T] [--seed N] [--nodes N] [--length 5m]
                        [--jobs N] [--with FAULT] [--shrink 10m] [--story] [--trace]
         Run random faults and load, starting at seed N. Progress is printed every
@@ -56,17 +65,22 @@ the nodes.
         --shrink  spend up to this long reducing a failing plan to fewer events
         --story   print the events of each run
         --trace   print all events and node logs, running one seed at a time
+  posthouse-sim capacity FILE.toml|NAME [--cut 24h] [--json]
   posthouse-sim capacity [--offices 5] [--people 20] [--mail 40] [--size "75 kB"]
                          [--inside "30 %"] [--outside "40 %"] [--line "20 Mbit/s"]
                          [--latency "15 ms"] [--cut "24h"] [--seed N] [--json]
-        Estimate how long queues take to drain after an outage, the disk space they
-        need, and the load on the master.
+                         [--group-mail N] [--replicas] [--archive] [--backups]
+        Estimate the load on each office's line and disk, and how long queues take to
+        drain after an outage, for a scenario or for equal offices.
         --people  users per office
         --mail    messages per user per day
         --inside  share of messages that stay within an office
         --outside share of messages that go to the Internet
         --line    bandwidth of each office's Internet connection
         --cut     duration of the outage
+        --group-mail  messages per day to all users
+        --replicas, --archive, --backups  count these copies; the first office
+                  stores the backups
   posthouse-sim list
         List the built-in scenarios.
   posthouse-sim show NAME
@@ -105,6 +119,8 @@ func do(t *testing.T, args []string, term Terminal) (int, error) {
 	switch verb, args := args[0], args[1:]; verb {
 	case "run":
 		return run(t, args, term)
+	case "what-if":
+		return whatIf(t, args, term)
 	case "random":
 		return random(t, args, term)
 	case "capacity":
@@ -121,8 +137,8 @@ func do(t *testing.T, args []string, term Terminal) (int, error) {
 	}
 }
 
-// flags parses a command's flags, which may appear before and after its n positional arguments.
-func flags(name string, args []string, n int, define func(*flag.FlagSet)) (words []string, err error) {
+// flags parses a command's flags, which may appear before and after its positional arguments.
+func flags(name string, args []string, least, most int, define func(*flag.FlagSet)) (words []string, err error) {
 	f := flag.NewFlagSet(name, flag.ContinueOnError)
 	f.SetOutput(io.Discard)
 	define(f)
@@ -136,12 +152,19 @@ func flags(name string, args []string, n int, define func(*flag.FlagSet)) (words
 		words, args = append(words, args[0]), args[1:]
 	}
 	switch {
-	case len(words) < n:
-		return nil, misuse("%s: expected %s, got %d", name, report.Count(n, "argument"), len(words))
-	case len(words) > n:
-		return nil, misuse("%s: unexpected argument %q", name, words[n])
+	case len(words) < least:
+		return nil, misuse("%s: expected %s, got %d", name, report.Count(least, "argument"), len(words))
+	case len(words) > most:
+		return nil, misuse("%s: unexpected argument %q", name, words[most])
 	}
 	return words, nil
+}
+
+// encode prints a result as JSON.
+func encode(term Terminal, result any) error {
+	e := json.NewEncoder(term.Out)
+	e.SetIndent("", "  ")
+	return e.Encode(result)
 }
 
 // write writes an output file that a flag requested.

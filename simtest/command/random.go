@@ -26,7 +26,7 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 	var length, shrink time.Duration
 	var story, trace bool
 	var with string
-	_, err := flags("random", args, 0, func(f *flag.FlagSet) {
+	_, err := flags("random", args, 0, 0, func(f *flag.FlagSet) {
 		f.IntVar(&seeds, "seeds", 10, "")
 		f.Uint64Var(&seed, "seed", 1, "")
 		f.Float64Var(&minutes, "minutes", 0, "")

@@ -2,7 +2,6 @@ package command
 
 import (
 	"bytes"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"posthouse/simtest/record"
 	"posthouse/simtest/report"
 	"posthouse/simtest/scenario"
+	"posthouse/simtest/whatif"
 )
 
 // open reads a scenario file or a built-in scenario.
@@ -42,7 +42,7 @@ func run(t *testing.T, args []string, term Terminal) (int, error) {
 	var out string
 	var seed uint64
 	var short, asJSON bool
-	words, err := flags("run", args, 1, func(f *flag.FlagSet) {
+	words, err := flags("run", args, 1, 1, func(f *flag.FlagSet) {
 		f.StringVar(&out, "report", "", "")
 		f.Uint64Var(&seed, "seed", 0, "")
 		f.BoolVar(&short, "short", false, "")
@@ -60,9 +60,13 @@ func run(t *testing.T, args []string, term Terminal) (int, error) {
 	}
 	plan := s.Plan(seed, short)
 	v := &view{term: term, length: plan.Length}
+	company := report.Count(len(plan.Offices), "office")
+	if n := whatif.Users(s); n > len(plan.Offices) {
+		company += ", " + report.Count(n, "user")
+	}
 	var watcher simtest.Watcher
 	if !asJSON {
-		fmt.Fprintf(term.Out, "%s\n%d offices, %s, seed %d\n\n", s.Title, len(plan.Offices), scenario.Spell(plan.Length), seed)
+		fmt.Fprintf(term.Out, "%s\n%s, %s, seed %d\n\n", s.Title, company, scenario.Spell(plan.Length), seed)
 		watcher = simtest.Watcher{Tell: v.moment, Clock: v.clock}
 	}
 	var result simtest.Result
@@ -72,7 +76,7 @@ func run(t *testing.T, args []string, term Terminal) (int, error) {
 	if r == nil {
 		return exitFailed, fmt.Errorf("the run did not finish")
 	}
-	r.Title, r.About = s.Title, s.About
+	r.Title, r.About = s.Title, strings.TrimSpace(s.About+" ("+company+")")
 	if out != "" {
 		var page bytes.Buffer
 		if err := report.Write(&page, r); err != nil {
@@ -102,6 +106,14 @@ func printJSON(term Terminal, r *record.Record, result simtest.Result) error {
 		Checked int    `json:"checked"`
 		Broken  int    `json:"broken"`
 	}
+	type trial struct {
+		At      float64        `json:"at_s"`
+		Office  string         `json:"office"`
+		Service record.Service `json:"service"`
+		Peer    string         `json:"peer,omitempty"`
+		Works   bool           `json:"works"`
+		Detail  string         `json:"detail,omitempty"`
+	}
 	out := struct {
 		Title      string      `json:"title"`
 		Seed       uint64      `json:"seed"`
@@ -112,18 +124,26 @@ func printJSON(term Terminal, r *record.Record, result simtest.Result) error {
 		Mail       record.Mail `json:"mail"`
 		Verdicts   []verdict   `json:"verdicts"`
 		Violations []string    `json:"violations"`
+		Trials     []trial     `json:"trials,omitempty"`
 	}{r.Title, r.Seed, r.Length.Seconds(), r.Took.Seconds(), r.Held(), report.Sentence(r), r.Mail, nil,
-		append([]string{}, result.Violations...)}
+		append([]string{}, result.Violations...), nil}
+	for _, t := range r.Trials {
+		out.Trials = append(out.Trials, trial{t.At.Seconds(), t.Office, t.Service, t.Peer, t.Works, t.Detail})
+	}
 	for _, v := range r.Verdicts {
 		out.Verdicts = append(out.Verdicts, verdict{v.Number, v.Text, v.Says(), v.Checked, v.Broken})
 	}
-	e := json.NewEncoder(term.Out)
-	e.SetIndent("", "  ")
-	return e.Encode(out)
+	return encode(term, out)
 }
 
 // printVerdicts prints the result of a run as text.
 func printVerdicts(term Terminal, r *record.Record, result simtest.Result) {
+	if surveys := report.Surveys(r); len(surveys) > 0 {
+		fmt.Fprintln(term.Out, "\nSurveys of the services:")
+		for _, m := range surveys {
+			fmt.Fprintf(term.Out, "%13s  %s\n", clockTime(m.At), m.Text)
+		}
+	}
 	fmt.Fprintf(term.Out, "\n%s\n\n", report.Sentence(r))
 	for _, v := range r.Verdicts {
 		mark := map[string]string{"held": "✓", "broken": "✗", "not touched": "·"}[v.Says()]
@@ -186,7 +206,7 @@ func (v *view) wipe() {
 
 // list prints the built-in scenarios.
 func list(args []string, term Terminal) error {
-	if _, err := flags("list", args, 0, func(*flag.FlagSet) {}); err != nil {
+	if _, err := flags("list", args, 0, 0, func(*flag.FlagSet) {}); err != nil {
 		return err
 	}
 	for _, name := range scenario.Shipped() {
@@ -201,7 +221,7 @@ func list(args []string, term Terminal) error {
 
 // show prints the text of a built-in scenario.
 func show(args []string, term Terminal) error {
-	words, err := flags("show", args, 1, func(*flag.FlagSet) {})
+	words, err := flags("show", args, 1, 1, func(*flag.FlagSet) {})
 	if err != nil {
 		return err
 	}

@@ -291,7 +291,7 @@ func queues(r *record.Record) template.HTML {
 	for i := range 5 {
 		v := most * float64(i) / 4
 		s.add(`<line class="grid" x1="%.1f" x2="%.1f" y1="%.1f" y2="%.1f"/>`, margin, width-right, y(v), y(v))
-		s.text("left", margin-12, y(v)+4, thousands(int(v)))
+		s.text("left", margin-12, y(v)+4, Thousands(int(v)))
 	}
 	for o := len(r.Offices) - 1; o >= 0; o-- {
 		var there, back strings.Builder
@@ -392,7 +392,7 @@ func retries(r *record.Record) template.HTML {
 			from := time.Duration(i) * bin
 			h := (high - 8) * math.Log(1+float64(n)) / math.Log(1+float64(most))
 			s.rect("bar", from, min(from+bin*9/10, r.Length), base-h, h, 1,
-				fmt.Sprintf("%s: %s, %s to %s; %s in total", t, Count(n, "failed attempt"), Clock(from), Clock(from+bin), thousands(total[t])))
+				fmt.Sprintf("%s: %s, %s to %s; %s in total", t, Count(n, "failed attempt"), Clock(from), Clock(from+bin), Thousands(total[t])))
 		}
 	}
 	return s.close()
@@ -432,7 +432,7 @@ func deliveries(r *record.Record) template.HTML {
 	}
 	for n := 1.0; n <= float64(most)*1.15; n *= 10 {
 		s.add(`<line class="grid" x1="%.1f" x2="%.1f" y1="%.1f" y2="%.1f"/>`, margin, width-right, y(n), y(n))
-		s.text("left", margin-12, y(n)+4, thousands(int(n)))
+		s.text("left", margin-12, y(n)+4, Thousands(int(n)))
 	}
 	for _, d := range decades {
 		if at := x(d.at); at <= width-right {

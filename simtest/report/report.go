@@ -5,10 +5,11 @@
 package report
 
 import (
-	"embed"
+	_ "embed"
 	"fmt"
 	"html/template"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,8 +17,13 @@ import (
 	"posthouse/simtest/record"
 )
 
-//go:embed page.html
-var files embed.FS
+// layout defines the templates that all pages share, and runPage is the page of a run.
+var (
+	//go:embed layout.html
+	layout string
+	//go:embed page.html
+	runPage string
+)
 
 // page is the template's data.
 type page struct {
@@ -31,6 +37,7 @@ type page struct {
 	Retries    template.HTML
 	Figures    []figure
 	Keys       []key
+	Surveys    []record.Moment
 	Story      []record.Moment // the timeline, limited to maxMoments
 	Left       int             // number of omitted moments
 }
@@ -44,14 +51,20 @@ type key struct{ Class, Says string }
 // maxMoments limits the timeline on the page.
 const maxMoments = 300
 
-// Write renders a record as an HTML page.
-func Write(w io.Writer, r *record.Record) error {
-	t, err := template.New("page.html").Funcs(template.FuncMap{"clock": Clock, "spell": Spell, "count": Count}).ParseFS(files,
-		"page.html")
+// Render executes the template of a page. It may use the templates "head", which needs the fields Title and Held, and
+// "verdicts", which needs Verdicts.
+func Render(w io.Writer, page string, data any) error {
+	t, err := template.New("page").Funcs(template.FuncMap{"clock": Clock, "spell": Spell, "count": Count, "thousands": Thousands,
+		"size": Size, "list": List}).Parse(strings.TrimSpace(layout) + page)
 	if err != nil {
 		return fmt.Errorf("read the report template: %w", err)
 	}
-	p := page{Record: r, Sentence: Sentence(r), Held: r.Held(), Story: r.Moments}
+	return t.Execute(w, data)
+}
+
+// Write renders a record as an HTML page.
+func Write(w io.Writer, r *record.Record) error {
+	p := page{Record: r, Sentence: Sentence(r), Held: r.Held(), Surveys: Surveys(r), Story: r.Moments}
 	if len(p.Story) > maxMoments {
 		p.Story, p.Left = p.Story[:maxMoments], len(p.Story)-maxMoments
 	}
@@ -70,14 +83,14 @@ func Write(w io.Writer, r *record.Record) error {
 		longest = took[n-1].Seconds()
 	}
 	p.Figures = []figure{
-		{thousands(r.Mail.Taken), "messages accepted"},
-		{thousands(r.Mail.Lost), "lost"},
+		{Thousands(r.Mail.Taken), "messages accepted"},
+		{Thousands(r.Mail.Lost), "lost"},
 		{Spell(quantile(took, 0.5)), "median delivery time"},
 		{Spell(time.Duration(longest * float64(time.Second))), "longest time in the queue"},
-		{thousands(most), "peak queue length"},
+		{Thousands(most), "peak queue length"},
 		{fmt.Sprint(changes(r)), "master changes"},
 	}
-	return t.Execute(w, p)
+	return Render(w, runPage, p)
 }
 
 // Sentence summarizes what happened to the mail.
@@ -98,28 +111,49 @@ func Sentence(r *record.Record) string {
 		return "No mail was sent, so there are no delivery results."
 	}
 	if m.Lost > 0 {
-		fmt.Fprintf(&b, "Of %s that the offices accepted, %s %s lost.", Count(m.Taken, "message"), thousands(m.Lost),
+		fmt.Fprintf(&b, "Of %s that the offices accepted, %s %s lost.", Count(m.Taken, "message"), Thousands(m.Lost),
 			plural(m.Lost, "was", "were"))
 	} else {
 		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered exactly once.", Count(m.Taken-m.Excused, "message"))
 	}
 	if m.Excused > 0 && slices.ContainsFunc(r.Periods, func(p record.Period) bool { return p.Host != "" }) {
 		fmt.Fprintf(&b, " Another %s may have existed only at an office when it was lost; the mailboxes lack %s of them.",
-			thousands(m.Excused), thousands(m.Destroyed))
+			Thousands(m.Excused), Thousands(m.Destroyed))
 	} else if m.Excused > 0 {
 		fmt.Fprintf(&b,
 			" Another %s %s addressed to users of an office that is no longer a member, or still at that office when it was lost.",
-			thousands(m.Excused), plural(m.Excused, "was", "were"))
+			Thousands(m.Excused), plural(m.Excused, "was", "were"))
 	}
 	if took := sorted(r); len(took) > 0 {
 		fmt.Fprintf(&b, " Half were delivered within %s and 99%% within %s; the slowest took %s.",
 			Spell(quantile(took, 0.5)), Spell(quantile(took, 0.99)), Spell(took[len(took)-1]))
 	}
 	if n := m.Refused + m.Unanswered; n > 0 {
-		fmt.Fprintf(&b, " %s %s not accepted, so %s knew to try again.", thousands(n), plural(n, "was", "were"),
+		fmt.Fprintf(&b, " %s %s not accepted, so %s knew to try again.", Thousands(n), plural(n, "was", "were"),
 			plural(n, "its sender", "their senders"))
 	}
 	return b.String()
+}
+
+// Surveys describes, for each survey, the services that did not work.
+func Surveys(r *record.Record) (lines []record.Moment) {
+	for rest := r.Trials; len(rest) > 0; {
+		at, failed := rest[0].At, map[record.Service][]string{}
+		for ; len(rest) > 0 && rest[0].At == at; rest = rest[1:] {
+			if t := rest[0]; !t.Works && t.Peer != "" {
+				failed[t.Service] = append(failed[t.Service], t.Office+" → "+t.Peer)
+			} else if !t.Works {
+				failed[t.Service] = append(failed[t.Service], t.Office)
+			}
+		}
+		if len(failed) == 0 {
+			lines = append(lines, record.Moment{At: at, Text: "all services work"})
+		}
+		for _, service := range slices.Sorted(maps.Keys(failed)) {
+			lines = append(lines, record.Moment{At: at, Text: fmt.Sprintf("no %s: %s", service, List(failed[service]))})
+		}
+	}
+	return lines
 }
 
 // sorted returns the delivery times in ascending order.
@@ -198,7 +232,44 @@ func Spell(d time.Duration) string {
 }
 
 // Count formats n with a noun that has a regular plural: "1 check", "2,000 checks".
-func Count(n int, noun string) string { return thousands(n) + " " + plural(n, noun, noun+"s") }
+func Count(n int, noun string) string { return Thousands(n) + " " + plural(n, noun, noun+"s") }
+
+// List joins names as in "a, b and c". Beyond ten, it names six and counts the rest.
+func List(names []string) string {
+	switch n := len(names); {
+	case n > 10:
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:6], ", "), n-6)
+	case n > 1:
+		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
+	}
+	return strings.Join(names, "")
+}
+
+// Size formats a number of bytes with a unit.
+func Size(b float64) string {
+	for _, u := range []struct {
+		of   float64
+		name string
+	}{{1e12, "TB"}, {1e9, "GB"}, {1e6, "MB"}, {1e3, "kB"}} {
+		if b >= u.of {
+			return fmt.Sprintf("%.1f %s", b/u.of, u.name)
+		}
+	}
+	return fmt.Sprintf("%.0f bytes", b)
+}
+
+// Wrap prints a paragraph in lines of up to 100 characters. The first begins with prefix, and the others are indented as far.
+func Wrap(w io.Writer, prefix, text string) {
+	line := prefix
+	for i, word := range strings.Fields(text) {
+		if i > 0 && len(line)+len(word) > 100 {
+			fmt.Fprintln(w, strings.TrimRight(line, " "))
+			line = strings.Repeat(" ", len(prefix))
+		}
+		line += word + " "
+	}
+	fmt.Fprintln(w, strings.TrimRight(line, " "))
+}
 
 // plural returns one if n is 1, and other otherwise.
 func plural(n int, one, other string) string {
@@ -208,8 +279,8 @@ func plural(n int, one, other string) string {
 	return other
 }
 
-// thousands formats a number with separators, such as 50,000.
-func thousands(n int) string {
+// Thousands formats a number with separators, such as 50,000.
+func Thousands(n int) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "," + s[i:]
