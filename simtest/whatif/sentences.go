@@ -111,8 +111,12 @@ func (r *Report) describeOthers(c Cut) string {
 	default:
 		text += ", " + c.Master + " remains the master."
 	}
-	return text + sentence(" Their %s.", toward[Waits], "wait") + sentence(" Their %s.", toward[Stops], "stop") + lost +
+	text += sentence(" Their %s.", toward[Waits], "wait") + sentence(" Their %s.", toward[Stops], "stop") + lost +
 		" Everything else keeps working."
+	if c.Omitted > 0 {
+		text += " This simulation left out " + report.Count(c.Omitted, "branch-only office") + ", which may be affected like the others."
+	}
+	return text
 }
 
 // describeQueues returns the sentences about the estimated backlog of a cut.

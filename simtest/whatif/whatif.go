@@ -24,13 +24,29 @@ const (
 	turnTime     = settleTime + surveyTime + recoveryTime
 )
 
+// The cost of a run grows with the square of its offices. It therefore cuts off at most maxBranches branch-only offices, and
+// includes further ones only up to maxOffices in total.
+const (
+	maxBranches = 3
+	maxOffices  = 6
+)
+
 // CutAt returns when a plan's turn with the given index begins.
 func CutAt(turn int) time.Duration { return surveyTime + time.Duration(turn)*turnTime }
 
 // Plan returns a plan that cuts these offices off in turn, from the other offices and from the Internet. What works does not
 // depend on the amount of mail, so the company has few users and little mail.
 func Plan(s scenario.Scenario, offices []string) simtest.Plan {
-	s.Office, s.Group = slices.Clone(s.Office), nil
+	isOptional := func(o scenario.Office) bool {
+		return o.BranchOnly && o.Name != s.Backups && !slices.Contains(offices, o.Name)
+	}
+	s.Office, s.Line, s.Group = slices.Clone(s.Office), slices.Clone(s.Line), nil
+	for i := len(s.Office) - 1; i > 0 && len(s.Office) > maxOffices; i-- {
+		if o := s.Office[i]; isOptional(o) {
+			s.Office = slices.Delete(s.Office, i, i+1)
+			s.Line = slices.DeleteFunc(s.Line, func(l scenario.Line) bool { return slices.Contains(l.Between, o.Name) })
+		}
+	}
 	for i, o := range s.Office {
 		s.Office[i].Users, s.Office[i].Rooms = min(o.Users, 2), min(o.Rooms, 1)
 	}
@@ -70,7 +86,7 @@ func Divide(offices []scenario.Office, n int) []Run {
 			runs = append(runs, Run{Offices: []string{o.Name}})
 		}
 	}
-	for len(runs) < min(n, len(offices)) {
+	for len(runs) < min(n, len(offices)) || len(runs)*maxBranches < len(branches) {
 		runs = append(runs, Run{})
 	}
 	for i, name := range branches {
@@ -108,6 +124,7 @@ type Cut struct {
 	Drain       Seconds  `json:"drain_s"`
 	CopiesDrain Seconds  `json:"copies_drain_s"`
 	Bottleneck  string   `json:"bottleneck"`
+	Omitted     int      `json:"omitted_offices"` // branch-only offices that were not simulated in this cut
 
 	index        int // in the scenario
 	formerMaster string
@@ -153,9 +170,10 @@ func New(s *scenario.Scenario, length time.Duration, runs []Run) *Report {
 			i := slices.IndexFunc(s.Office, func(o scenario.Office) bool { return o.Name == name })
 			o := estimate.Outage(i, length)
 			c := Cut{Office: name, Users: s.Office[i].Users, Services: effects(run.Record, name, turn),
-				Master: master(run.Record, i, CutAt(turn+1)-recoveryTime), index: i, formerMaster: master(run.Record, i, CutAt(turn)),
+				Master: master(run.Record, name, CutAt(turn+1)-recoveryTime), index: i, formerMaster: master(run.Record, name, CutAt(turn)),
 				Queued: int(o.Waiting + 0.5), QueuedBytes: o.AtOffice + o.AtPeers, CopyBytes: o.Copies,
-				Drain: Seconds(o.Drain), CopiesDrain: Seconds(o.CopiesDrain), Bottleneck: o.Bottleneck}
+				Drain: Seconds(o.Drain), CopiesDrain: Seconds(o.CopiesDrain), Bottleneck: o.Bottleneck,
+				Omitted: len(s.Office) - len(run.Record.Offices)}
 			c.Paragraphs = []string{r.describeOffice(c), r.describeOthers(c), describeQueues(c)}
 			r.Cuts = append(r.Cuts, c)
 		}
@@ -229,10 +247,11 @@ func combine(a, b State) State {
 }
 
 // master returns the master that the offices other than the isolated one reported last before a time, or "".
-func master(r *record.Record, isolated int, at time.Duration) string {
+func master(r *record.Record, office string, at time.Duration) string {
 	n, _ := slices.BinarySearchFunc(r.Samples, at, func(s record.Sample, at time.Duration) int { return cmp.Compare(s.At, at) })
 	if n == 0 {
 		return ""
 	}
+	isolated := slices.Index(r.Offices, office)
 	return cmp.Or(slices.Delete(slices.Clone(r.Samples[n-1].Master), isolated, isolated+1)...)
 }

@@ -3,6 +3,8 @@ package whatif
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +24,7 @@ func TestAReportFollowsTheObservations(t *testing.T) {
 	}
 	during := CutAt(0) + settleTime
 	r := New(s, 7*24*time.Hour, []Run{{Offices: []string{"hq"}, Violations: []string{"invariant 1: a message is lost"}, Record: &record.Record{
+		Offices:  []string{"hq", "plzen", "praha"},
 		Verdicts: []record.Verdict{{Number: 1, Checked: 2, Broken: 1}},
 		Samples:  []record.Sample{{Master: []string{"hq", "hq", "hq"}}, {At: during, Master: []string{"hq", "praha", "praha"}}},
 		Trials: []record.Trial{
@@ -67,5 +70,25 @@ func TestEachCandidateEndsItsOwnRun(t *testing.T) {
 		if strings.Join(got, "; ") != want {
 			t.Errorf("%d jobs: %q, want %q", jobs, got, want)
 		}
+	}
+}
+
+func TestALargeCompanyIsSimulatedInParts(t *testing.T) {
+	s := scenario.Scenario{Backups: "o29", Line: []scenario.Line{{Between: scenario.Names{"o0", "o20"}}}}
+	for i := range 30 {
+		s.Office = append(s.Office, scenario.Office{Name: fmt.Sprint("o", i), Users: 170, BranchOnly: i > 2})
+	}
+	cuts := 0
+	for _, run := range Divide(s.Office, 1) {
+		p := Plan(s, run.Offices)
+		for _, name := range append([]string{"o0", "o1", "o2", "o29"}, run.Offices...) {
+			if !slices.Contains(p.Offices, name) || len(p.Offices) > 7 || len(p.Lines) > 0 != slices.Contains(p.Offices, "o20") {
+				t.Errorf("the run for %v has the offices %v and the lines %v", run.Offices, p.Offices, p.Lines)
+			}
+		}
+		cuts += len(run.Offices)
+	}
+	if cuts != 30 {
+		t.Errorf("%d offices are cut off", cuts)
 	}
 }
