@@ -154,7 +154,7 @@ func (s *state) rename(from, to string) {
 	for _, u := range s.users {
 		n := *u
 		n.Address, n.Aliases = one(u.Address), all(u.Aliases)
-		s.users[u.ID] = &n
+		s.putUser(&n)
 	}
 	for _, g := range s.groups {
 		n := *g

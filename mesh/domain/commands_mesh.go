@@ -72,7 +72,7 @@ func (b *Found) apply(s *state, c *Command) (Result, string) {
 	if u.Verifier != nil {
 		u.CredVersion = 1
 	}
-	s.users[u.ID] = &u
+	s.putUser(&u)
 	s.rebuild()
 	s.changed = AllParts
 	return Result{Node: b.Node.ID}, fmt.Sprintf("founded the mesh with %s at node %s", d.Name, b.Node.Name)
@@ -271,7 +271,7 @@ func (s *state) unseal(id mesh.NodeID) {
 		u, v := *old, *old.Verifier
 		v.Home, v.To = nil, 0
 		u.Verifier = &v
-		s.users[u.ID] = &u
+		s.putUser(&u)
 		s.changed |= Users
 	}
 }
@@ -346,7 +346,7 @@ func (s *state) remove(id mesh.NodeID, revoked bool, c *Command) {
 func (s *state) rehome(from, to mesh.NodeID) (moved int) {
 	for _, u := range s.users {
 		if u.Home == from {
-			s.users[u.ID] = u.at(to)
+			s.putUser(u.at(to))
 			moved++
 		}
 	}

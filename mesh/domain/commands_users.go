@@ -61,7 +61,7 @@ func (b *CreateUser) apply(s *state, c *Command) (Result, string) {
 		u.CredVersion = 1
 	}
 	s.purge(c.At)
-	s.users[u.ID] = &u
+	s.putUser(&u)
 	s.mailboxes[u.Mailbox] = u.ID
 	s.indexAddresses(r, u.Address, u.Aliases)
 	s.changed |= Users
@@ -128,7 +128,7 @@ func (b *UpdateUser) apply(s *state, c *Command) (Result, string) {
 	}
 	s.unindexAddresses(old.Address, old.Aliases)
 	s.indexAddresses(r, u.Address, u.Aliases)
-	s.users[u.ID] = &u
+	s.putUser(&u)
 	s.changed |= Users
 	s.detailUser(old, &u, b.Attributes)
 	names := changedFields([]field{
@@ -164,36 +164,27 @@ func (b *DeleteUser) apply(s *state, c *Command) (Result, string) {
 	if by := s.postmasterRole(old.ID); by != "" {
 		return no(InUse, "%s is %s; name another one first", old.Address, by), ""
 	}
-	if s.lastUser(old) {
+	if len(s.users)-len(s.deleted) == 1 {
 		return no(InUse, "%s is the last user, who gets mail to postmaster", old.Address), ""
 	}
 	s.purge(c.At)
 	u := *old
 	u.Deleted = max(c.At, 1)
-	s.users[u.ID] = &u
+	s.putUser(&u)
 	s.unindexAddresses(u.Address, u.Aliases)
 	s.changed |= Users | Homes
 	return Result{}, "deleted user " + u.Address
 }
 
-func (s *state) lastUser(u *User) bool {
-	for _, o := range s.users {
-		if o.ID != u.ID && o.Deleted == 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // purge permanently removes the users who were deleted more than DeletedLife ago.
 func (s *state) purge(now Time) {
-	for _, u := range s.users {
-		if u.Deleted == 0 || u.Restorable(now) {
+	for _, u := range s.deleted {
+		if u.Restorable(now) {
 			continue
 		}
 		s.forget(u.ID)
 		delete(s.mailboxes, u.Mailbox)
-		delete(s.users, u.ID)
+		s.replaceUser(u, nil)
 		s.changed |= Users | Homes
 	}
 }
@@ -219,7 +210,7 @@ func (b *RestoreUser) apply(s *state, c *Command) (Result, string) {
 	u := *old
 	u.Deleted = 0
 	u.Aliases = slices.DeleteFunc(slices.Clone(old.Aliases), func(a string) bool { return s.claim(r, a, nil).Code != OK })
-	s.users[u.ID] = &u
+	s.putUser(&u)
 	s.indexAddresses(r, u.Address, u.Aliases)
 	s.changed |= Users | Homes
 	return Result{}, "restored user " + u.Address
@@ -258,7 +249,7 @@ func (b *SetPassword) apply(s *state, c *Command) (Result, string) {
 	u := *old
 	u.Verifier = b.Verifier
 	u.CredVersion++
-	s.users[u.ID] = &u
+	s.putUser(&u)
 	s.changed |= Users
 	return Result{}, "set the password of " + u.Address
 }
@@ -286,7 +277,7 @@ func (b *SetHome) apply(s *state, c *Command) (Result, string) {
 		return no(NotFound, "node %s is not a member that could be home", b.Home), ""
 	}
 	u := old.at(b.Home)
-	s.users[u.ID] = u
+	s.putUser(u)
 	s.changed |= Users | Homes
 	if from := s.nodes[old.Home]; from != nil {
 		s.detail("office", from.Name, n.Name)

@@ -41,6 +41,7 @@ const (
 	JoinRequests
 	Admins
 	Secrets       // the candidates' key, or the CA for mail clients
+	Moves         // a user was moved, restored or purged; Homes is set too, and also for a deletion
 	AllParts Part = 1<<iota - 1
 )
 
@@ -56,8 +57,9 @@ type Change struct {
 // Machine holds the domain state. All methods are safe for concurrent use, but only one goroutine may call Apply and
 // Restore.
 type Machine struct {
-	mu      sync.RWMutex // guards s and what it points to, except the immutable records
+	mu      sync.RWMutex // guards history, s and what it points to, except the immutable records
 	s       *state
+	history history
 	keyring Keyring // if nil, no secret can be opened
 
 	hashMu      sync.Mutex // guards the cached Hash and the state that it belongs to
@@ -65,8 +67,7 @@ type Machine struct {
 	hashedIndex uint64
 	hashed      [32]byte
 
-	sortedMu sync.Mutex
-	sorted   *sortedUsers // see allUsers
+	selections sync.Map // *Selector → *selection
 
 	watchMu  sync.Mutex
 	watchers map[int]func(Change)
@@ -75,7 +76,9 @@ type Machine struct {
 
 // NewMachine returns a machine with the empty state, at index 0.
 func NewMachine() *Machine {
-	return &Machine{s: newState(), watchers: map[int]func(Change){}}
+	m := &Machine{s: newState(), watchers: map[int]func(Change){}}
+	m.history.reset()
+	return m
 }
 
 // Watch calls f after every change, in order, from the goroutine that applied
@@ -136,6 +139,8 @@ func (m *Machine) ApplyResult(index, term uint64, command []byte) (Result, error
 	s.index, s.term, s.changed, s.details = index, term, 0, nil
 	r := s.run(c, err)
 	change := Change{Index: index, Parts: s.changed, Details: s.details}
+	m.history.add(s.changed, s.changedUsers)
+	s.changedUsers = nil
 	m.mu.Unlock()
 	if change.Parts != 0 {
 		change.Command = c.ID
@@ -187,14 +192,18 @@ type state struct {
 	authority     *Authority
 
 	// Indexes, derived from the fields above.
-	domainNames map[string]*Domain             // domain key → domain, aliases too
-	names       map[string]ref                 // canonical address key → user, group, alias
-	mailboxes   map[mesh.MailboxID]mesh.ID     // → user
-	keys        map[mesh.KeyHash][]mesh.NodeID // → nodes that have the key, or had it when they were revoked
-	nodeNames   map[string]mesh.NodeID         // folded name → admitted node
-	results     map[mesh.ID]int                // command ID → position in journal
-	changed     Part                           // by the current command
-	details     []string                       // of the current command; see details.go
+	domainNames  map[string]*Domain             // domain key → domain, aliases too
+	names        map[string]ref                 // canonical address key → user, group, alias
+	mailboxes    map[mesh.MailboxID]mesh.ID     // → user
+	keys         map[mesh.KeyHash][]mesh.NodeID // → nodes that have the key, or had it when they were revoked
+	nodeNames    map[string]mesh.NodeID         // folded name → admitted node
+	results      map[mesh.ID]int                // command ID → position in journal
+	deleted      map[mesh.ID]*User              // the deleted users
+	hosted       map[mesh.NodeID]int            // → number of users who are not deleted
+	missealed    int                            // number of users whose verifier is not sealed to their home
+	changedUsers []userChange                   // by the current command
+	changed      Part                           // by the current command
+	details      []string                       // of the current command; see details.go
 }
 
 func newState() *state {
@@ -218,7 +227,9 @@ func (s *state) rebuild() {
 	}
 	s.names = make(map[string]ref, len(s.users)+len(s.groups)+len(s.aliases))
 	s.mailboxes = make(map[mesh.MailboxID]mesh.ID, len(s.users))
+	s.deleted, s.hosted, s.missealed = map[mesh.ID]*User{}, map[mesh.NodeID]int{}, 0
 	for _, u := range s.users {
+		s.countUser(u, 1)
 		s.mailboxes[u.Mailbox] = u.ID
 		if u.Deleted == 0 {
 			s.indexAddresses(ref{refUser, u.ID}, u.Address, u.Aliases)

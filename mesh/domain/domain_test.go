@@ -568,7 +568,7 @@ func TestWatchersReceiveChangedParts(t *testing.T) {
 	r.ok(&SetHome{User: alice, Home: founder})
 	cancel()
 	r.ok(&DeleteUser{alice})
-	if d := cmp.Diff([]Change{{Index: 2, Parts: Users}, {Index: 4, Parts: Users | Homes}}, got); d != "" {
+	if d := cmp.Diff([]Change{{Index: 2, Parts: Users}, {Index: 4, Parts: Users | Homes | Moves}}, got); d != "" {
 		t.Error(d)
 	}
 }

@@ -141,28 +141,23 @@ func (m *Machine) NodeByName(name string) (*Node, bool) {
 	})
 }
 
-// Users returns all users who are not deleted, sorted by address.
-func (m *Machine) Users() []*User {
-	return slices.DeleteFunc(m.allUsers(), func(u *User) bool { return u.Deleted != 0 })
-}
+var (
+	allRecords = &Selector{func(*User) bool { return true }}
+	undeleted  = Select(func(*User) bool { return true })
+	withSendAs = Select(func(u *User) bool { return len(u.SendAs) > 0 })
+)
 
-// UsersWithSendAs returns the undeleted users who have send-as rights, in no particular order.
-func (m *Machine) UsersWithSendAs() (out []*User) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	for _, u := range m.s.users {
-		if u.Deleted == 0 && len(u.SendAs) > 0 {
-			out = append(out, u)
-		}
-	}
-	return out
-}
+// Users returns all users who are not deleted, sorted by address. Work that follows each change uses UserChanges or Selected instead.
+func (m *Machine) Users() []*User { return m.Selected(undeleted) }
+
+// UsersWithSendAs returns the undeleted users who have send-as rights.
+func (m *Machine) UsersWithSendAs() []*User { return m.Selected(withSendAs) }
 
 // DeletedUsers returns the users who can be restored at now, by address.
 func (m *Machine) DeletedUsers(now Time) []*User {
-	var deleted []*User // selected before sorting, because each check of a new address calls this
+	var deleted []*User
 	m.mu.RLock()
-	for _, u := range m.s.users {
+	for _, u := range m.s.deleted {
 		if u.Restorable(now) {
 			deleted = append(deleted, u)
 		}
@@ -172,32 +167,13 @@ func (m *Machine) DeletedUsers(now Time) []*User {
 	return deleted
 }
 
-func (m *Machine) allUsers() []*User {
-	s, index := m.at()
-	m.sortedMu.Lock()
-	c := m.sorted
-	m.sortedMu.Unlock()
-	if c != nil && c.state == s && c.index == index {
-		return slices.Clone(c.users)
-	}
-	users := list(m, func(s *state) map[mesh.ID]*User { return s.users }, compareUsers)
-	if s2, i2 := m.at(); s2 == s && i2 == index { // nothing changed in between
-		m.sortedMu.Lock()
-		m.sorted = &sortedUsers{s, index, slices.Clone(users)}
-		m.sortedMu.Unlock()
-	}
-	return users
-}
-
-// sortedUsers caches the result of allUsers for one state, because each status lists the users several times.
-type sortedUsers struct {
-	state *state
-	index uint64
-	users []*User
-}
+func (m *Machine) allUsers() []*User { return m.Selected(allRecords) }
 
 func compareUsers(a, b *User) int {
-	return cmp.Or(strings.Compare(a.Address, b.Address), cmp.Compare(b.Deleted, a.Deleted), compareID(a.ID, b.ID))
+	if order := strings.Compare(a.Address, b.Address); order != 0 {
+		return order
+	}
+	return cmp.Or(cmp.Compare(b.Deleted, a.Deleted), compareID(a.ID, b.ID))
 }
 
 // UserByMailbox returns a mailbox's user, even if deleted.
@@ -209,16 +185,7 @@ func (m *Machine) UserByMailbox(id mesh.MailboxID) (*User, bool) {
 func (m *Machine) UserCount(node mesh.NodeID) (all, home int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, u := range m.s.users {
-		if u.Deleted != 0 {
-			continue
-		}
-		all++
-		if u.Home == node {
-			home++
-		}
-	}
-	return all, home
+	return len(m.s.users) - len(m.s.deleted), m.s.hosted[node]
 }
 
 // Groups returns all groups, by address.

@@ -246,15 +246,7 @@ func (s *state) wellSealed() bool {
 			}
 		}
 	}
-	if cands != len(key.Wraps) || len(s.candidateKeys) > 1 {
-		return false
-	}
-	for _, u := range s.users {
-		if u.Verifier != nil && u.Verifier.To != u.Home {
-			return false
-		}
-	}
-	return true
+	return cands == len(key.Wraps) && len(s.candidateKeys) == 1 && s.missealed == 0
 }
 
 // sealingCopy returns a shallow copy of the parts of the state that planReseal reads.
@@ -442,6 +434,7 @@ func (s *state) trialCopy() *state {
 	c.lineages, c.journal, c.oldest, c.results = slices.Clone(s.lineages), nil, 0, map[mesh.ID]int{}
 	c.nodes, c.users, c.admins, c.tokens, c.pending = maps.Clone(s.nodes), maps.Clone(s.users), maps.Clone(s.admins), maps.Clone(s.tokens),
 		maps.Clone(s.pending)
+	c.deleted, c.hosted = maps.Clone(s.deleted), maps.Clone(s.hosted)
 	c.nodeNames, c.keys = maps.Clone(s.nodeNames), make(map[mesh.KeyHash][]mesh.NodeID, len(s.keys))
 	for k, ids := range s.keys {
 		c.keys[k] = slices.Clone(ids)

@@ -263,7 +263,7 @@ func (s *state) reseal(b *Reseal) {
 			v.Home, v.To = x.Home, x.To
 		}
 		u.Verifier = &v
-		s.users[u.ID] = &u
+		s.putUser(&u)
 		s.changed |= Users
 	}
 	for _, x := range b.Admins {

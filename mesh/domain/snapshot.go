@@ -219,6 +219,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	}
 	m.mu.Lock()
 	m.s = s
+	m.history.reset()
 	m.mu.Unlock()
 	m.notify(Change{Index: s.index, Parts: AllParts})
 	return nil

@@ -145,6 +145,10 @@ func (a *app) complete(c *cobra.Command, address *string) error {
 	if err != nil {
 		return err
 	}
+	if domains, err := api.Domains.Call(c.Context(), n); err == nil && len(domains) > 0 { // the status costs more in a large company
+		*address += "@" + domains[0].Name
+		return nil
+	}
 	s, err := api.Status.Call(c.Context(), n)
 	if err == nil && s.Domain != "" {
 		*address += "@" + s.Domain

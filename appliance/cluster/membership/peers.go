@@ -224,11 +224,7 @@ func (ps *Peers) routeKey() string {
 	for _, m := range v.Members {
 		fmt.Fprintf(&b, "%x %v %v %v %v;", uint64(m.ID), m.Gateway, m.Outbound, m.State, m.Offline)
 	}
-	for _, u := range ps.cl.state.Users() {
-		if u.HomeVersion > 1 {
-			fmt.Fprintf(&b, "%x %d;", u.Mailbox[:4], u.HomeVersion)
-		}
-	}
+	fmt.Fprint(&b, ps.cl.state.LastChange(domain.Moves))
 	return b.String()
 }
 

@@ -110,9 +110,9 @@ func (ms *Mailboxes) epochs(version uint64) uint32 {
 	return uint32(epochs)
 }
 
-// createAll creates the mailboxes of all local users, and reports whether any failed.
-func (ms *Mailboxes) createAll(ctx context.Context) (hasFailed bool) {
-	for _, u := range ms.state.Users() {
+// create creates the mailboxes of those of the users who are local, and reports whether any failed.
+func (ms *Mailboxes) create(ctx context.Context, users []*domain.User) (hasFailed bool) {
+	for _, u := range users {
 		if u.Home != ms.h.Offices.Self() || ms.h.Store.Mail().Has(u.Mailbox) && !ms.d.Moves.IsIncomingCopy(u.Mailbox) {
 			continue
 		}
@@ -131,10 +131,12 @@ func (ms *Mailboxes) createAll(ctx context.Context) (hasFailed bool) {
 
 // run creates mailboxes as users are assigned to this office. It is not a task, because it starts before the node is ready.
 func (ms *Mailboxes) run(ctx context.Context) error {
-	for {
+	for seen := domain.Revision(0); ; {
 		var retry <-chan time.Time
-		if ms.createAll(ctx) {
+		if changes := ms.state.UserChanges(seen, 0); ms.create(ctx, changes.Users) {
 			retry = time.After(time.Minute)
+		} else {
+			seen = changes.Revision
 		}
 		select {
 		case <-retry:

@@ -9,6 +9,7 @@ import (
 	"context"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -113,6 +114,8 @@ type Mover struct {
 
 	begin chan *moveJob
 	look  task.Signal // makes returnOld look for old mailboxes
+	// hasNoOld means that returnOld has last found none, so that deleting a user changes nothing for it.
+	hasNoOld atomic.Bool
 
 	coming  iolock.Mutex // held while a copy becomes the mailbox, or is removed
 	merging iolock.Mutex // held while an old mailbox is received
@@ -152,10 +155,10 @@ func (v *Mover) Part() part.Part {
 			awaitedCall.Handle(v.Offices, v.restorer.serveAwaited)},
 		OnPeerUp: func(mesh.NodeID) { v.look.Notify() },
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Homes|domain.Nodes) != 0 {
+			if c.Parts&(domain.Moves|domain.Nodes) != 0 || c.Parts&domain.Homes != 0 && !v.hasNoOld.Load() {
 				v.look.Notify()
 			}
-			if c.Parts&(domain.Homes|domain.Users) != 0 {
+			if c.Parts&domain.Homes != 0 {
 				v.restorer.waits.changed.Notify()
 			}
 		},

@@ -60,7 +60,7 @@ func (v *Mover) returnOld(ctx context.Context) error {
 // returnAll returns the number of old mailboxes that could not be sent, and the first error.
 func (v *Mover) returnAll(ctx context.Context) (left int, first error) {
 	old, err := v.old()
-	if err != nil || len(old) == 0 {
+	if v.hasNoOld.Store(err == nil && len(old) == 0); err != nil || len(old) == 0 {
 		return 0, err
 	}
 	if err := v.current(ctx); err != nil { // the users may be hosted here again

@@ -148,11 +148,13 @@ func (rs *restorer) endWaitAfterRestore(ctx context.Context, m mesh.MailboxID, o
 	return rs.endWait(ctx, m, then == nil)
 }
 
+var movedUsers = domain.Select(func(u *domain.User) bool { return len(u.Before) > 0 })
+
 // waiting returns the local mailboxes that await a restore.
 func (rs *restorer) waiting() (map[mesh.MailboxID]*emptyStart, error) {
 	all := map[mesh.MailboxID]*emptyStart{}
-	for _, u := range rs.Company.State().Users() {
-		if u.Home != rs.Offices.Self() || len(u.Before) == 0 {
+	for _, u := range rs.Company.State().Selected(movedUsers) {
+		if u.Home != rs.Offices.Self() {
 			continue
 		}
 		e, err := readEmptyStart(rs.Store.Rows(), u.Mailbox)

@@ -116,9 +116,11 @@ func (r *Replicator) Part() part.Part {
 			s.peerUp(id)
 			r.review.Notify()
 		},
-		OnChange: func(domain.Change) {
+		OnChange: func(c domain.Change) {
 			s.reconfigure.Notify()
-			r.review.Notify()
+			if c.Parts&(domain.Lineages|domain.Nodes|domain.Values|domain.Moves) != 0 {
+				r.review.Notify()
+			}
 		},
 		Run: []func(context.Context) error{s.runTracker, s.runSmall, s.runLarge, r.runCleanup},
 	}

@@ -3,6 +3,7 @@ package replicator
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
 	"posthouse/transport/link"
 )
@@ -103,24 +105,37 @@ func (s *sender) watchStore() {
 func (d *dependencies) hosted() map[mesh.MailboxID]uint64 {
 	versions := map[mesh.MailboxID]uint64{}
 	for _, u := range slices.Concat(d.Company.State().Users(), d.Company.State().DeletedUsers(0)) {
-		if u.Home == d.Offices.Self() && (u.Deleted == 0 || d.Store.Mail().Has(u.Mailbox)) {
-			versions[u.Mailbox] = u.HomeVersion
+		if version := d.hostedVersion(u); version != 0 {
+			versions[u.Mailbox] = version
 		}
 	}
 	return versions
 }
 
+// hostedVersion returns a user's entry in hosted, or 0.
+func (d *dependencies) hostedVersion(u *domain.User) uint64 {
+	if u.Home != d.Offices.Self() || u.Deleted != 0 && !d.Store.Mail().Has(u.Mailbox) {
+		return 0
+	}
+	return u.HomeVersion
+}
+
 // runTracker keeps the target in line with the domain state.
 func (s *sender) runTracker(ctx context.Context) error {
-	for {
+	for seen := domain.Revision(0); ; {
+		changes := s.Company.State().UserChanges(seen, domain.Values|domain.Moves)
 		old, office := s.target.Load(), mesh.NodeID(0)
 		if self, ok := s.Company.State().Node(s.Offices.Self()); ok && self.Member() && replicas.IsEnabled(s.Company.State()) {
 			office = replicas.PlacementOf(s.Company.State(), self.ID).Office
 		}
-		if office != 0 || old.office != 0 {
+		if office != old.office || office != 0 && (changes.IsAll || old.class != s.class()) {
 			s.target.Store(s.retarget(ctx, old, office))
 			s.small.Notify()
+		} else if office != 0 {
+			// The mailbox of a deleted user may arrive without a change of the user.
+			s.updateSources(old, append(changes.Users, s.Company.State().DeletedUsers(0)...))
 		}
+		seen = changes.Revision
 		select {
 		case <-s.reconfigure.C():
 		case <-ctx.Done():
@@ -132,11 +147,36 @@ func (s *sender) runTracker(ctx context.Context) error {
 	}
 }
 
-func (s *sender) retarget(ctx context.Context, old *target, office mesh.NodeID) *target {
-	t := &target{office: office, sources: map[mesh.MailboxID]*source{}, class: link.Copy, ctx: old.ctx, cancel: old.cancel}
+func (s *sender) class() link.Class {
 	if s.IsInMaintenance() {
-		t.class = link.Bulk
+		return link.Bulk
 	}
+	return link.Copy
+}
+
+// updateSources adds or removes the sources of users whose home has not changed.
+func (s *sender) updateSources(old *target, users []*domain.User) {
+	users = slices.DeleteFunc(users, func(u *domain.User) bool { return (s.hostedVersion(u) != 0) == (old.sources[u.Mailbox] != nil) })
+	if len(users) == 0 {
+		return
+	}
+	t := *old
+	t.sources = maps.Clone(old.sources)
+	for _, u := range users {
+		if delete(t.sources, u.Mailbox); old.sources[u.Mailbox] == nil {
+			t.sources[u.Mailbox] = s.newSource(u.Mailbox, u.HomeVersion)
+		}
+	}
+	s.target.Store(&t)
+	s.small.Notify()
+}
+
+func (s *sender) newSource(m mesh.MailboxID, version uint64) *source {
+	return &source{Source: replica.NewSource(s.Moves.Stores(), m), mailbox: m, version: version}
+}
+
+func (s *sender) retarget(ctx context.Context, old *target, office mesh.NodeID) *target {
+	t := &target{office: office, sources: map[mesh.MailboxID]*source{}, class: s.class(), ctx: old.ctx, cancel: old.cancel}
 	if office != old.office || t.class != old.class {
 		if old.office != 0 {
 			old.cancel()
@@ -151,7 +191,7 @@ func (s *sender) retarget(ctx context.Context, old *target, office mesh.NodeID) 
 	}
 	for m, version := range s.hosted() {
 		if t.sources[m] = old.sources[m]; t.sources[m] == nil || t.sources[m].version != version {
-			t.sources[m] = &source{Source: replica.NewSource(s.Moves.Stores(), m), mailbox: m, version: version}
+			t.sources[m] = s.newSource(m, version)
 		}
 	}
 	return t

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -37,6 +38,9 @@ type Service struct {
 	started time.Time     // the origin of uptime
 	changed task.Signal   // wakes run
 	editing chan struct{} // holds a token while a rule is changed
+
+	seen      domain.Revision // of the last successful followRules
+	isRenamed atomic.Bool     // a mailbox was removed from tracked, so followRules must look at all
 
 	mu sync.Mutex
 	// saved has the ledgers that this process has saved, so that their age is known without the wall clock.
@@ -83,6 +87,7 @@ func (s *Service) OnFolderRenamed(m mesh.MailboxID) {
 	s.mu.Lock()
 	delete(s.tracked, m)
 	s.mu.Unlock()
+	s.isRenamed.Store(true)
 	s.changed.Notify()
 }
 

@@ -84,9 +84,16 @@ func (s *Service) hasMissedRun(ctx context.Context) bool {
 // succeeded. It deletes no mail.
 func (s *Service) followRules(ctx context.Context) (ok bool) {
 	ok = true
-	rs, users := readRules(s.h.Company.State()), s.localUsers()
-	s.forgetAbsent(users)
-	for _, u := range users {
+	if s.isRenamed.Swap(false) {
+		s.seen = 0
+	}
+	changes := s.h.Company.State().UserChanges(s.seen, domain.Values)
+	rs := readRules(s.h.Company.State())
+	s.forgetAbsent(changes)
+	for _, u := range changes.Users {
+		if u.Home != s.h.Offices.Self() {
+			continue
+		}
 		p := s.policyOf(rs, u)
 		s.mu.Lock()
 		last, isTracked := s.tracked[u.Mailbox]
@@ -103,19 +110,30 @@ func (s *Service) followRules(ctx context.Context) (ok bool) {
 			ok = false
 		}
 	}
+	if ok {
+		s.seen = changes.Revision
+	}
 	return ok
 }
 
 // forgetAbsent forgets the mailboxes of users who were moved or deleted, so that their absence does not count as observed.
-func (s *Service) forgetAbsent(local []*domain.User) {
-	isLocal := map[mesh.MailboxID]bool{}
-	for _, u := range local {
-		isLocal[u.Mailbox] = true
-	}
+func (s *Service) forgetAbsent(changes domain.UserChanges) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.tracked, func(m mesh.MailboxID, _ policy) bool { return !isLocal[m] })
-	maps.DeleteFunc(s.saved, func(m mesh.MailboxID, _ saving) bool { return !isLocal[m] })
+	var mailboxes []mesh.MailboxID
+	if changes.IsAll { // a snapshot may lack users
+		mailboxes = slices.AppendSeq(slices.Collect(maps.Keys(s.tracked)), maps.Keys(s.saved))
+	}
+	isLocal := map[mesh.MailboxID]bool{}
+	for _, u := range slices.Concat(changes.Users, changes.Deleted) {
+		mailboxes, isLocal[u.Mailbox] = append(mailboxes, u.Mailbox), u.Deleted == 0 && u.Home == s.h.Offices.Self()
+	}
+	for _, m := range mailboxes {
+		if !isLocal[m] {
+			delete(s.tracked, m)
+			delete(s.saved, m)
+		}
+	}
 }
 
 func (s *Service) follow(ctx context.Context, u *domain.User, p policy) error {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"sync"
@@ -125,14 +126,31 @@ func (s *Service) endSessions(ctx context.Context, end func(user mesh.ID), reche
 		home       mesh.NodeID
 		isDisabled bool
 	}
-	snapshot := func() map[mesh.ID]account {
+	known, seen := map[mesh.ID]account{}, domain.Revision(0)
+	for {
+		changes := s.state.UserChanges(seen, 0)
 		now := map[mesh.ID]account{}
-		for _, u := range s.state.Users() {
+		for _, u := range changes.Users {
 			now[u.ID] = account{u.CredVersion, u.Home, u.Disabled}
 		}
-		return now
-	}
-	for known := snapshot(); ; {
+		for _, u := range changes.Deleted {
+			now[u.ID] = account{}
+		}
+		suspects := now
+		if changes.IsAll {
+			suspects = known // a snapshot may lack users
+		}
+		for id := range suspects {
+			if was := known[id]; was != (account{}) && now[id] != was {
+				end(id)
+			}
+		}
+		if changes.IsAll {
+			known = now
+		} else {
+			maps.Copy(known, now)
+		}
+		seen = changes.Revision
 		var nextMinute <-chan time.Time
 		if s.d.Gate.DependsOnTime() {
 			nextMinute = time.After(time.Minute)
@@ -144,13 +162,6 @@ func (s *Service) endSessions(ctx context.Context, end func(user mesh.ID), reche
 			return nil
 		}
 		recheck()
-		now := snapshot()
-		for id, was := range known {
-			if now[id] != was {
-				end(id)
-			}
-		}
-		known = now
 	}
 }
 

@@ -87,9 +87,11 @@ func splitAddress(address string) (local, host string) {
 	return address[:max(at, 0)], address[at+1:]
 }
 
+var listUsers = domain.Select(func(u *domain.User) bool { _, ok := ListOf(u); return ok })
+
 // Lists returns all lists, sorted by address.
 func (s *Service) Lists() (all []List) {
-	for _, u := range s.state.Users() {
+	for _, u := range s.state.Selected(listUsers) {
 		if l, ok := ListOf(u); ok {
 			all = append(all, l)
 		}

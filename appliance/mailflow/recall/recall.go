@@ -133,7 +133,7 @@ func (s *Service) Part() part.Part {
 			Finish: func(context.Context, mesh.MailboxID, []string) error { s.wake.Notify(); return nil }}},
 		OnPeerUp: func(mesh.NodeID) { s.wake.Notify() },
 		OnChange: func(c domain.Change) {
-			if c.Parts&domain.Homes != 0 {
+			if c.Parts&domain.Moves != 0 {
 				s.wake.Notify()
 			}
 		},

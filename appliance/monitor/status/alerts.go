@@ -15,7 +15,7 @@ const alertInterval = 30 * time.Second
 
 // emailAlerts notifies the postmaster of alerts that have persisted or ended.
 func (o *Monitor) emailAlerts(ctx context.Context) error {
-	s, err := o.Status(ctx)
+	s, _, err := o.collect(ctx)
 	if err != nil || len(s.Members) == 0 {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 // CompanyAlerts returns the alerts of all offices in a form that is the same at each of them: Office is "" only for an alert
 // that every office detects, and the text of any other begins with its office. isKnown is false until the node is ready.
 func (o *Monitor) CompanyAlerts(ctx context.Context) (active []alerts.Condition, isKnown bool) {
-	s, err := o.Status(ctx)
+	s, _, err := o.collect(ctx)
 	if err != nil || len(s.Members) == 0 {
 		return nil, false
 	}

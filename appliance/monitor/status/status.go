@@ -126,10 +126,16 @@ func (o *Monitor) Part() part.Part {
 // Status returns the status of this office, the list of offices in the mesh and the active alerts.
 func (o *Monitor) Status(ctx context.Context) (apitypes.Status, error) {
 	s, _, err := o.collect(ctx)
+	if s.Code != "" { // the node is ready
+		s.AppliedIndex, _ = o.h.Company.State().Applied()
+		h := o.h.Company.State().Hash()
+		s.StateHash = hex.EncodeToString(h[:8])
+	}
 	return s, err
 }
 
-// collect returns the status, and the report for the other offices, which is empty until the node is ready.
+// collect returns the status, and the report for the other offices, which is empty until the node is ready. It
+// omits AppliedIndex and StateHash, because the hash reads the whole domain state after each change.
 func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, err error) {
 	s = o.d.DescribeNode()
 	s.State, s.JoinProgress = string(*o.d.Cluster.Peers.Phase.Load()), o.d.Cluster.Members.JoinProgress()
@@ -149,9 +155,6 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	if v.Master != 0 {
 		s.Master = state.NodeName(v.Master)
 	}
-	s.AppliedIndex, _ = state.Applied()
-	h := state.Hash()
-	s.StateHash = hex.EncodeToString(h[:8])
 	rows, err := o.h.Store.Queue().List()
 	if err != nil {
 		return s, is, err

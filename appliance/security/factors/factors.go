@@ -73,7 +73,7 @@ func (s *Service) Part() part.Part {
 			if c.Parts&(domain.Users|domain.Nodes|domain.Values) != 0 {
 				s.seedsChanged.Notify()
 			}
-			if c.Parts&(domain.Users|domain.Admins) != 0 {
+			if c.Parts&(domain.Homes|domain.Admins) != 0 { // an account may have been deleted
 				s.accountsChanged.Notify()
 			}
 		},

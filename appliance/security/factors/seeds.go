@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
+	"posthouse/mesh/domain"
 )
 
 // A branch-only office cannot open the company's key. It fetches the seeds of the users that it hosts
@@ -120,13 +121,15 @@ func (s *Service) keepSeeds(ctx context.Context) (isDone bool) {
 	return len(fetched) == len(missing)
 }
 
+var usersWithFactors = domain.Select(func(u *domain.User) bool { return u.Attributes[credentials.FactorsAttribute] != "" })
+
 // hostedRefs returns the valid enrollments of this office's users, if it is branch-only.
 func (s *Service) hostedRefs() (refs []seedRef) {
 	self := s.h.Offices.Self()
 	if _, hasKey := s.state().Settings().Secrets[KeyName]; !hasKey || s.h.Offices.IsCandidate(self) {
 		return nil
 	}
-	for _, u := range s.state().Users() {
+	for _, u := range s.state().Selected(usersWithFactors) {
 		if u.Home == self {
 			refs = append(refs, refsOf(credentials.Account{ID: u.ID}, credentials.FactorsOf(u))...)
 		}

@@ -50,6 +50,7 @@ type Service struct {
 	changed task.Signal
 	// unrecorded holds the mailboxes whose notice was sent but could not be recorded. Only notifyUsers uses it.
 	unrecorded map[mesh.MailboxID]bool
+	seen       domain.Revision // of the last successful notifyUsers
 }
 
 // New returns the Service of a node. It starts no background work.

@@ -19,18 +19,25 @@ const retryInterval = time.Minute
 // does this for itself, so an office that was unreachable catches up when it learns of the ban.
 func (s *Service) notifyUsers(ctx context.Context) (time.Duration, error) {
 	next := task.UntilWoken
-	for _, u := range s.localUsers() {
+	if s.d.Policy.IsForbidden() { // any address or list member may have begun to lead outside
+		s.seen = 0
+	}
+	changes := s.state.UserChanges(s.seen, domain.Values)
+	for _, u := range changes.Users {
 		if err := s.updateNotice(ctx, u); err != nil && ctx.Err() == nil { // the mailbox may be moving
 			s.h.Log.Warn("cannot notify user of blocked forwarding; retrying", "user", u.Address, "err", err)
 			next = retryInterval
 		}
+	}
+	if next == task.UntilWoken {
+		s.seen = changes.Revision
 	}
 	return next, nil
 }
 
 // updateNotice notifies a user whose forwarding is newly blocked, and forgets the notice once nothing is blocked.
 func (s *Service) updateNotice(ctx context.Context, u *domain.User) error {
-	if u.Disabled {
+	if u.Disabled || u.Home != s.h.Offices.Self() {
 		return nil
 	}
 	isNotified, err := s.d.Rules().HasBlockNotice(u.Mailbox)

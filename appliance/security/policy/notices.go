@@ -60,13 +60,23 @@ func isRecentReset(f credentials.Factors, now time.Time) bool {
 	return f.ResetAt != 0 && now.Sub(time.Unix(f.ResetAt, 0)) < resetNoticeLife
 }
 
+// Only a user who was reset can have a notice, or under a mandatory policy one who has not enrolled.
+var (
+	resetUsers        = domain.Select(func(u *domain.User) bool { return credentials.FactorsOf(u).ResetAt != 0 })
+	resetOrUnenrolled = domain.Select(func(u *domain.User) bool { f := credentials.FactorsOf(u); return f.ResetAt != 0 || !f.IsEnrolled() })
+)
+
 // dueNotices returns the notices for the users of this office.
 func (s *Service) dueNotices(now time.Time) (due []notice) {
 	const unexpected = "If you did not expect this, contact your administrator at once."
 	p := signin.PolicyOf(s.state)
 	isLocal := func(u *domain.User) bool { return u != nil && u.Home == s.h.Offices.Self() && signsIn(u) }
-	for _, u := range s.state.Users() {
-		if !isMandatory(p.Mode) && u.Attributes[credentials.FactorsAttribute] == "" || !isLocal(u) {
+	concerned := resetUsers
+	if isMandatory(p.Mode) {
+		concerned = resetOrUnenrolled
+	}
+	for _, u := range s.state.Selected(concerned) {
+		if !isLocal(u) {
 			continue
 		}
 		switch f := credentials.FactorsOf(u); {

@@ -17,7 +17,7 @@ import (
 // Administrators lists all administrator accounts. It handles the api.Administrators operation.
 func (acc *Accounts) Administrators(context.Context) ([]apitypes.Administrator, error) {
 	out, people := []apitypes.Administrator{}, map[mesh.ID]*domain.User{}
-	for _, u := range acc.state.Users() {
+	for _, u := range acc.state.Selected(linkedUsers) {
 		if id, _ := LinkedAdminID(u); !id.IsZero() {
 			people[id] = u
 		}

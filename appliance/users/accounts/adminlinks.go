@@ -46,9 +46,11 @@ func AdminLinkAttributes(account mesh.ID, tempPasswordVersion uint64) map[string
 	return map[string]string{AdministratorAttribute: fmt.Sprintf("1 %s %d", account, tempPasswordVersion)}
 }
 
+var linkedUsers = domain.Select(func(u *domain.User) bool { return u.Attributes[AdministratorAttribute] != "" })
+
 // LinkedUser returns the user linked to an administrator account, or nil.
 func (acc *Accounts) LinkedUser(account mesh.ID) *domain.User {
-	for _, u := range acc.state.Users() {
+	for _, u := range acc.state.Selected(linkedUsers) {
 		if id, _ := LinkedAdminID(u); id == account {
 			return u
 		}

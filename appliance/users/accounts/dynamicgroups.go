@@ -52,6 +52,11 @@ func (f filling) has(state *domain.Machine, u *domain.User) bool {
 	return !u.Disabled && isPerson(u) && (f.office == 0 || state.OfficeOf(u) == state.CurrentOffice(f.office))
 }
 
+// isWrongAbout reports whether a user must be added to the group or removed from it.
+func (f filling) isWrongAbout(state *domain.Machine, g *domain.Group, u *domain.User) bool {
+	return f.has(state, u) != slices.ContainsFunc(g.Members, func(t domain.Target) bool { return t.ID == u.ID })
+}
+
 // isRemoved reports whether an office was revoked or decommissioned.
 func isRemoved(state *domain.Machine, office mesh.NodeID) bool {
 	x, ok := state.Node(office)

@@ -186,11 +186,18 @@ func (acc *Accounts) revokeOrphanedSendAs(claimed []string) (fixes []correction)
 // keep an address that still works.
 type rewriter func(address string, onlyIfRemoved bool) string
 
+// withStoredAddresses are the users in whose records rewriteUser finds an address.
+var withStoredAddresses = domain.Select(func(u *domain.User) bool {
+	isFound := len(u.SendAs) > 0
+	rewriteAttributes(u, func(address string, _ bool) string { isFound = isFound || address != ""; return address })
+	return isFound
+})
+
 // rewriteAddresses passes every address that the configuration stores as text to f, and returns the
 // corrections that store the results.
 func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []correction) {
 	state := acc.state
-	for _, u := range state.Users() {
+	for _, u := range state.Selected(withStoredAddresses) {
 		fixes = append(fixes, acc.rewriteUser(u, f)...)
 	}
 	for _, g := range state.Groups() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -33,7 +34,16 @@ type scheduler struct {
 	changed task.Signal
 	// dueSince is when work became due, or zero. No work is done before restUntil.
 	dueSince, restUntil time.Time
+	// filledAt is the last revision at which all dynamic groups had the right members.
+	filledAt domain.Revision
 }
+
+// leavingUsers are those for whom an offboarding step, a deletion or the removal of credentials may become due.
+var leavingUsers = domain.Select(func(u *domain.User) bool {
+	return u.Attributes[chosenAttribute]+u.Attributes[lastDayAttribute] != "" ||
+		u.Disabled && u.Attributes[DeleteDateAttribute]+u.Attributes[credentials.AppPasswordsAttribute]+
+			u.Attributes[credentials.FactorsAttribute] != ""
+})
 
 func (acc *Accounts) onChange(c domain.Change) {
 	if c.Parts&(domain.Users|domain.Groups|domain.Values|domain.Nodes) != 0 {
@@ -94,7 +104,7 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 	propose := func(b domain.Body) {
 		todo = append(todo, func(ctx context.Context) error { _, err := acc.h.Company.Propose(ctx, b); return err })
 	}
-	people := acc.state.Users()
+	leaving, changes := acc.state.Selected(leavingUsers), acc.state.UserChanges(acc.scheduler.filledAt, domain.Groups|domain.Values)
 	inForce := func(id mesh.ID) bool {
 		_, user := acc.state.User(id)
 		_, group := acc.state.Group(id)
@@ -108,14 +118,19 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 			continue
 		} else if g, there := acc.state.Group(id); !there || f.isObsolete(acc.state, g) {
 			gone[key] = ""
-		} else if c := f.change(acc.state, g, people, inForce); c != nil {
-			propose(c)
+		} else if changes.IsAll || slices.ContainsFunc(changes.Users, func(u *domain.User) bool { return f.isWrongAbout(acc.state, g, u) }) {
+			if c := f.change(acc.state, g, acc.state.Users(), inForce); c != nil {
+				propose(c)
+			}
 		}
+	}
+	if len(todo) == 0 {
+		acc.scheduler.filledAt = changes.Revision
 	}
 	if len(gone) > 0 {
 		propose(&domain.SetSettings{Values: gone})
 	}
-	for _, c := range acc.leftoverCredentials(people) {
+	for _, c := range acc.leftoverCredentials(leaving) {
 		propose(c)
 	}
 	for _, x := range acc.state.Nodes() {
@@ -143,7 +158,7 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 			return err
 		})
 	}
-	for _, u := range people {
+	for _, u := range leaving {
 		if at, do := acc.departure(u); do != nil {
 			on(at, do)
 		}

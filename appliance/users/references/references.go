@@ -73,6 +73,9 @@ func (s *Service) Part() part.Part {
 					id, _, _ := strings.Cut(key[len(prefix):], "/")
 					if m, err := mesh.ParseID(id); err == nil {
 						s.index.invalidate(mesh.MailboxID(m))
+						if strings.HasSuffix(key, "/addresses") && key == rowKey(mesh.MailboxID(m)) {
+							s.tracker.markBound(mesh.MailboxID(m))
+						}
 					}
 				})
 			}

@@ -1,12 +1,14 @@
 package references
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -31,17 +33,24 @@ type Tracker struct {
 	log  *slog.Logger
 	wake task.Signal
 
-	mu      sync.Mutex
-	running bool
-	boxes   map[mesh.MailboxID]*tracked
+	// unscanned has the mailboxes whose data run has yet to read.
+	unscanned []mesh.MailboxID
+
+	mu       sync.Mutex
+	running  bool
+	hasNoted bool // Note has recorded an address since run last looked
+	boxes    map[mesh.MailboxID]*tracked
 }
 
 // tracked is what a Tracker remembers about a mailbox. Tracker.mu guards the fields.
 type tracked struct {
-	busy    chan struct{} // holds a token while the mailbox is being updated
-	noted   bindings      // addresses that were stored since the last update
-	checked uint64        // index of the configuration at the last update, plus one
-	scanned uint64        // home version at which all of its data was last read
+	busy     chan struct{} // holds a token while the mailbox is being updated
+	noted    bindings      // addresses that were stored since the last update
+	checked  uint64        // index of the configuration at the last update, plus one
+	scanned  uint64        // home version at which all of its data was last read
+	isQueued bool          // it is in Tracker.unscanned
+	// mayBeBound means that the mailbox has or had bindings. No change of an address concerns the others.
+	mayBeBound bool
 }
 
 // box returns the entry for a mailbox. t.mu must be held.
@@ -72,9 +81,17 @@ func (t *Tracker) Note(m mesh.MailboxID, addresses []string) {
 				box.noted = bindings{}
 			}
 			box.noted.add(strings.ToLower(address), b)
+			t.hasNoted = true
 			t.wake.Notify()
 		}
 	}
+}
+
+// markBound records that bindings were written for a mailbox, which a move or a restore does too. It does not block.
+func (t *Tracker) markBound(m mesh.MailboxID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.box(m).mayBeBound = true
 }
 
 // Current returns the up-to-date form of an address that is stored in mailbox m. If the address's
@@ -137,6 +154,7 @@ func (t *Tracker) update(ctx context.Context, m mesh.MailboxID, found []string) 
 	err = t.follow(ctx, m, saved, bs)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	box.mayBeBound = box.mayBeBound || len(bs) > 0
 	if err != nil {
 		for address, b := range box.noted {
 			if noted == nil {
@@ -144,7 +162,7 @@ func (t *Tracker) update(ctx context.Context, m mesh.MailboxID, found []string) 
 			}
 			noted.add(address, b)
 		}
-		box.noted = noted
+		box.noted, t.hasNoted = noted, true
 		return fmt.Errorf("update addresses in mailbox %s: %w", m, err)
 	}
 	box.checked = index + 1
@@ -239,16 +257,19 @@ func (t *Tracker) run(ctx context.Context) error {
 	t.running = true
 	t.mu.Unlock()
 	var before directory
-	for {
-		now := directoryOf(t.h.Company.State())
+	for seen := domain.Revision(0); ; {
+		changes := t.h.Company.State().UserChanges(seen, domain.Groups|domain.Aliases)
+		now := directoryOf(t.h.Company.State(), changes)
 		var retry <-chan time.Time
-		if err := t.updateAll(ctx, !now.extends(before)); err != nil && ctx.Err() == nil {
+		if err := t.updateAll(ctx, changes, !now.extends(before, changes.IsAll)); err != nil && ctx.Err() == nil {
 			if !errors.Is(err, rows.ErrHeld) { // expected during a move or a takeover
 				t.log.Warn("cannot update the addresses in some mailboxes; retrying", "err", err)
 			}
-			retry = time.After(retryAfter)
-		} else {
+			retry, seen = time.After(retryAfter), 0
+		} else if seen = changes.Revision; changes.IsAll {
 			before = now
+		} else {
+			maps.Copy(before, now)
 		}
 		select {
 		case <-t.wake.C():
@@ -259,33 +280,44 @@ func (t *Tracker) run(ctx context.Context) error {
 	}
 }
 
-// updateAll returns the last error, after trying every mailbox.
-func (t *Tracker) updateAll(ctx context.Context, addressesChanged bool) (last error) {
-	var unscanned []*domain.User
-	for _, u := range t.h.Company.State().Users() {
-		if u.Home != t.h.Offices.Self() || ctx.Err() != nil {
+// updateAll updates the mailboxes that the changes concern. It returns the last error, after trying every mailbox.
+func (t *Tracker) updateAll(ctx context.Context, changes domain.UserChanges, addressesChanged bool) (last error) {
+	var due []mesh.MailboxID
+	t.mu.Lock()
+	for _, u := range changes.Users {
+		if u.Home != t.h.Offices.Self() {
 			continue
 		}
-		t.mu.Lock()
 		box := t.box(u.Mailbox)
-		isDue := addressesChanged || box.noted != nil
-		if box.scanned != u.HomeVersion {
-			unscanned = append(unscanned, u)
+		if box.scanned != u.HomeVersion && !box.isQueued {
+			box.isQueued, t.unscanned = true, append(t.unscanned, u.Mailbox)
 		}
-		t.mu.Unlock()
-		if !isDue {
-			continue
-		}
-		if err := t.update(ctx, u.Mailbox, nil); err != nil {
-			last = err
+		if addressesChanged {
+			due = append(due, u.Mailbox)
 		}
 	}
-	for _, u := range unscanned {
-		if len(t.wake.C()) > 0 || ctx.Err() != nil {
-			break // a change takes precedence, and the next pass continues here
+	if addressesChanged || t.hasNoted {
+		for m, box := range t.boxes {
+			if box.noted != nil || addressesChanged && box.mayBeBound {
+				due = append(due, m)
+			}
 		}
-		if err := t.scan(ctx, u); err != nil {
-			last = err
+	}
+	t.hasNoted = false
+	t.mu.Unlock()
+	slices.SortFunc(due, func(a, b mesh.MailboxID) int { return slices.Compare(a[:], b[:]) })
+	for _, m := range slices.Compact(due) {
+		if ctx.Err() == nil {
+			last = cmp.Or(t.update(ctx, m, nil), last)
+		}
+	}
+	for len(t.unscanned) > 0 && len(t.wake.C()) == 0 && ctx.Err() == nil { // a change takes precedence, and the next pass continues here
+		m := t.unscanned[0]
+		t.mu.Lock()
+		t.unscanned, t.box(m).isQueued = t.unscanned[1:], false
+		t.mu.Unlock()
+		if u, ok := t.h.Company.State().UserByMailbox(m); ok && u.Deleted == 0 && u.Home == t.h.Offices.Self() {
+			last = cmp.Or(t.scan(ctx, u), last)
 		}
 	}
 	return last
@@ -316,16 +348,23 @@ func (t *Tracker) scan(ctx context.Context, u *domain.User) error {
 // domain, user, group and alias.
 type directory map[mesh.ID]string
 
-func directoryOf(state *domain.Machine) directory {
+// directoryOf returns the whole directory if changes.IsAll is set, and otherwise the entries of the changed users.
+func directoryOf(state *domain.Machine, changes domain.UserChanges) directory {
 	d := directory{}
+	for _, u := range changes.Deleted {
+		d[u.ID] = "deleted"
+		if _, ok := state.UserOrDeleted(u.ID); !ok {
+			d[u.ID] = "" // purged
+		}
+	}
+	for _, u := range changes.Users {
+		d[u.ID] = u.Address + " " + strings.Join(u.Aliases, " ")
+	}
+	if !changes.IsAll {
+		return d
+	}
 	for _, x := range state.LocalDomains() {
 		d[x.ID] = strings.Join(x.Names(), " ")
-	}
-	for _, u := range state.DeletedUsers(0) {
-		d[u.ID] = "deleted"
-	}
-	for _, u := range state.Users() {
-		d[u.ID] = u.Address + " " + strings.Join(u.Aliases, " ")
 	}
 	for _, g := range state.Groups() {
 		d[g.ID] = g.Address + " " + strings.Join(g.Aliases, " ")
@@ -337,9 +376,13 @@ func directoryOf(state *domain.Machine) directory {
 }
 
 // extends reports whether d differs from before only by additions, which change no stored address.
-func (d directory) extends(before directory) bool {
-	for id, was := range before {
-		if d[id] != was {
+func (d directory) extends(before directory, isWhole bool) bool {
+	compared := d
+	if isWhole {
+		compared = before
+	}
+	for id := range compared {
+		if was, ok := before[id]; ok && d[id] != was {
 			return false
 		}
 	}

@@ -174,7 +174,7 @@ func TestDataOfAnOlderVersionIsBoundByTheFirstScan(t *testing.T) {
 	f := newFixture(t)
 	f.tracker.running = false
 	f.must(f.rules.Set(t.Context(), f.petr, rules.Rules{ForwardTo: "eva@firma.test"}))
-	f.must(f.tracker.updateAll(t.Context(), true))
+	f.must(f.tracker.updateAll(t.Context(), f.tracker.h.Company.State().UserChanges(0, 0), true))
 	f.rename("eva", "velka")
 	if got := f.tracker.Current(f.petr, "eva@firma.test"); got != "velka@firma.test" {
 		t.Errorf("the address now means %s", got)

@@ -26,6 +26,9 @@ type Feeds struct {
 	pages     layout.Templates
 	arrived   task.Signal   // a subscription was added, or users may have moved to this office
 	free      chan struct{} // holds a token for each file that is being read
+
+	usersChanged task.Signal     // wakes findArrivals
+	seen         domain.Revision // of its last run
 }
 
 // maxReads bounds the files that are read at the same time, because each may take several times maxFile of memory.
@@ -44,10 +47,14 @@ func (f *Feeds) Part(signIn *portal.Portal) part.Part {
 		PublicHandlers: signIn.RequireSessions(f.Pages()),
 		Calls:          []peer.Endpoint{peer.Guard(f.h.Offices, "POST "+readPath, peer.ForUser, http.HandlerFunc(f.serveOffice))},
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Users|domain.Homes) != 0 {
+			if c.Parts&domain.Users != 0 {
+				f.usersChanged.Notify()
+			}
+			if c.Parts&domain.Moves != 0 { // the calendars may arrive after the change
 				f.arrived.Notify()
 			}
 		},
-		Run: []func(context.Context) error{f.Refresh},
+		Tasks: []task.Task{{Name: "calendar subscriptions of new users", Wake: &f.usersChanged, Step: f.findArrivals}},
+		Run:   []func(context.Context) error{f.Refresh},
 	}
 }

@@ -3,12 +3,15 @@ package feeds
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
 )
 
@@ -40,6 +43,21 @@ func (f *Feeds) Refresh(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// findArrivals wakes Refresh if a changed user is local and has subscriptions, as a user who was created for an existing mailbox may.
+func (f *Feeds) findArrivals(context.Context) (time.Duration, error) {
+	changes := f.h.Company.State().UserChanges(f.seen, 0)
+	if f.seen = changes.Revision; slices.ContainsFunc(changes.Users, func(u *domain.User) bool {
+		if u.Home != f.h.Offices.Self() {
+			return false
+		}
+		cs, err := f.h.Store.Calendars().Collections(u.Mailbox)
+		return err != nil || slices.ContainsFunc(cs, func(c calendars.Collection) bool { return c.Feed != nil })
+	}) {
+		f.arrived.Notify()
+	}
+	return task.UntilWoken, nil
 }
 
 // refresh fetches the due calendars and returns the time until the next one is due. some is false if there are no subscriptions.

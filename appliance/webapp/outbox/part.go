@@ -29,7 +29,7 @@ func (o *Outbox) Part() part.Part {
 			if c.Parts&domain.Users != 0 {
 				o.CheckAccounts()
 			}
-			if c.Parts&domain.Homes != 0 {
+			if c.Parts&domain.Moves != 0 {
 				o.Rescan()
 			}
 		},

@@ -37,11 +37,13 @@ type plan struct {
 	reminders []calendars.Reminder // by time
 }
 
+var remindedUsers = domain.Select(func(u *domain.User) bool { return !u.Disabled && len(devicesOf(u)) > 0 && choiceOf(u).Meetings })
+
 // remind queues the reminders that are due. It runs each minute while a local user wants them.
 func (p *Push) remind(ctx context.Context) (time.Duration, error) {
 	now, current := p.h.Now().Round(0), map[mesh.MailboxID]*plan{} // events follow the wall clock
-	for _, u := range p.state.Users() {
-		if ctx.Err() == nil && u.Home == p.h.Offices.Self() && !u.Disabled && len(devicesOf(u)) > 0 && choiceOf(u).Meetings {
+	for _, u := range p.state.Selected(remindedUsers) {
+		if ctx.Err() == nil && u.Home == p.h.Offices.Self() {
 			current[u.Mailbox] = cmp.Or(p.plans[u.Mailbox], &plan{})
 			p.remindUser(u, current[u.Mailbox], now)
 		}

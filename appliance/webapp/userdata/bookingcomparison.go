@@ -59,10 +59,12 @@ var (
 type bookingComparer struct {
 	*Service
 	wake task.Signal
+	seen domain.Revision // of the last step if it left nothing due, or else zero
 
-	mu       sync.Mutex
-	delay    time.Duration
-	progress map[mesh.MailboxID]*comparisonProgress // of the local mailboxes that are due
+	mu         sync.Mutex
+	isNotified bool // the next step must look at all mailboxes
+	delay      time.Duration
+	progress   map[mesh.MailboxID]*comparisonProgress // of the local mailboxes that are due
 }
 
 type comparisonProgress struct {
@@ -74,10 +76,12 @@ type comparisonProgress struct {
 // notify starts an attempt now. It does not block.
 func (c *bookingComparer) notify() {
 	c.mu.Lock()
-	c.delay = 0
+	c.delay, c.isNotified = 0, true
 	c.mu.Unlock()
 	c.wake.Notify()
 }
+
+var resources = domain.Select(isResource)
 
 func isResource(u *domain.User) bool {
 	_, ok := accounts.RoomOf(u)
@@ -160,9 +164,17 @@ func (c *bookingComparer) isOverdue(office mesh.NodeID) bool {
 
 // step implements task.Step. An office that does not respond, or runs an older version, is asked again later.
 func (c *bookingComparer) step(ctx context.Context) (time.Duration, error) {
-	all := c.state.Users()
-	if !slices.ContainsFunc(all, isResource) {
+	c.mu.Lock()
+	if c.isNotified {
+		c.seen, c.isNotified = 0, false
+	}
+	c.mu.Unlock()
+	changes := c.state.UserChanges(c.seen, 0)
+	all := changes.Users
+	if c.seen = 0; len(c.state.Selected(resources)) == 0 {
 		all = nil // nothing is due without rooms
+	} else if slices.ContainsFunc(all, isResource) { // it may be the first
+		all = c.state.Users()
 	}
 	rooms, users, isOpen, err := c.findDue(ctx, all)
 	if err != nil {
@@ -172,6 +184,7 @@ func (c *bookingComparer) step(ctx context.Context) (time.Duration, error) {
 		isOpen = !c.compareDue(ctx, rooms, users) || isOpen
 	}
 	if !isOpen {
+		c.seen = changes.Revision
 		return task.UntilWoken, nil
 	}
 	c.mu.Lock()

@@ -115,11 +115,24 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 	changed := p.changed
 	p.changed = map[mesh.MailboxID]bool{}
 	p.mu.Unlock()
-	for _, u := range p.state.Users() {
+	changes := p.state.UserChanges(p.published, 0)
+	users := changes.Users
+	for m := range changed {
+		if u, ok := p.state.UserByMailbox(m); ok && u.Deleted == 0 && !changes.IsAll {
+			users = append(users, u)
+		}
+	}
+	retry := func(m mesh.MailboxID) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.changed[m] = true
+	}
+	for _, u := range users {
 		if u.Home != p.Offices.Self() {
 			delete(p.resumed, u.Mailbox)
 			if err := p.withdrawPublications(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
 				p.NewLogger("calendars").Warn("cannot withdraw free/busy information", "user", u.Address, "err", err)
+				retry(u.Mailbox)
 			}
 			continue
 		}
@@ -127,6 +140,7 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 			err := p.calendars.Resume(u.Mailbox)
 			if err != nil {
 				p.NewLogger("calendars").Warn("cannot apply pending invitation replies", "user", u.Address, "err", err)
+				retry(u.Mailbox)
 			}
 			p.resumed[u.Mailbox] = err == nil
 		}
@@ -137,11 +151,10 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 			if ctx.Err() == nil {
 				p.NewLogger("calendars").Warn("cannot publish free/busy information", "user", u.Address, "err", err)
 			}
-			p.mu.Lock()
-			p.changed[u.Mailbox] = true
-			p.mu.Unlock()
+			retry(u.Mailbox)
 		}
 	}
+	p.published = changes.Revision
 	return task.UntilWoken, nil
 }
 

@@ -68,8 +68,10 @@ func (p *Service) CalendarsPart() part.Part {
 		Conditions: p.comparer.conditions,
 		OnPeerUp:   func(mesh.NodeID) { p.comparer.notify() },
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Users|domain.Homes|domain.Nodes) != 0 {
+			if c.Parts&(domain.Moves|domain.Nodes) != 0 {
 				p.comparer.notify()
+			} else if c.Parts&domain.Users != 0 {
+				p.comparer.wake.Notify()
 			}
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
 				p.republish.Notify()

@@ -24,6 +24,13 @@ type members struct {
 	restored atomic.Bool
 }
 
+var sharedMailboxes = domain.Select(isShared)
+
+func isShared(u *domain.User) bool {
+	_, ok := sharing.MailboxOf(u)
+	return ok && !accounts.IsList(u) // a list's moderators share only its held posts
+}
+
 // update checks each local mailbox that is or was shared. The owner's own shares apply again once the
 // mailbox is no longer shared.
 func (s *members) update(ctx context.Context) error {
@@ -32,9 +39,17 @@ func (s *members) update(ctx context.Context) error {
 		were = nil
 	}
 	s.shared = map[mesh.MailboxID]bool{}
-	for _, u := range s.state.Users() {
-		_, is := sharing.MailboxOf(u)
-		is = is && !accounts.IsList(u) // a list's moderators share only its held posts
+	users := s.state.Selected(sharedMailboxes)
+	if were == nil {
+		users = s.state.Users()
+	}
+	for m, was := range were {
+		if u, ok := s.state.UserByMailbox(m); was && ok && u.Deleted == 0 && !isShared(u) {
+			users = append(users, u)
+		}
+	}
+	for _, u := range users {
+		is := isShared(u)
 		if _, room := accounts.RoomOf(u); room || u.Home != s.Offices.Self() || !is && were != nil && !were[u.Mailbox] {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 type changeFunc = func(context.Context, apitypes.MailRulesChange) (apitypes.MailRules, error)
@@ -52,10 +53,12 @@ func (p mailRules) applyDecision(ctx context.Context, m mesh.MailboxID) error {
 	})
 }
 
+var usersWithDecision = domain.Select(func(u *domain.User) bool { _, ok := accounts.DecisionFor(u); return ok })
+
 // applyDecisions calls applyDecision for all users, so that pages show the right settings before the next message arrives.
 func (p mailRules) applyDecisions(ctx context.Context) (time.Duration, error) {
 	next := task.UntilWoken
-	for _, u := range p.state.Users() {
+	for _, u := range p.state.Selected(usersWithDecision) {
 		if err := p.applyDecision(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
 			p.Log.Warn("cannot apply offboarding settings; retrying", "user", u.Address, "err", err)
 			next = time.Minute

@@ -155,6 +155,7 @@ type Service struct {
 
 	republish task.Signal             // wakes publish
 	resumed   map[mesh.MailboxID]bool // local mailboxes whose pending replies publish has applied
+	published domain.Revision         // of the last run of publish
 	mu        sync.Mutex
 	changed   map[mesh.MailboxID]bool // mailboxes whose published free/busy information is outdated
 }
