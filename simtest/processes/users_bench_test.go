@@ -170,7 +170,7 @@ func measureUsers(b *testing.B, m *Mesh, users int) {
 		check(api.CreateUser.Do(b.Context(), client, apitypes.UserChange{Address: address(i), Home: new("plzen")}))
 	})
 	change("user set --name", func(i int) { run("", "user", "set", fmt.Sprint(prefix, i), "--name", "Another Name") })
-	// The medians omit the second copy of the domain state, which an office writes at most once in an election's polling interval.
+	// An office writes a second copy of the domain state up to 5 s after a change. The medians count that only by chance.
 	const spacing = 6 * time.Second
 	spaced := meter.during(func() {
 		for i := range 3 {

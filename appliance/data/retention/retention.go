@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -36,11 +35,11 @@ type Service struct {
 	h       part.Host
 	d       Deps
 	started time.Time     // the origin of uptime
-	changed task.Signal   // wakes run
+	changed task.Signal   // wakes run, which then looks at all mailboxes
 	editing chan struct{} // holds a token while a rule is changed
 
-	seen      domain.Revision // of the last successful followRules
-	isRenamed atomic.Bool     // a mailbox was removed from tracked, so followRules must look at all
+	seen         domain.Revision // of the last successful followRules
+	usersChanged task.Signal     // wakes run, which then looks only at the changed users
 
 	mu sync.Mutex
 	// saved has the ledgers that this process has saved, so that their age is known without the wall clock.
@@ -72,8 +71,10 @@ func (s *Service) Part() part.Part {
 		// A replica's ledger may be ahead of its mail, so the messages' ages start again.
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, _ *takeover.Record) error { return s.deleteLedger(ctx, m) },
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Values|domain.Users|domain.Domains) != 0 {
+			if c.Parts&(domain.Values|domain.Domains) != 0 {
 				s.changed.Notify()
+			} else if c.Parts&domain.Users != 0 {
+				s.usersChanged.Notify()
 			}
 		},
 		Run: []func(context.Context) error{s.run},
@@ -87,7 +88,6 @@ func (s *Service) OnFolderRenamed(m mesh.MailboxID) {
 	s.mu.Lock()
 	delete(s.tracked, m)
 	s.mu.Unlock()
-	s.isRenamed.Store(true)
 	s.changed.Notify()
 }
 

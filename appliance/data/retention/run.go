@@ -61,6 +61,8 @@ func (s *Service) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-s.changed.C():
+			s.seen = 0
+		case <-s.usersChanged.C():
 		case <-retry:
 		case <-startup:
 			if s.hasMissedRun(ctx) {
@@ -84,9 +86,6 @@ func (s *Service) hasMissedRun(ctx context.Context) bool {
 // succeeded. It deletes no mail.
 func (s *Service) followRules(ctx context.Context) (ok bool) {
 	ok = true
-	if s.isRenamed.Swap(false) {
-		s.seen = 0
-	}
 	changes := s.h.Company.State().UserChanges(s.seen, domain.Values)
 	rs := readRules(s.h.Company.State())
 	s.forgetAbsent(changes)
