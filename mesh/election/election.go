@@ -262,7 +262,7 @@ func (e *Election) Run(ctx context.Context) error {
 	soon.Stop()
 	defer soon.Stop()
 	defer e.end(true)
-	defer e.keepCopy() // runs before end
+	defer e.keepCopy(true) // runs before end
 	for {
 		e.publish()
 		select {
@@ -279,7 +279,7 @@ func (e *Election) Run(ctx context.Context) error {
 			e.poll(work, &wg)
 		case <-tick.C:
 			e.poll(work, &wg)
-			e.keepCopy()
+			e.keepCopy(false)
 		case <-soon.C:
 			e.poll(work, &wg)
 		case cs := <-e.polled:

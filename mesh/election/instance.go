@@ -28,6 +28,7 @@ type raftInstance struct {
 	trans   *guarded
 	sparse  *sparseHeartbeats // wraps trans
 	raft    *raft.Raft
+	tail    tail // of the frozen state
 
 	notify    chan bool // Raft blocks until it is read
 	observe   chan raft.Observation
@@ -337,6 +338,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 		l.halt(err)
 		return err
 	}
+	l.tail.add(tailCommand{entry.Index, entry.Term, entry.Data})
 	if err := l.stores.log.applied(entry.Index); err != nil {
 		l.log.Warn("cannot record the commit index", "err", err)
 	}
@@ -364,6 +366,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		l.halt(err)
 		return err
 	}
+	l.tail.reset(false)
 	at, _ := l.e.d.Machine.Applied()
 	if err := l.stores.log.applied(at); err != nil {
 		l.log.Warn("cannot record the commit index", "err", err)

@@ -1,7 +1,6 @@
 package election
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +35,6 @@ type record struct {
 
 const (
 	recordName = "record"
-	frozenName = "frozen"
 	// maxForked limits the stored list of forked commands.
 	maxForked = 1000
 )
@@ -201,43 +199,6 @@ func (e *Election) end(handOver bool) {
 		e.log.Warn("the election's log did not close", "err", err)
 	}
 	e.wake()
-}
-
-// thaw restores the frozen state into the machine.
-func (e *Election) thaw() error {
-	b, err := e.d.Storage.load(frozenName)
-	if err != nil || b == nil {
-		return err
-	}
-	if err := e.d.Machine.Restore(bytes.NewReader(b)); err != nil {
-		return fmt.Errorf("restore the frozen state: %w", err)
-	}
-	return nil
-}
-
-func (e *Election) saveFrozen() error {
-	at, _ := e.d.Machine.Applied()
-	b, err := encodeMachine(e.d.Machine)
-	if err == nil {
-		err = e.d.Storage.save(frozenName, b)
-	}
-	if err != nil {
-		return fmt.Errorf("save the state: %w", err)
-	}
-	e.frozen = at
-	return nil
-}
-
-// keepCopy updates the frozen state, which trails the machine by a few seconds. If the log turns out to be damaged,
-// this node then still knows its users, even without a master.
-func (e *Election) keepCopy() {
-	at, _ := e.d.Machine.Applied()
-	if l := e.current(); l == nil || l.needsSnapshot.Load() || at <= e.frozen {
-		return
-	}
-	if err := e.saveFrozen(); err != nil {
-		e.log.Warn("the second copy of the domain state could not be written", "err", err)
-	}
 }
 
 // freeze stops Raft permanently because the log contains a command that this version does not know.

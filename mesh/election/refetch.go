@@ -78,7 +78,7 @@ func (e *Election) restartEmpty(cause error) error {
 // restored records that the current lineage's state has arrived.
 func (e *Election) restored() {
 	e.frozen = 0 // the index belonged to the previous lineage
-	e.keepCopy()
+	e.keepCopy(false)
 	if err := e.saveRecord(func(r *record) { r.Must = false }); err != nil {
 		e.log.Warn("the election's record could not be written", "err", err)
 	}

@@ -90,7 +90,7 @@ func verifyFile(name, path string) (out []Damage, err error) {
 				found(int64(slot), "the commit index is corrupt")
 			}
 		}
-	case slices.Contains([]string{recordName, frozenName}, strings.TrimSuffix(base, copySuffix)):
+	case slices.Contains([]string{recordName, frozenName, tailName}, strings.TrimSuffix(base, copySuffix)):
 		if _, ok := checkedValue(b); !ok {
 			found(0, "the record is corrupt")
 		}
