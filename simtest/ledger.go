@@ -153,7 +153,11 @@ func (m *Mail) To(to ...string) int {
 			size = m.sizes[i]
 		}
 		entries := l.enter(m, subject, size, rcpts)
-		answers, err := s.send(m.from, rcpts, sizedText(m.from, rcpts[0], subject, size))
+		message := sizedText(m.from, rcpts[0], subject, size)
+		if size > 0 { // as text, it would keep the search index busy with random words
+			message = "Content-Type: application/octet-stream\r\n" + message
+		}
+		answers, err := s.send(m.from, rcpts, message)
 		if err != nil {
 			s.close()
 			s = nil
