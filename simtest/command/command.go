@@ -61,7 +61,8 @@ the nodes.
         --jobs    number of seeds to run in parallel (default: number of processors)
         --with    run only plans with this fault, as named in the final summary
                   (uplink: low-bandwidth connections; failover: replicas are on;
-                  reroute: a rising delay; busy: competing traffic)
+                  reroute: a rising delay; busy: competing traffic;
+                  company: groups, rooms, roles and copies, from seed 10000)
         --shrink  spend up to this long reducing a failing plan to fewer events
         --story   print the events of each run
         --trace   print all events and node logs, running one seed at a time
