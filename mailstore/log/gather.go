@@ -67,26 +67,6 @@ func (l *Log) hold() {
 	}
 }
 
-// Applying one small group at a time costs more in thread wakeups and cache misses than the work itself. Once groups have
-// followed each other closely for streamAfter, those that no client waits for are applied together, after applyDelay.
-const (
-	streamAfter = 20 * time.Millisecond
-	applyDelay  = 5 * time.Millisecond
-)
-
-// mayApplyLater notes that the group bs has been synced, and reports whether the applier may leave it for applyDelay.
-func (l *Log) mayApplyLater(bs []batch) bool {
-	w, now := &l.w, time.Now()
-	if now.Sub(w.lastSync) >= l.opt.Patience {
-		w.streamStart = now
-	}
-	w.lastSync = now
-	isAwaited := func(b batch) bool {
-		return b.urgent && slices.ContainsFunc(b.entries, func(e Entry) bool { return !e.ApplyLater })
-	}
-	return now.Sub(w.streamStart) >= streamAfter && !slices.ContainsFunc(bs, isAwaited)
-}
-
 func (l *Log) take() (bs []batch, waited int, mark uint64, marked, closing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -79,8 +79,6 @@ type Entry struct {
 	Body *Draft // sealed, and used in no other entry; nil for none
 	// Decoded is passed on as Record.Decoded. It must not be modified after Append.
 	Decoded any
-	// ApplyLater means that the caller waits only for the sync, so the call of Options.Synced may be delayed briefly.
-	ApplyLater bool
 }
 
 // ErrDamaged is wrapped by every error that reports corrupt data on disk. The message names the file and offset.

@@ -95,8 +95,6 @@ type writer struct {
 	prev uint64
 	last uint64 // number of the last log segment
 	buf  []byte
-
-	lastSync, streamStart time.Time // see mayApplyLater
 }
 
 // write is the writer goroutine. It writes the pending batches as one group, syncs once and completes their tickets.
@@ -195,7 +193,6 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 		}
 	}
 	l.release(size - metas)
-	isFirst := len(l.handed) == 0
 	if len(recs) > 0 {
 		l.handed = append(l.handed, recs)
 	}
@@ -207,11 +204,7 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 	s.SyncTime += took
 	s.SyncMax = max(s.SyncMax, took)
 	l.mu.Unlock()
-	if !l.mayApplyLater(bs) {
-		poke(l.apply)
-	} else if isFirst {
-		time.AfterFunc(applyDelay, func() { poke(l.apply) })
-	}
+	poke(l.apply)
 	complete(bs, nil) // last, because the scheduler runs the most recently woken goroutine first
 	if cap(w.buf) > maxGroupBytes+(1<<20) {
 		w.buf = nil

@@ -302,7 +302,7 @@ func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle,
 	if err != nil {
 		return nil, fmt.Errorf("accept message: %w", err)
 	}
-	t := q.j.Append(log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body, Decoded: &meta, ApplyLater: meta.OfferedBy == 0})
+	t := q.j.Append(log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body, Decoded: &meta})
 	q.lastAccept = t
 	return t, nil
 }
