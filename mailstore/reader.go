@@ -2,7 +2,6 @@ package mailstore
 
 import (
 	"fmt"
-	"slices"
 
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
@@ -17,8 +16,9 @@ type MessageReader struct {
 	// SkipsStructure allows Read to leave Message.Structure nil, which saves decoding it.
 	SkipsStructure bool
 
-	record, text []byte
-	decoder      mime.Decoder
+	window  log.Window
+	text    []byte
+	decoder mime.Decoder
 }
 
 // Read is like Folder.Message, and also returns the bytes of a small message, which are valid until the
@@ -41,8 +41,7 @@ func (r *MessageReader) Read(f *Folder, uid UID) (msg *Message, text []byte, err
 }
 
 func (r *MessageReader) readSmall(s *Store, ref log.Ref, size int) (*Message, []byte, error) {
-	r.record = slices.Grow(r.record[:0], log.BufferSize+size)[:log.BufferSize+size]
-	rec, body, err := s.j.RecordWithBody(ref, r.record)
+	rec, body, err := s.j.RecordWithBody(ref, size, &r.window)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -55,7 +54,7 @@ func (r *MessageReader) readSmall(s *Store, ref log.Ref, size int) (*Message, []
 		return nil, nil, err
 	}
 	if source != ref {
-		if _, body, err = s.j.RecordWithBody(source, r.record); err != nil {
+		if _, body, err = s.j.RecordWithBody(source, size, &r.window); err != nil {
 			return msg, nil, nil // opening the body reports the error
 		}
 	}

@@ -138,6 +138,7 @@ func (r *Reader) headerIn(col column, info *mailstore.Info) ([]byte, error) {
 	if value, ok := r.lookup(col, info); ok {
 		return value, nil
 	}
+	r.messages.SkipsStructure = true
 	msg, text, err := r.messages.Read(r.folder, info.UID)
 	if err != nil {
 		return nil, err
@@ -158,6 +159,15 @@ func (r *Reader) headerIn(col column, info *mailstore.Info) ([]byte, error) {
 
 // readHeader returns the header of a message, from its text if that is already in memory.
 func (r *Reader) readHeader(msg *mailstore.Message, text []byte) ([]byte, error) {
+	if size := mime.PlainHeaderSize(text); size > 0 {
+		return text[:size], nil
+	}
+	if msg.Structure == nil {
+		var err error
+		if msg, err = r.folder.Message(msg.Info.UID); err != nil {
+			return nil, err
+		}
+	}
 	start := msg.Structure.Root.Header
 	size := min(msg.Structure.Root.Body-start, mime.MaxHeaderSize)
 	if start+size <= int64(len(text)) {

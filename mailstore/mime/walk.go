@@ -195,6 +195,22 @@ func (w *walk) headerLine(line []byte, start int64, first bool) bool {
 	return true
 }
 
+// PlainHeaderSize returns the size of a message's header as Parse finds it, if the header consists of fields, ends with an empty
+// line and is within MaxHeaderSize. Otherwise it returns 0.
+func PlainHeaderSize(text []byte) (size int) {
+	for line := range bytes.Lines(text[:min(len(text), MaxHeaderSize)]) {
+		switch {
+		case isBlank(line):
+			return size + len(line)
+		case size > 0 && (line[0] == ' ' || line[0] == '\t'), fieldName(line) > 0:
+			size += len(line)
+		default:
+			return 0
+		}
+	}
+	return 0
+}
+
 // mentions reports whether any line of the header block starts with name, which is in lower case.
 func mentions(hdr []byte, name string) bool {
 	for at := 0; at+len(name) <= len(hdr); {

@@ -1,6 +1,7 @@
 package sortthread
 
 import (
+	"encoding/binary"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -11,6 +12,15 @@ import (
 // appendCasemap appends the form of s whose bytes compare as i;unicode-casemap requires: each
 // character is titlecased and then fully decomposed (RFC 5051 section 2).
 func appendCasemap(dst []byte, s string) []byte {
+	const ones = 0x0101010101010101
+	for ; len(s) >= 8; s = s[8:] { // ASCII, eight bytes at a time
+		w := binary.LittleEndian.Uint64([]byte(s[:8]))
+		if w&(0x80*ones) != 0 {
+			break
+		}
+		isLower := (w + (0x80-'a')*ones) &^ (w + (0x7f-'z')*ones) & (0x80 * ones) // in the top bit of each byte
+		dst = binary.LittleEndian.AppendUint64(dst, w-isLower>>2)
+	}
 	for _, r := range s {
 		if r < utf8.RuneSelf {
 			if 'a' <= r && r <= 'z' {
