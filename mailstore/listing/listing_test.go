@@ -147,7 +147,8 @@ func TestFewMessagesAndSmallFoldersAreReadFromTheLog(t *testing.T) {
 	}
 	w.logReads.Store(0)
 	w.read(w.inbox, w.list(w.inbox)[300:320])
-	if got, want := w.logReads.Load(), 20*int64(columnCount); got != want {
+	// Each structure takes a read. The headers take one for the first message and one for all that follow it in the log.
+	if got, want := w.logReads.Load(), int64(20+2); got != want {
 		t.Errorf("%d reads of the log, want %d", got, want)
 	}
 }
