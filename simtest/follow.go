@@ -119,7 +119,8 @@ func (w *World) stopReading() {
 // sample records queue lengths, masters and terms several hundred times during a run.
 func (w *World) sample(length time.Duration) {
 	began := time.Now()
-	pause := min(max(length/600, time.Second), 5*time.Minute).Round(time.Second)
+	least := time.Duration(1+len(w.Offices)/8) * time.Second // the status of a large mesh is costly
+	pause := min(max(length/600, least), 5*time.Minute).Round(time.Second)
 	for {
 		var s record.Sample
 		for _, o := range w.Offices {
