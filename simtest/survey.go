@@ -28,7 +28,7 @@ type survey struct {
 	trials   []record.Trial
 }
 
-// survey records which services work at which office. It reports no violations: a service may rightly stop during a fault.
+// survey records which services work at which office. A service that stops is no violation, unless a guarantee covers it.
 func (x *player) survey() {
 	w := x.w
 	s := &survey{player: x, began: time.Now(), offices: w.members()}
@@ -121,6 +121,7 @@ func (s *survey) tryCalendars(o *Office, p *process) {
 	w, requests := s.w, map[*Office]string{}
 	for _, peer := range s.offices {
 		if peer != o {
+			s.checkFreeBusy(o, peer)
 			answer, err := w.freeBusy(p.api, peer)
 			detail := errorText(err)
 			if err == nil && !answer.Reachable {

@@ -181,7 +181,7 @@ func nextStep(s *scenario.Scenario, service record.Service) string {
 // addNotes states the method, the assumptions, and what does not work even without a cut.
 func (r *Report) addNotes(s *scenario.Scenario, run *record.Record, assumptions []string) {
 	r.Notes = append([]string{
-		fmt.Sprintf("Observed: what works, waits or stops, the master, and the guarantees. Each office was cut off from the other offices "+
+		fmt.Sprintf("Observed: what works, waits or stops, the master, and the guarantees. A cut separated the office from the other offices "+
 			"and the Internet for %s, on simulated nodes that run the production code with a few users and little mail.",
 			scenario.Spell((turnTime - recoveryTime).Round(time.Minute))),
 		fmt.Sprintf("Estimated: the queues and the times to drain them, by the capacity model, for %s of the file's mail at a constant rate.",
@@ -212,12 +212,12 @@ func (r *Report) Duration() string { return scenario.Spell(time.Duration(r.Lengt
 
 // Summary returns the sentences that the report begins with.
 func (r *Report) Summary() string {
-	text := "No accepted mail was lost, and no other guarantee was violated."
+	text := "No accepted mail was lost, and every guarantee that the simulation checked has held."
 	if !r.Held {
 		text = "A guarantee was violated, so the results below may be wrong."
 	}
 	if len(r.Weaknesses) == 0 {
-		return text + " In each cut, the other offices kept working."
+		return text + " The other offices kept working."
 	}
 	var names []string
 	for _, w := range r.Weaknesses {
