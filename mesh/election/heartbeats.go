@@ -66,7 +66,7 @@ func (s *sparseHeartbeats) untilDue(id raft.ServerID, term uint64) time.Duration
 		return 0
 	}
 	isNonVoter := func(x raft.Server) bool { return x.ID == id && x.Suffrage == raft.Nonvoter }
-	if !slices.ContainsFunc(s.l.raft.GetConfiguration().Configuration().Servers, isNonVoter) {
+	if servers := s.l.raft.GetConfiguration().Configuration().Servers; len(servers) < 3 || !slices.ContainsFunc(servers, isNonVoter) {
 		return 0
 	}
 	return time.Until(last.sent.Add(s.l.e.cfg.quietLimit()))

@@ -100,6 +100,7 @@ func TestIdleNonVotersGetFewRequests(t *testing.T) {
 func TestNonVoterReportsLostMasterAfterGrace(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.found(1, inMemory)
+		w.addBranch(3, false) // two nodes would exchange every heartbeat
 		b := w.addBranch(2, false)
 		var published atomic.Uint64
 		b.Watch(func(s State) { published.Store(uint64(s.Master)) })
