@@ -263,8 +263,24 @@ func (p *plan) restoreAt(ctx context.Context, at *domain.Node, lost mesh.NodeID)
 // maxMoves is how many moves are started ahead, well below an office's limit.
 const maxMoves = 64
 
-// moveBack moves the office's users to the machine that continues it. Each move is tried once.
+// handoverTime is how long an office that has just returned gets to hand over its old mailboxes. It refuses their users until then.
+const handoverTime = 30 * time.Second
+
+// moveBack moves the office's users to the machine that continues it. Each move is tried twice.
 func (p *plan) moveBack(ctx context.Context) error {
+	err := p.tryMoveBack(ctx)
+	if err == nil {
+		return nil
+	}
+	select {
+	case <-time.After(handoverTime):
+		return p.tryMoveBack(ctx)
+	case <-ctx.Done():
+		return err
+	}
+}
+
+func (p *plan) tryMoveBack(ctx context.Context) error {
 	successor, ok := p.joinedSuccessor()
 	if !ok {
 		return apitypes.Errorf(apitypes.Unavailable, "recovery.machine", "The new machine %s has not joined.", p.successor)
