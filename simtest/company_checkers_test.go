@@ -79,7 +79,12 @@ func TestRandomPlansHaveCompanies(t *testing.T) {
 		if slices.Contains(p.Kinds, withCompany) != p.usesCalendars() || p.Sites["hq"].IsBranchOnly {
 			t.Errorf("seed %d: %v, %+v", p.Seed, p.Kinds, p.Company)
 		}
-		hasBranch, hasArchive, hasBackups = hasBranch || p.Sites["plzen"].IsBranchOnly, hasArchive || p.Archive, hasBackups || p.Backups != ""
+		for name, site := range p.Sites {
+			if hasBranch = hasBranch || site.IsBranchOnly; site.IsBranchOnly && slices.Contains(p.Gateways, name) {
+				t.Errorf("seed %d: the gateway %s is branch-only", p.Seed, name)
+			}
+		}
+		hasArchive, hasBackups = hasArchive || p.Archive, hasBackups || p.Backups != ""
 	}
 	if !hasBranch || !hasArchive || !hasBackups {
 		t.Errorf("branch-only %v, archive %v, backups %v", hasBranch, hasArchive, hasBackups)
