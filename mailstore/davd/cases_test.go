@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,6 +51,7 @@ type office struct {
 type offices struct {
 	*testing.T
 	at    map[mesh.MailboxID]*office
+	mu    sync.Mutex          // held by the offices while they add to mails and sent; tests read them once the offices are idle
 	mails map[string][]string // subjects of the delivered messages, by address
 	sent  []calendars.Mail
 	began time.Time
@@ -127,7 +129,9 @@ func (c *offices) open() *office {
 
 // deliver passes a message to the recipient's office, as the queue does.
 func (c *offices) deliver(ctx context.Context, m calendars.Mail) error {
+	c.mu.Lock()
 	c.sent = append(c.sent, m)
+	c.mu.Unlock()
 	st, err := mime.Parse(bytes.NewReader(m.Text), int64(len(m.Text)))
 	if err != nil {
 		return err
@@ -141,6 +145,8 @@ func (c *offices) deliver(ctx context.Context, m calendars.Mail) error {
 		}
 	}
 	if !silent {
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		c.mails[m.To] = append(c.mails[m.To], st.Envelope.Subject)
 	}
 	return nil
