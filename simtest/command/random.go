@@ -71,7 +71,7 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 					watcher := watcher
 					watcher.Clock = func(at time.Duration) { sum.clock(p.Seed, at) }
 					watcher.Clock(0)
-					r := simtest.Run(t, *p, watcher)
+					r := simulate(t, *p, watcher)
 					sum.add(r, story)
 					if len(r.Violations) > 0 && shrink > 0 {
 						sum.say(shrinkPlan(t, r, shrink))
@@ -88,6 +88,16 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 		return exitFailed, nil
 	}
 	return exitOK, nil
+}
+
+// simulate runs one of a series of plans, and frees its memory. A sync.Pool keeps the struct that contains it, and with
+// it the whole simulated world, alive for two collections. Ended worlds would count as live and raise the collector's
+// next target, so that ever more of them would pile up.
+func simulate(t *testing.T, p simtest.Plan, watcher simtest.Watcher) simtest.Result {
+	r := simtest.Run(t, p, watcher)
+	runtime.GC()
+	runtime.GC()
+	return r
 }
 
 // plans yields the random plans from a starting seed. It is safe for concurrent use.
@@ -138,7 +148,7 @@ func shrinkPlan(t *testing.T, failed simtest.Result, limit time.Duration) string
 				return false
 			}
 			runs++
-			t.Run("smaller", func(t *testing.T) { same = simtest.Run(t, p, simtest.Watcher{}).SameAs(failed) })
+			t.Run("smaller", func(t *testing.T) { same = simulate(t, p, simtest.Watcher{}).SameAs(failed) })
 			if same {
 				return true
 			}

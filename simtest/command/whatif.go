@@ -86,7 +86,7 @@ func cutInTurn(t *testing.T, s *scenario.Scenario, offices []scenario.Office, jo
 				defer func() { <-slots }()
 				t.Run(run.Offices[0], func(t *testing.T) {
 					turn := 0
-					result := simtest.Run(t, whatif.Plan(*s, run.Offices), simtest.Watcher{Clock: func(at time.Duration) {
+					result := simulate(t, whatif.Plan(*s, run.Offices), simtest.Watcher{Clock: func(at time.Duration) {
 						if turn < len(run.Offices) && at >= whatif.CutAt(turn) {
 							turns <- run.Offices[turn]
 							turn++
