@@ -434,7 +434,7 @@ func disagreement(ctx context.Context, s *State) string {
 		case len(st.Members) < len(s.Nodes):
 			return fmt.Sprintf("%s sees %d of %d nodes", n.Name, len(st.Members), len(s.Nodes))
 		}
-		votes := 0
+		votes, candidates := 0, 0
 		for _, m := range st.Members {
 			if m.State != "serving" {
 				return fmt.Sprintf("%s sees %s as %s", n.Name, m.Name, m.State)
@@ -442,8 +442,11 @@ func disagreement(ctx context.Context, s *State) string {
 			if m.Role != "member" {
 				votes++
 			}
+			if m.Candidate {
+				candidates++
+			}
 		}
-		if votes < voters(len(s.Nodes)) {
+		if votes < voters(candidates) {
 			return fmt.Sprintf("%s sees %d voting nodes", n.Name, votes)
 		}
 		if i == 0 {
@@ -487,12 +490,12 @@ func (s *State) Roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// voters returns the number of voters in a mesh of the given size.
-func voters(nodes int) int {
+// voters returns the number of voters in a mesh with that many master candidates.
+func voters(candidates int) int {
 	switch {
-	case nodes < 3:
+	case candidates < 3:
 		return 1
-	case nodes < 5:
+	case candidates < 5:
 		return 3
 	}
 	return 5

@@ -308,7 +308,7 @@ func demoError(dir string, err error) error {
 
 // tour prints suggestions for trying the demo. The commands omit --dir if they find the demo without it.
 func (a *app) tour(s *demo.State, dir string, isFound bool, took time.Duration) {
-	dirFlag := " --dir " + dir
+	program, dirFlag := os.Args[0], " --dir "+dir
 	if isFound {
 		dirFlag = ""
 	}
@@ -349,26 +349,27 @@ The group %s has one member from each office; %s is an alias of %s.
 Mail to %s goes to the simulated Internet and is saved in %s.
 
 Try:
-  bin/posthouse status --socket %s
-  bin/posthouse demo send%s --from %s --to %s
-  bin/posthouse demo kill%s %s     # then send again, and restart the office:
-  bin/posthouse demo start%s %s
+  %s status --socket %s
+  %s demo send%s --from %s --to %s
+  %s demo kill%s %s     # then send again, and restart the office:
+  %s demo start%s %s
   curl -k --ssl-reqd -u %s:%s imap://%s:%d/INBOX -X 'FETCH 1:* ENVELOPE'
-  bin/posthouse demo meet%s --from %s --with %s,%s
+  %s demo meet%s --from %s --with %s,%s
   https://%s:%d/plan      # find a meeting time; sign in as any user above
 `, s.Group, s.Alias, first.Address, "anybody@"+s.Outside.Domain, s.Outside.MailDir,
-		s.Nodes[0].ControlSocket, dirFlag, first.Address, last.Address, dirFlag, killed.Name, dirFlag, killed.Name,
-		last.Address, last.Password, killed.Address, killed.Ports.IMAP, dirFlag, last.Address, first.Address, s.Rooms[0].Address,
+		program, s.Nodes[0].ControlSocket, program, dirFlag, first.Address, last.Address,
+		program, dirFlag, killed.Name, program, dirFlag, killed.Name,
+		last.Address, last.Password, killed.Address, killed.Ports.IMAP, program, dirFlag, last.Address, first.Address, s.Rooms[0].Address,
 		s.Nodes[0].Address, p.HTTPS)
 	if s.Filter != nil {
-		fmt.Fprintf(a.Out, "  bin/posthouse demo send%s --from boss@strict.example --to %s      # rejected: forged sender\n", dirFlag,
+		fmt.Fprintf(a.Out, "  %s demo send%s --from boss@strict.example --to %s      # rejected: forged sender\n", program, dirFlag,
 			first.Address)
 	}
 	fmt.Fprintf(a.Out, "\nCut a line, and watch the Overview at https://%s:%d/\n", s.Nodes[0].Address, p.HTTPS)
 	if len(s.Nodes) > 2 {
-		fmt.Fprintf(a.Out, "  bin/posthouse demo cut%s %s %s     # another office relays between them\n",
-			dirFlag, s.Nodes[0].Name, s.Nodes[1].Name)
+		fmt.Fprintf(a.Out, "  %s demo cut%s %s %s     # another office relays between them\n",
+			program, dirFlag, s.Nodes[0].Name, s.Nodes[1].Name)
 	}
-	fmt.Fprintf(a.Out, "  bin/posthouse demo cut%s %s     # the office works alone, and its mail waits\n  bin/posthouse demo heal%s\n",
-		dirFlag, s.Nodes[min(1, len(s.Nodes)-1)].Name, dirFlag)
+	fmt.Fprintf(a.Out, "  %s demo cut%s %s     # the office works alone, and its mail waits\n  %s demo heal%s\n",
+		program, dirFlag, s.Nodes[min(1, len(s.Nodes)-1)].Name, program, dirFlag)
 }
