@@ -5,7 +5,7 @@
 // The archive follows the message log, which retains records until they are archived, so a crash
 // leaves no gap and delivery never waits for the archive. Master candidates keep copies of the
 // files (copies.go). An office that has lost records gets them back from there (restart.go). An
-// Indexer builds the search index (index.go).
+// Indexer builds the search index (index.go). synced.go tells torn writes from damage.
 package archive
 
 import (
@@ -118,7 +118,8 @@ type Archive struct {
 	mu    iolock.Mutex // held while a record is written
 	ended bool         // Run has ended
 	file  log.File
-	at    int64 // end of file
+	first uint64 // number of the file's first record
+	at    int64  // end of file
 	next  uint64
 	last  [sha256.Size]byte // of the last record
 	seq   uint64            // last archived record of the message log
@@ -126,6 +127,9 @@ type Archive struct {
 	since time.Time // of the file's first record
 	// skipped is the number of unused record numbers below next, or nil if it must be counted again.
 	skipped *uint64
+	marked  mark // as last stored for the open file
+	// syncErr is set if a sync has failed during the current batch. Its records may be lost, so the batch must start again.
+	syncErr error
 }
 
 const (
@@ -240,6 +244,9 @@ const retryDelay = 10 * time.Second
 // Run archives messages from the log until ctx ends.
 func (a *Archive) Run(ctx context.Context) error {
 	defer a.close()
+	if _, _, err := a.synced(); err != nil { // removes a torn tail even if nothing is archived any more
+		a.d.Log.Warn("archive", "err", err)
+	}
 	for {
 		pause := time.Hour // rechecks the settings and expires old files
 		if err := a.follow(ctx); err != nil && ctx.Err() == nil {
@@ -314,14 +321,17 @@ func (a *Archive) follow(ctx context.Context) error {
 		}
 		// On a busy node this loop never ends, so every batch uses the current settings.
 		set = a.d.Settings()
+		a.mu.Lock()
+		a.syncErr = nil
+		a.mu.Unlock()
 		for _, r := range refs {
 			if err := a.take(r, set); err != nil {
 				return err
 			}
 		}
 		a.mu.Lock()
-		if a.file != nil {
-			err = a.file.Sync()
+		if err = a.syncErr; err == nil {
+			err = a.commit()
 		}
 		a.mu.Unlock()
 		if err != nil {
@@ -427,12 +437,15 @@ func (a *Archive) load(x *Record, ref log.Ref, set Settings) (ok bool, err error
 
 // RecordAccess records that a user has read the archive.
 func (a *Archive) RecordAccess(who, what string) error {
-	if err := a.write(&Record{At: a.d.Now().Unix(), Kind: Reading, Login: who, Note: what}); err != nil {
-		return err
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.file.Sync()
+	if err := a.open(); err != nil {
+		return err
+	}
+	if err := a.append(&Record{At: a.d.Now().Unix(), Kind: Reading, Login: who, Note: what}); err != nil {
+		return err
+	}
+	return a.commit()
 }
 
 // Progress is the progress of an archive.

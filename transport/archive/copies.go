@@ -69,6 +69,9 @@ func serve(c net.Conn, fs log.FS, dir string, contents func() ([]string, int64, 
 			if size, err = f.Size(); err != nil {
 				return err
 			}
+			if _, err := fs.Stat(filepath.Join(dir, name+tailSuffix)); err == nil { // its end may be torn
+				size = intactEnd(f, size)
+			}
 		}
 		if what == "list" {
 			fmt.Fprintf(w, "%s %d\n", name, size)
@@ -97,7 +100,7 @@ func (a *Archive) synced() (names []string, end int64, err error) {
 		return nil, 0, err
 	}
 	if err = a.open(); err == nil {
-		err = a.file.Sync()
+		err = a.commit()
 	}
 	if err == nil {
 		names, err = files(a.d.FS, a.d.Dir) // open may have added or removed one
@@ -113,6 +116,9 @@ var ErrReplaced = errors.New("the archive is not a continuation of its copy")
 // that the source has removed stay until Expire, and files that have expired here are not fetched again.
 func Fetch(ctx context.Context, fs log.FS, dir string, dial Dial) (n int64, err error) {
 	if err := fs.MkdirAll(dir); err != nil {
+		return 0, err
+	}
+	if err := Recover(fs, dir); err != nil {
 		return 0, err
 	}
 	order, sizes, err := list(ctx, dial)
@@ -185,17 +191,14 @@ func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial Dia
 	if err != nil || have == size {
 		return 0, err
 	}
-	n, err = extendCopy(ctx, f, filepath.Base(path), have, size, dial)
+	n, err = extendCopy(ctx, fs, path, f, have, size, dial)
 	if errors.Is(err, ErrReplaced) {
-		// The mismatch may instead be damage at the end of the copy, after a local power failure.
+		// The mismatch may instead be damage at the end of the copy, which an older version left after a power failure.
 		if end := intactEnd(f, have); end < have {
 			if err = f.Truncate(end); err == nil {
-				n, err = extendCopy(ctx, f, filepath.Base(path), end, size, dial)
+				n, err = extendCopy(ctx, fs, path, f, end, size, dial)
 			}
 		}
-	}
-	if err == nil {
-		err = f.Sync()
 	}
 	return n, err
 }
@@ -212,8 +215,7 @@ func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial 
 	defer fs.Remove(temporary)
 	defer f.Close()
 	err = ask(ctx, dial, filepath.Base(path)+" 0", func(r io.Reader) (err error) {
-		w := io.NewOffsetWriter(f, 0)
-		if n, err = io.CopyN(w, r, min(size, header)); err != nil {
+		if n, err = io.CopyN(io.NewOffsetWriter(f, 0), r, min(size, header)); err != nil {
 			return err
 		}
 		if err := f.Sync(); err != nil {
@@ -222,18 +224,15 @@ func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial 
 		if err := fs.Rename(temporary, path); err != nil {
 			return err
 		}
-		rest, err := io.CopyN(w, r, size-n)
+		rest, err := appendFetched(fs, path, f, n, r, size-n)
 		n += rest
 		return err
 	})
-	if err == nil {
-		err = f.Sync()
-	}
 	return n, err
 }
 
 // extendCopy extends a file from have to size bytes, if the source starts with the same data.
-func extendCopy(ctx context.Context, f log.File, name string, have, size int64, dial Dial) (n int64, err error) {
+func extendCopy(ctx context.Context, fs log.FS, path string, f log.File, have, size int64, dial Dial) (n int64, err error) {
 	if have > size {
 		return 0, ErrReplaced
 	}
@@ -244,7 +243,7 @@ func extendCopy(ctx context.Context, f log.File, name string, have, size int64, 
 			return 0, err
 		}
 	}
-	err = ask(ctx, dial, fmt.Sprintf("%s %d", name, from), func(r io.Reader) error {
+	err = ask(ctx, dial, fmt.Sprintf("%s %d", filepath.Base(path), from), func(r io.Reader) error {
 		there := make([]byte, len(known))
 		if _, err := io.ReadFull(r, there); err != nil {
 			return err
@@ -252,7 +251,7 @@ func extendCopy(ctx context.Context, f log.File, name string, have, size int64, 
 		if !bytes.Equal(there, known) {
 			return ErrReplaced
 		}
-		n, err = io.CopyN(io.NewOffsetWriter(f, have), r, size-have)
+		n, err = appendFetched(fs, path, f, have, r, size-have)
 		return err
 	})
 	return n, err

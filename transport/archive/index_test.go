@@ -150,7 +150,7 @@ func TestIndexerFollowsTheArchive(t *testing.T) {
 	}
 	must(t, Expire(disk, dir, time.Hour, time.Now(), true))
 	must(t, indexer.Update(t.Context(), dir))
-	if left, _ := os.ReadDir(dir); len(left) > 0 {
+	if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != markName {
 		t.Errorf("left after expiry: %v", left)
 	}
 }

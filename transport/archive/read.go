@@ -88,6 +88,10 @@ func Verify(fs log.FS, dir string) (records uint64, flaws []Flaw, err error) {
 	if err != nil {
 		return 0, nil, err
 	}
+	synced, err := readMark(fs, filepath.Join(dir, markName))
+	if err != nil {
+		return 0, nil, err
+	}
 	var next uint64
 	var last [sha256.Size]byte
 	for i, name := range names {
@@ -116,6 +120,10 @@ func Verify(fs log.FS, dir string) (records uint64, flaws []Flaw, err error) {
 			next, last = first, before
 			for at := int64(header); ; {
 				b, sum, end, err := readBytes(f, at, size)
+				if (err == io.EOF || errors.Is(err, errCut)) && first == synced.First && next < synced.Next {
+					flaws = append(flaws, Flaw{next, fmt.Sprintf("records %d to %d are missing", next, synced.Next-1)})
+					return nil
+				}
 				if errors.Is(err, errCut) && (i == len(names)-1 || startsChain(fs, filepath.Join(dir, names[i+1]))) {
 					// It is being written, or its office was lost while it was being copied.
 					err = io.EOF

@@ -42,10 +42,7 @@ func (a *Archive) chainStart() (uint64, error) {
 // restart begins a chain at the given number, or completes the beginning if the open file has that number. The caller holds a.mu.
 func (a *Archive) restart(start uint64) error {
 	if a.next < start {
-		next, last := a.next, a.last
-		a.next, a.last = start, [sha256.Size]byte{}
-		if err := a.begin(); err != nil {
-			a.next, a.last = next, last
+		if err := a.beginAt(start, [sha256.Size]byte{}); err != nil {
 			return err
 		}
 	}
@@ -170,6 +167,9 @@ func CompleteCopy(ctx context.Context, fs log.FS, dir string, dial Dial) error {
 
 // complete adds or extends the named files that have an entry in sizes. A file with other content is left as it is.
 func complete(ctx context.Context, fs log.FS, dir string, names []string, sizes map[string]int64, dial Dial) error {
+	if err := Recover(fs, dir); err != nil {
+		return err
+	}
 	for _, name := range names {
 		path, size := filepath.Join(dir, name), sizes[name]
 		if size < header || isLonger(fs, path, size) {

@@ -50,6 +50,7 @@ type Archives struct {
 	// interrupt ends the current update of the copies in the background. It is nil before the first.
 	interrupt atomic.Pointer[context.CancelFunc]
 	retrieved sync.Map // the retrievals that have succeeded since the start
+	recovered sync.Once
 }
 
 // Deps holds the dependencies of Archives.
@@ -204,6 +205,7 @@ func (a *Archives) copy(ctx context.Context) (next time.Duration, _ error) {
 	defer cancel()
 	a.interrupt.Store(&cancel)
 	next = copyEvery
+	a.recovered.Do(func() { a.whileCopying(a.recoverCopies) })
 	for _, x := range a.state.Members() {
 		if a.settings().On && x.ID != a.Offices.Self() && a.keeps(x.ID) && a.Offices.IsReachable(x.ID) && ctx.Err() == nil {
 			a.whileCopying(func() {
@@ -227,6 +229,15 @@ func (a *Archives) copy(ctx context.Context) (next time.Duration, _ error) {
 		a.expired = time.Now()
 	}
 	return next, nil
+}
+
+// recoverCopies removes torn writes from all copies, including those that are no longer updated. a.copying must be held.
+func (a *Archives) recoverCopies() {
+	for _, of := range a.storedCopies() {
+		if err := archive.Recover(a.Env.Disk, a.copyDir(of)); err != nil {
+			a.Log.Warn("failed to recover an archive copy", "peer", a.state.NodeName(of), "err", err)
+		}
+	}
 }
 
 // whileCopying calls f with a.copying held. It also unlocks after a panic, because the task is then repeated.
