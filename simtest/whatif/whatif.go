@@ -74,8 +74,8 @@ type Run struct {
 	Violations []string
 }
 
-// Divide distributes the offices over runs, at least n if there are enough. A master candidate is the last of its run: as a gateway
-// it would need minutes to recover, and the next office would be blamed for that.
+// Divide distributes the offices over runs, at least n if there are enough. A master candidate is the last of its run: it may need
+// longer than recoveryTime to notice that the Internet is back and to regain the master role, which would disturb the next turn.
 func Divide(offices []scenario.Office, n int) []Run {
 	var runs []Run
 	var branches []string

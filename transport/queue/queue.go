@@ -481,6 +481,18 @@ func (q *Queue) PeerUp(n mesh.NodeID) {
 	q.Room(transport.Destination{Scope: transport.ScopeGateway, Node: n})
 }
 
+// InternetUp notifies the queue that the Internet is reachable again. The back-off of all external domains ends.
+// Recipients that a server has deferred keep their schedule.
+func (q *Queue) InternetUp() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, d := range q.sortedDestinations() {
+		if d.key.Scope == transport.ScopeOutside {
+			q.wakeLocked(d.key)
+		}
+	}
+}
+
 // Room notifies the queue that a destination has free space again or has learned of a mailbox. Recipients that it
 // deferred or reported as moved become due, in order, except for mailboxes that Deps.Full reports. A spurious call only
 // costs an attempt.

@@ -119,14 +119,19 @@ func (s *Sender) SendsDirectly() bool {
 	return slices.ContainsFunc(t.routes, func(r apitypes.MailRoute) bool { return r.Host == "" })
 }
 
-// watchLine lets another office send while this one cannot reach the Internet.
+// watchLine lets another office send while this one cannot reach the Internet, and retries the queue when it can again.
 func (s *Sender) watchLine(ctx context.Context) error {
 	probe := func(ctx context.Context, domain string) {
 		if c, _, err := s.client(apitypes.DefaultRoute); err == nil { // the domain may have its own route by now
 			c.Reach(ctx, domain)
 		}
 	}
-	s.Line.Watch(ctx, probe, s.d.OnLineChange)
+	s.Line.Watch(ctx, probe, func() {
+		s.d.OnLineChange()
+		if s.Line.IsConfirmedUp() {
+			s.h.Store.Queue().InternetUp()
+		}
+	})
 	return nil
 }
 
