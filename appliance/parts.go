@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -218,6 +219,9 @@ func (n *Node) operations() []api.Route {
 	return api.Guard(api.Guard(all, n.accounts.CheckRank), apitokens.CheckRequest)
 }
 
+// streamGrace is how long a handler has to send its last response when the node stops. Its stream is then reset.
+const streamGrace = time.Second
+
 // serveStreams serves the streams of one service concurrently until ctx is done or the link closes, and then waits
 // for them. An error of serve is only logged; the peer sees just the end of the stream.
 func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, serve func(context.Context, *link.Conn) error) error {
@@ -233,6 +237,7 @@ func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, 
 			return err
 		}
 		g.Go(part+" stream", func(ctx context.Context) error {
+			defer lifecycle.AfterGrace(ctx, streamGrace, c.Reset)()
 			err := panics.Catch(n.logger(part), part, func() error { return serve(ctx, c) })
 			if errors.Is(err, panics.ErrRecovered) {
 				c.Close()

@@ -17,6 +17,10 @@ import (
 	"posthouse/mesh"
 )
 
+// linkGrace is how long the link stays open after a stop begins. Closing it ends every wait for another office. Raft's lease
+// and the gossip leave message run out within 3 s more, so that a stop takes at most 10 s, apart from the disk.
+const linkGrace = 6 * time.Second
+
 // Run serves until ctx is canceled, then stops the node's components in reverse start order. It
 // returns nil after a requested stop, and a *RestartError if the caller should run a new Node
 // immediately. All of the node's goroutines have exited when Run returns. The web server starts
@@ -80,7 +84,14 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	defer links.Stop()
 	links.Go("link", n.cluster.Link.Run)
 	defer closeStore() // before the link
+	defer lifecycle.AfterGrace(ctx, linkGrace, func() {
+		n.log.Warn("the stop is slow; closing the connections to other offices")
+		n.cluster.Peers.Leaving.Store(false) // no office would receive the message
+		links.Cancel()
+	})()
 
+	carriers := lifecycle.NewGroup(fail)
+	defer carriers.Stop()
 	n.life.Running = lifecycle.NewGroup(fail)
 	defer n.life.Running.Stop()
 	if err := n.runMesh(ctx, n.life.Running, early); err != nil {
@@ -94,14 +105,14 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return ignoreCanceled(fmt.Errorf("resume after restoring from a backup: %w", err))
 	}
 
-	carriers := lifecycle.NewGroup(fail)
-	defer carriers.Stop()
 	carriers.Go("queue", n.queue.Run)
 	carriers.Go("housekeeping", func(ctx context.Context) error { return n.store.Housekeep(ctx, n.mailboxes.CleanUp) })
 
 	open := lifecycle.NewGroup(fail)
 	drain, err := openListeners(n, open)
 	defer func() {
+		cancel(nil)       // starts linkGrace if the store has failed
+		carriers.Cancel() // their wait for a mail server's last reply overlaps with the other steps
 		drain()
 		open.Stop()
 	}()

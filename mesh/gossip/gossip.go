@@ -94,9 +94,9 @@ const (
 	// joinRetry is the interval between attempts to join a peer that is connected but not yet seen as alive (its gossip
 	// may not have started).
 	joinRetry = 5 * time.Second
-	// broadcastTimeout limits the wait for a change to be sent. leaveDelay is the wait after a leave message, so that
-	// probes are still answered while it spreads.
-	broadcastTimeout = 3 * time.Second
+	// broadcastTimeout limits the wait for a change to be sent, but not the sending. leaveDelay is the wait after a leave
+	// message, so that probes are still answered while it spreads. Leave takes up to 2*broadcastTimeout + leaveDelay.
+	broadcastTimeout = time.Second
 	leaveDelay       = time.Second
 	streamTimeout    = 10 * time.Second
 )
@@ -435,7 +435,7 @@ func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
 				err = sf.SetTags(enc)
 			}
 			if err != nil {
-				g.deps.Log.Warn("tag broadcast delayed", "err", err) // the next push/pull carries them
+				g.deps.Log.Debug("tag broadcast delayed", "err", err) // it continues, and the next push/pull carries them too
 			}
 		}
 		for _, name := range forget {

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ type conn struct {
 	stop    func() bool // stops watching ctx
 	ctx     context.Context
 	dotSent *atomic.Bool // the host may have the whole message
+	// graceEnd returns the time that is dotGrace after its first call.
+	graceEnd func() time.Time
 
 	ext      map[string]string // EHLO keywords in upper case, with their parameters
 	secure   bool
@@ -158,11 +161,12 @@ func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (opened
 	var dotSent atomic.Bool
 	cn := &conn{cfg: &c.cfg, c: raw, host: h.label(), ctx: ctx, dotSent: &dotSent}
 	cn.rd = reader{conn: raw}
+	cn.graceEnd = sync.OnceValue(func() time.Time { return time.Now().Add(dotGrace) })
 	cn.stop = context.AfterFunc(ctx, func() {
 		// After the final dot, the host may already have the message. Wait briefly for its reply to avoid a duplicate.
 		at := time.Unix(1, 0)
 		if dotSent.Load() {
-			at = time.Now().Add(dotGrace)
+			at = cn.graceEnd()
 		}
 		raw.SetDeadline(at)
 	})
@@ -342,8 +346,8 @@ func (cn *conn) write(timeout time.Duration, b []byte) error {
 	return err
 }
 
-// dotGrace is how long the reply to the final dot is awaited after ctx ends.
-const dotGrace = 10 * time.Second
+// dotGrace is how long the reply to the final dot is awaited after ctx ends. A node must stop within 10 s.
+const dotGrace = 9 * time.Second
 
 // arm sets a deadline without undoing the cancellation of ctx.
 func (cn *conn) arm(set func(time.Time) error, timeout time.Duration) error {
@@ -354,7 +358,7 @@ func (cn *conn) arm(set func(time.Time) error, timeout time.Duration) error {
 	case cn.ctx.Err() == nil:
 		return nil
 	case cn.dotSent.Load():
-		return set(time.Now().Add(min(timeout, dotGrace)))
+		return set(cn.graceEnd())
 	}
 	return context.Cause(cn.ctx)
 }
@@ -384,6 +388,9 @@ func (cn *conn) quit() {
 // close ends the connection.
 func (cn *conn) close() {
 	cn.stop()
+	if secure, ok := cn.c.(*tls.Conn); ok && cn.ctx.Err() != nil {
+		secure.NetConn().Close() // the closing alert would wait 5 s for a host that does not read
+	}
 	cn.c.Close()
 	if r := cn.run; r != nil {
 		cn.run = nil

@@ -567,7 +567,7 @@ func TestStopping(t *testing.T) {
 		{"in MAIL", "MAIL", "pending\n", time.Minute},
 		{"in DATA", "DATA", "pending\n", time.Minute},
 		{"after the dot", ".", "deferred 0 4.4.2 No response after the message was sent; it may have been delivered\n",
-			time.Minute + 10*time.Second},
+			time.Minute + 9*time.Second},
 		{"in the greeting", "", "pending\n", time.Minute},
 	} {
 		t.Run(c.name, func(t *testing.T) {

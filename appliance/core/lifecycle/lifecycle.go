@@ -67,7 +67,7 @@ func (s *State) WaitUntilReady(ctx context.Context) error {
 
 // Group is a set of goroutines that are stopped together.
 type Group struct {
-	// Context is done once Stop has been called.
+	// Context is done once Cancel or Stop has been called.
 	Context context.Context
 	// Fail stops the node with the given error.
 	Fail func(error)
@@ -94,10 +94,26 @@ func (g *Group) Go(name string, f func(context.Context) error) {
 
 var errStopping = errors.New("this office is stopping")
 
+// Cancel cancels the group's goroutines without waiting for them.
+func (g *Group) Cancel() { g.cancel(errStopping) }
+
 // Stop cancels the group's goroutines and waits for them.
 func (g *Group) Stop() {
-	g.cancel(errStopping)
+	g.Cancel()
 	g.wg.Wait()
+}
+
+// AfterGrace calls f in a new goroutine once ctx has been done for the grace period, unless stop is called first.
+func AfterGrace(ctx context.Context, grace time.Duration, f func()) (stop func()) {
+	stopped := make(chan struct{})
+	unhook := context.AfterFunc(ctx, func() {
+		select {
+		case <-time.After(grace):
+			f()
+		case <-stopped:
+		}
+	})
+	return func() { unhook(); close(stopped) }
 }
 
 // Broadcast wakes any number of waiters. The zero value is ready to use.

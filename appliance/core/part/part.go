@@ -93,7 +93,7 @@ type Service struct {
 	// Name is the name under which other nodes open streams to the service.
 	Name string
 	// Serve handles one stream and closes it. Its error is only logged; the peer sees just the end
-	// of the stream.
+	// of the stream. If Serve is still running a second after ctx has ended, the stream is reset.
 	Serve func(ctx context.Context, c *link.Conn) error
 	// RegisterEarly, if true, registers the service before the first peer can connect, so that its
 	// streams wait until the node has started. Streams for other services are rejected during

@@ -26,7 +26,7 @@ const (
 	// checkpointInterval is how often the counts and last times of existing entries are written.
 	checkpointInterval = time.Hour
 	// stopTimeout bounds the last save, which delays the node's stop.
-	stopTimeout = 10 * time.Second
+	stopTimeout = 3 * time.Second
 	// maxBatchBytes and maxBatchDeletions keep a transaction well below the size limit of a log record.
 	maxBatchBytes     = 256 << 10
 	maxBatchDeletions = 2000
