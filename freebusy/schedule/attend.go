@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"posthouse/freebusy/ical"
 )
@@ -127,8 +128,10 @@ func (c *Calendar) leave(old *ical.Component) []Message {
 
 // answerStamp returns the DTSTAMP for a reply. It is later than that of the previous reply, which the attendee's copy records.
 func (c *Calendar) answerStamp(own *ical.Property) string {
-	last := &ical.Component{Name: "VEVENT", Props: []*ical.Property{{Name: "DTSTAMP", Value: own.Param(replied)}}}
-	return c.nextStamp(&ical.Component{Sub: []*ical.Component{last}})
+	if last, err := time.Parse("20060102T150405Z", own.Param(replied)); err == nil { // possibly from a clock that was far ahead
+		return max(c.nextStamp(), ical.UTC(last.Add(time.Second)))
+	}
+	return c.nextStamp()
 }
 
 // answer builds one REPLY from an attendee's responses to some dates.

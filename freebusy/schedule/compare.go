@@ -78,7 +78,7 @@ func (c *Calendar) HasForgotten(b Booking, claim Claim) bool {
 // else the DTSTAMP of the acceptance that the room has forgotten. Such a booking yields only to blocks and to older
 // bookings, so the caller must then call ReviewByAge. A booking that gains no time keeps its age.
 func (c *Calendar) Rebook(r Room, b Booking, request Request, since string, others func(freebusy.Interval) []Booking) Answer {
-	d := c.newDecision(r, b, request.Message, Ledger{})
+	d := c.asOf(request.Message).newDecision(r, b, request.Message, Ledger{})
 	if b.Object != nil && !slices.ContainsFunc(d.upcoming, func(x ical.Occurrence) bool { return !d.isHeld(x) && !isCanceled(x.Event) }) {
 		since, request.IsForbidden = c.lastReply(b.Object), false
 	}

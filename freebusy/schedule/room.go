@@ -112,6 +112,7 @@ func (c *Calendar) Book(r Room, b Booking, request Request, others func(freebusy
 	if !c.isRoomRequest(b.Object, request) {
 		return Answer{}
 	}
+	c = c.asOf(m)
 	ledger := b.Ledger.clone()
 	o, asked := c.merge(b.Object, m, &ledger)
 	if o == nil {
@@ -142,6 +143,31 @@ func (c *Calendar) Book(r Room, b Booking, request Request, others func(freebusy
 		}
 	}
 	return d.answer()
+}
+
+// MissedStart returns when the meeting of a request begins if it is over by Now but was still ahead when the organizer
+// sent the request. Either the request was delayed, or this office's clock is ahead.
+func (c *Calendar) MissedStart(m *ical.Component) (start time.Time, ok bool) {
+	if then := c.asOf(m); then != c {
+		if list, _ := m.Occurrences(then.Now, c.Now, c.Zone); len(list) > 0 {
+			return list[0].Start, true
+		}
+	}
+	return start, false
+}
+
+// asOf returns the calendar at the time of a request whose meeting has ended since, and otherwise c. A room does not check
+// past dates, so with a clock that is ahead it would accept everything.
+func (c *Calendar) asOf(m *ical.Component) *Calendar {
+	if methodOf(m) != "REQUEST" || len(m.Events()) == 0 || !c.isPast(m) {
+		return c
+	}
+	sent, ok := m.Stamp(m.Events()[0].Get("DTSTAMP"), time.UTC)
+	then := *c
+	if then.Now = sent.Time; !ok || then.isPast(m) {
+		return c
+	}
+	return &then
 }
 
 // mentionsRange reports whether a component overrides all later dates, or is a series that excludes such an override

@@ -72,7 +72,7 @@ type HeldBooking struct {
 
 // BookingQuery asks where calendars disagree with some rooms.
 type BookingQuery struct {
-	// From is the time from which digests are computed.
+	// From is the time from which digests are computed. A meeting is past only if it is so by the clocks of both offices.
 	From time.Time `json:"from"`
 	// Rooms has the future bookings of each room, by UID.
 	Rooms map[string]map[string]HeldBooking `json:"rooms"`
@@ -139,10 +139,11 @@ func (s *Store) meetingsInRooms(m mesh.MailboxID, user string, q BookingQuery) (
 	}
 	collections, err := s.Collections(m)
 	future := freebusy.Interval{Start: s.d.Now(), End: s.d.Now().AddDate(100, 0, 0)}
+	bookable := freebusy.Interval{Start: q.From, End: q.From.Add(freebusy.Known)}
 	for _, c := range collections {
 		if c.Kind == Calendar && c.Feed == nil && err == nil {
 			err = s.Objects(m, c.ID, func(o *Object) bool {
-				if !ical.IsOutside(o.Data, future) {
+				if !ical.IsOutside(o.Data, future) || !ical.IsOutside(o.Data, bookable) {
 					for _, address := range ical.ParticipantAddresses(o.Data) {
 						add(meetingInRoom{o.UID, s.d.Users.ID(address)})
 					}
@@ -160,6 +161,9 @@ func (x *change) compare(d *Difference, q BookingQuery) (bool, error) {
 	who, err := x.who(d.UID)
 	if err != nil {
 		return false, err
+	}
+	if q.From.Before(who.Now) {
+		who.Now = q.From
 	}
 	record, _, err := get[MigrationRecord](x.t, objectRecords(m)+recordID(Calendar, d.UID))
 	if err != nil {

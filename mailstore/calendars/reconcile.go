@@ -26,6 +26,8 @@ type Comparison struct {
 	store   *Store
 	p       Person
 	ledgers map[string]string // the rows when the comparison began, by key
+	// missed is the earliest start of a meeting that is past only by this office's clock, or zero.
+	missed time.Time
 }
 
 // Report is an office's response to a BookingQuery.
@@ -114,7 +116,10 @@ func (c *Comparison) Apply(ctx context.Context, sources []*Source) (unsettled []
 	}
 	history, _, err := c.store.PendingComparison(c.p.Mailbox, 1)
 	if err == nil && (hasChanged || history.Requests > 0) { // a restore may have added bookings that overlap
-		err = c.store.review(ctx, c.p, (*schedule.Calendar).ReviewByAge)
+		err = c.store.review(ctx, c.p, c.store.d.Now(), (*schedule.Calendar).ReviewByAge)
+		if err == nil && !c.missed.IsZero() {
+			err = c.store.review(ctx, c.p, c.missed, (*schedule.Calendar).ReviewByAge)
+		}
 		c.store.d.Changed(c.p.Mailbox)
 	}
 	return unsettled, err
@@ -175,6 +180,9 @@ func (c *Comparison) decide(x *change, b schedule.Booking, d Difference, source 
 	who := x.owned(x.p, x.now, "")
 	from := Sender{Address: address, Is: func(other string) bool { return x.d.Users.ID(other) == organizer }, IsCalendar: true}
 	x.followTransfer(who, d.UID, b.Object, invitation, from)
+	if start, ok := who.MissedStart(invitation); ok && source.IsTrusted && (c.missed.IsZero() || start.Before(c.missed)) {
+		c.missed = start
+	}
 	since := ""
 	if _, err := time.Parse("20060102T150405Z", d.Replied); err == nil {
 		if c.IsUnconfirmed != nil && source.IsTrusted && who.HasForgotten(b, schedule.Claim{Replied: d.Replied, IsAccepted: d.IsAccepted}) {

@@ -98,7 +98,7 @@ func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
 	}
 	defer s.d.Changed(m)
 	if p.Room != nil {
-		if err := s.review(ctx, p, (*schedule.Calendar).Review); err != nil {
+		if err := s.review(ctx, p, s.d.Now(), (*schedule.Calendar).Review); err != nil {
 			return err
 		}
 	}

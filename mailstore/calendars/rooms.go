@@ -119,20 +119,20 @@ const reviewBatchSize = 4
 // reviewFunc is schedule.Calendar.Review or a variant.
 type reviewFunc func(c *schedule.Calendar, r schedule.Room, bookings []schedule.Booking, limit int) map[int]schedule.Answer
 
-// review resolves the conflicts between a room's bookings. A booking loses its
+// review resolves the conflicts between a room's bookings from a time on. A booking loses its
 // dates in the same transaction that stores the messages to its organizer.
-func (s *Store) review(ctx context.Context, p Person, resolve reviewFunc) error {
+func (s *Store) review(ctx context.Context, p Person, from time.Time, resolve reviewFunc) error {
 	if err := s.d.UpdateAddresses(ctx, p.Mailbox); err != nil {
 		return err
 	}
 	for changed := reviewBatchSize; changed == reviewBatchSize; {
 		err := s.update(ctx, p.Mailbox, func(t *rows.Tx) error {
 			x := &change{Store: s, t: t, p: p, now: s.d.Now()}
-			bookings, err := x.bookings(freebusy.Interval{Start: x.now, End: x.now.Add(2 * schedule.Checked)}, "")
+			bookings, err := x.bookings(freebusy.Interval{Start: from, End: from.Add(2 * schedule.Checked)}, "")
 			if err != nil {
 				return err
 			}
-			answers := resolve(s.owned(p, x.now, ""), *p.Room, withoutPlaces(bookings), reviewBatchSize)
+			answers := resolve(s.owned(p, from, ""), *p.Room, withoutPlaces(bookings), reviewBatchSize)
 			changed = len(answers)
 			for _, i := range slices.Sorted(maps.Keys(answers)) {
 				o, a := bookings[i].object, answers[i]
