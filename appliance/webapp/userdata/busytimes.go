@@ -35,12 +35,40 @@ const (
 	ShareKind = "share"
 )
 
+// withdrawalDelay is how long a former home keeps a mailbox's free/busy information published, so that the other offices can
+// learn of the new home and fetch its publication.
+const withdrawalDelay = time.Hour
+
 // busyPiece is a user's published free/busy information.
 type busyPiece struct {
 	Until int64  `cbor:"1,keyasint"` // end of the period that Busy covers, in Unix seconds
 	Busy  []byte `cbor:"2,keyasint"` // encoded by freebusy.Pack
 	// BooksDates is true for a room whose office books the free dates of a series. Older releases omit it.
 	BooksDates bool `cbor:"3,keyasint,omitempty"`
+	// HomeVersion is the user's at the time of publication. Older releases omit it.
+	HomeVersion uint64 `cbor:"4,keyasint,omitempty"`
+}
+
+// publishedBusy returns what an office has published for a mailbox, and when that last changed.
+func (p *Service) publishedBusy(office mesh.NodeID, m mesh.MailboxID) (b busyPiece, changed time.Time, ok bool) {
+	x, ok := p.Store.Publisher().Get(office, BusyKind+"/"+m.String())
+	ok = ok && cbor.Unmarshal(x.Data, &b) == nil
+	return b, x.At, ok
+}
+
+// latestBusy returns the publication of a user's home. Until that has arrived after a move or failover, it returns the latest
+// one of a former home.
+func (p *Service) latestBusy(u *domain.User) (latest busyPiece, asOf time.Time, ok bool) {
+	latest, asOf, ok = p.publishedBusy(u.Home, u.Mailbox)
+	if ok && (latest.HomeVersion == 0 || latest.HomeVersion >= u.HomeVersion) {
+		return latest, p.Store.Publisher().AsOf(u.Home), true
+	}
+	for _, office := range u.Before {
+		if b, changed, isPublished := p.publishedBusy(office, u.Mailbox); isPublished && (!ok || b.HomeVersion >= latest.HomeVersion) {
+			latest, asOf, ok = b, changed, true
+		}
+	}
+	return latest, asOf, ok
 }
 
 // busyTimes uses only this node's data, so it works while other offices are unreachable. Until is zero if there is no data.
@@ -66,16 +94,15 @@ func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) (none schedul
 		}
 		return scheduling.Availability{Busy: list, Until: p.Now().Add(freebusy.Known), AsOf: p.Now()}
 	}
-	x, ok := p.Store.Publisher().Get(u.Home, BusyKind+"/"+m.String())
-	var b busyPiece
-	if !ok || cbor.Unmarshal(x.Data, &b) != nil {
+	b, asOf, ok := p.latestBusy(u)
+	if !ok {
 		return none
 	}
 	list, err := freebusy.Unpack(b.Busy, w)
 	if err != nil {
 		return none
 	}
-	return scheduling.Availability{Busy: list, Until: time.Unix(b.Until, 0).UTC(), AsOf: p.Store.Publisher().AsOf(u.Home)}
+	return scheduling.Availability{Busy: list, Until: time.Unix(b.Until, 0).UTC(), AsOf: asOf}
 }
 
 // bookings returns a room's busy periods, each titled with its organizer.
@@ -128,14 +155,15 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 		p.changed[m] = true
 	}
 	for _, u := range users {
+		own, _, isPublished := p.publishedBusy(p.Offices.Self(), u.Mailbox)
 		if u.Home != p.Offices.Self() {
 			delete(p.resumed, u.Mailbox)
-			if err := p.withdrawPublications(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
-				p.NewLogger("calendars").Warn("cannot withdraw free/busy information", "user", u.Address, "err", err)
-				retry(u.Mailbox)
+			if isPublished && p.departed[u.Mailbox].IsZero() {
+				p.departed[u.Mailbox] = time.Now()
 			}
 			continue
 		}
+		delete(p.departed, u.Mailbox)
 		if !p.resumed[u.Mailbox] {
 			err := p.calendars.Resume(u.Mailbox)
 			if err != nil {
@@ -144,7 +172,7 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 			}
 			p.resumed[u.Mailbox] = err == nil
 		}
-		if _, known := p.Store.Publisher().Get(p.Offices.Self(), BusyKind+"/"+u.Mailbox.String()); known && !changed[u.Mailbox] {
+		if isPublished && max(own.HomeVersion, 1) == u.HomeVersion && !changed[u.Mailbox] {
 			continue
 		}
 		if err := p.publishUser(ctx, u); err != nil {
@@ -155,6 +183,9 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	p.published = changes.Revision
+	if p.withdrawPublications(ctx); len(p.departed) > 0 {
+		return withdrawalDelay, nil
+	}
 	return task.UntilWoken, nil
 }
 
@@ -169,9 +200,8 @@ func (p *Service) renewBusyTimes() task.Step {
 		}
 		checkedDay = today
 		for _, u := range p.state.Users() {
-			var b busyPiece
-			x, ok := p.Store.Publisher().Get(p.Offices.Self(), BusyKind+"/"+u.Mailbox.String())
-			if ok && cbor.Unmarshal(x.Data, &b) == nil && today.Add(freebusy.Known).Sub(time.Unix(b.Until, 0)).Abs() >= freebusy.Past {
+			b, _, ok := p.publishedBusy(p.Offices.Self(), u.Mailbox)
+			if ok && today.Add(freebusy.Known).Sub(time.Unix(b.Until, 0)).Abs() >= freebusy.Past {
 				p.busyChanged(u.Mailbox)
 			}
 		}
@@ -179,24 +209,37 @@ func (p *Service) renewBusyTimes() task.Step {
 	})
 }
 
-// withdrawPublications withdraws what this office published for a mailbox that has left. It would be taken for
-// current if the mailbox came back.
-func (p *Service) withdrawPublications(ctx context.Context, m mesh.MailboxID) error {
-	publisher, busy := p.Store.Publisher(), BusyKind+"/"+m.String()
-	if _, isPublished := publisher.Get(p.Offices.Self(), busy); !isPublished {
+// withdrawPublications withdraws what this office published for mailboxes that have left. Shares go at once, because they
+// would be taken for current if the mailbox came back.
+func (p *Service) withdrawPublications(ctx context.Context) {
+	for m, since := range p.departed {
+		err := p.withdraw(ctx, ShareKind, m)
+		if err == nil && time.Since(since) >= withdrawalDelay {
+			if err = p.withdraw(ctx, BusyKind, m); err == nil {
+				delete(p.departed, m)
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			p.NewLogger("calendars").Warn("cannot withdraw free/busy information", "mailbox", m.String(), "err", err)
+		}
+	}
+}
+
+// withdraw removes a mailbox's piece of a kind from this office's publication, if there is one.
+func (p *Service) withdraw(ctx context.Context, kind string, m mesh.MailboxID) error {
+	name := kind + "/" + m.String()
+	if _, isPublished := p.Store.Publisher().Get(p.Offices.Self(), name); !isPublished {
 		return nil
 	}
-	if err := publisher.Remove(ctx, ShareKind+"/"+m.String()); err != nil {
-		return err
-	}
-	return publisher.Remove(ctx, busy)
+	return p.Store.Publisher().Remove(ctx, name)
 }
 
 func (p *Service) publishUser(ctx context.Context, u *domain.User) error {
 	now := p.Now()
 	b := p.busyTimes(u.Mailbox, freebusy.Interval{Start: now.Add(-freebusy.Past), End: now.Add(freebusy.Known)})
 	_, isRoom := accounts.RoomOf(u)
-	data, err := cbor.Marshal(busyPiece{Until: b.Until.Truncate(24 * time.Hour).Unix(), Busy: freebusy.Pack(b.Busy), BooksDates: isRoom})
+	data, err := cbor.Marshal(busyPiece{Until: b.Until.Truncate(24 * time.Hour).Unix(), Busy: freebusy.Pack(b.Busy), BooksDates: isRoom,
+		HomeVersion: u.HomeVersion})
 	if err != nil {
 		return err
 	}
@@ -214,17 +257,13 @@ func (p *Service) publishUser(ctx context.Context, u *domain.User) error {
 	if err != nil {
 		return err
 	}
-	name := ShareKind + "/" + u.Mailbox.String()
-	if _, had := p.Store.Publisher().Get(p.Offices.Self(), name); len(shares) == 0 {
-		if had {
-			return p.Store.Publisher().Remove(ctx, name)
-		}
-		return nil
+	if len(shares) == 0 {
+		return p.withdraw(ctx, ShareKind, u.Mailbox)
 	}
 	if data, err = json.Marshal(shares); err != nil {
 		return err
 	}
-	return p.Store.Publisher().Set(ctx, name, data)
+	return p.Store.Publisher().Set(ctx, ShareKind+"/"+u.Mailbox.String(), data)
 }
 
 // shared implements davd.Deps.Shared from the publications of all offices.

@@ -1,8 +1,6 @@
 package userdata
 
 import (
-	"github.com/fxamacker/cbor/v2"
-
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh/domain"
@@ -28,7 +26,6 @@ func (p *Service) isAllOrNothing(room *domain.User) bool {
 	if room.Home == p.Offices.Self() {
 		return false
 	}
-	piece, ok := p.Store.Publisher().Get(room.Home, BusyKind+"/"+room.Mailbox.String())
-	var b busyPiece
-	return ok && cbor.Unmarshal(piece.Data, &b) == nil && !b.BooksDates
+	b, _, ok := p.publishedBusy(room.Home, room.Mailbox)
+	return ok && !b.BooksDates
 }

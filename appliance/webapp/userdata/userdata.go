@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
+	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -153,9 +154,10 @@ type Service struct {
 	members *members
 	sharing chan struct{} // holds a token while folder shares are changed; see editFolders
 
-	republish task.Signal             // wakes publish
-	resumed   map[mesh.MailboxID]bool // local mailboxes whose pending replies publish has applied
-	published domain.Revision         // of the last run of publish
+	republish task.Signal                  // wakes publish
+	resumed   map[mesh.MailboxID]bool      // local mailboxes whose pending replies publish has applied
+	departed  map[mesh.MailboxID]time.Time // when publish first saw a published mailbox at another home
+	published domain.Revision              // of the last run of publish
 	mu        sync.Mutex
 	changed   map[mesh.MailboxID]bool // mailboxes whose published free/busy information is outdated
 }
@@ -164,7 +166,8 @@ type Service struct {
 // background work.
 func New(h part.Host, d Deps) (*Service, error) {
 	p := &Service{Host: h, Deps: d, state: h.Company.State(), writing: make(chan struct{}, maxLinkRenders),
-		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}, sharing: make(chan struct{}, 1)}
+		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}, sharing: make(chan struct{}, 1),
+		departed: map[mesh.MailboxID]time.Time{}}
 	p.members = &members{Service: p}
 	p.comparer = &bookingComparer{Service: p, progress: map[mesh.MailboxID]*comparisonProgress{}}
 	var err error
