@@ -45,6 +45,8 @@ type booking struct {
 	room      string // address
 	slot      int
 	at        time.Time
+	// isPast is true if the meeting was over by the clock of the organizer's home, which then sends no invitation.
+	isPast bool
 }
 
 // usesCalendars reports whether the offices need CalDAV.
@@ -100,9 +102,13 @@ func (w *World) book(user *Office, room string, slot int) (string, error) {
 	l.next++
 	b := booking{uid: fmt.Sprint("meeting", l.next), organizer: user, room: room + "@" + Domain, slot: slot, at: time.Now()}
 	l.mu.Unlock()
+	home := w.Home(user.Name)
+	isPast := func() bool { return !home.now().Before(w.slotTime(slot).Add(meetingLength)) }
+	b.isPast = isPast()
 	err := w.putMeeting(user, b.uid, slot, fmt.Sprintf(
 		"ORGANIZER:mailto:%s\r\nATTENDEE;PARTSTAT=ACCEPTED:mailto:%[1]s\r\nATTENDEE:mailto:%s\r\n", userAddress(user.Name, 1), b.room))
 	if err == nil {
+		b.isPast = b.isPast || isPast()
 		l.mu.Lock()
 		l.bookings = append(l.bookings, b)
 		l.mu.Unlock()
@@ -173,11 +179,14 @@ func (w *World) bookingProblems() (problems []string) {
 	defer l.mu.Unlock()
 	holders := map[string]map[int]string{} // by room and half hour
 	for _, b := range l.bookings {
-		response, roomOffice := responses[b.organizer][b.uid], w.officeOf(firstUser(b.room))
+		response, isStored := responses[b.organizer][b.uid]
+		roomOffice := w.officeOf(firstUser(b.room))
 		isExcused := l.lostSince(b.organizer, b.at) || l.lostSince(roomOffice, b.at) || b.organizer.lost.Load() || roomOffice.lost.Load()
 		if response != accepted {
-			if response != declined && !isExcused {
-				problems = append(problems, fmt.Sprintf("%s has not responded to %s of %s: %q", b.room, b.uid, b.organizer.Name, response))
+			isUnsent := b.isPast && isStored && response == ""
+			if response != declined && !isExcused && !isUnsent {
+				problems = append(problems, fmt.Sprintf("%s has not responded to %s of %s: %q (in the calendar: %t)",
+					b.room, b.uid, b.organizer.Name, response, isStored))
 			}
 			continue
 		}
