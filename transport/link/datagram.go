@@ -50,7 +50,7 @@ func (e *Endpoint) SendDatagram(to mesh.NodeID, b []byte) error {
 	if s := p.current(Control); s != nil {
 		s.out.put(append([]byte(nil), b...))
 	} else {
-		p.kick(datagramGap)
+		p.kick(max(datagramGap, e.roundGap()))
 	}
 	return nil
 }

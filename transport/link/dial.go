@@ -1,11 +1,9 @@
 package link
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -78,7 +76,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 		if now {
 			p.lastDial = time.Now()
 		}
-		addrs := p.toDial()
+		addrs, gap := p.toDial(), e.roundGap()
 		e.mu.Unlock()
 		switch {
 		case up:
@@ -92,7 +90,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 			due = true // dial immediately when it goes down
 		case now:
 			due = false
-			timer.Reset(dialDelay(down))
+			timer.Reset(max(dialDelay(down), jitter(gap, gap/3)))
 			rounds.Go(func() { e.tryTunnel(ctx, p) })
 			select {
 			case slot := <-free:
@@ -190,113 +188,19 @@ func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr net.Ad
 		}
 		return e.checkKey(key)
 	}, alpnMesh)
+	began := time.Now()
 	conn, err := e.transportTo(addr).Dial(attempt, addr, tlsc, e.quicConfig())
 	if err != nil {
 		return nil, wireError(err)
 	}
-	return e.greet(ctx, conn, want, class)
-}
-
-// session returns the connection to p for class, dialing one if necessary.
-func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session, error) {
-	control, err := e.control(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	if class == Control {
-		return control, nil
-	}
-	class = control.features.supported(class)
-	// One caller dials; the others wait and then use its connection.
-	select {
-	case p.dialing[class] <- struct{}{}:
-		defer func() { <-p.dialing[class] }()
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrUnreachable, ctx.Err())
-	}
-	e.mu.Lock()
-	s := p.current(class)
-	e.mu.Unlock()
-	if s != nil && !s.isExpiring() && !s.predatesOutage(control) && (s.socket == nil || control.socket != nil) {
-		return s, nil
-	}
-	return e.dialClass(ctx, control, class)
-}
-
-// dialClass dials a connection for class at the current address of a control connection. If that is slow, it asks the
-// peer to call back: the peer's router may block unsolicited packets, or may have assigned an address that the control
-// connection has not seen yet. Older nodes reject that request.
-func (e *Endpoint) dialClass(ctx context.Context, control *session, class Class) (*session, error) {
-	p := control.peer
-	e.mu.Lock()
-	e.learn(p, control)
-	e.mu.Unlock()
-	// The handshake and hello take three round trips of known duration. If they take much longer, the path has failed
-	// although the control connection has not timed out yet.
-	limit := max(directWait, 6*control.conn.ConnectionStats().SmoothedRTT)
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer cancel()
-	asking.Go(func() {
-		late := time.NewTimer(limit / 2)
-		defer late.Stop()
-		select {
-		case <-late.C:
-			if control.callBack(ctx, class) == nil {
-				cancel()
-			}
-		case <-ctx.Done():
-		}
-	})
-	s, err := e.connect(ctx, ctx, p, control.conn.RemoteAddr(), class)
-	if err == nil && s.peer != p {
-		err = errWrongNode
-	}
+	took := time.Since(began)
+	s, err := e.greet(ctx, conn, want, class)
 	if err == nil {
-		return s, nil
+		e.mu.Lock()
+		s.peer.times.observeHandshake(took)
+		e.mu.Unlock()
 	}
-	e.mu.Lock()
-	s = p.current(class)
-	e.mu.Unlock()
-	if s == nil {
-		if control.socket == nil {
-			control.requestCheck() // a handshake needs full-size packets
-		}
-		return nil, fmt.Errorf("%w: dial for bulk: %w", ErrUnreachable, err)
-	}
-	return s, nil
-}
-
-// callBack asks the peer to dial this node for class, and returns once it has connected.
-func (s *session) callBack(ctx context.Context, class Class) error {
-	return s.request(ctx, header{kind: kindCallBack, class: class})
-}
-
-// request sends a header and waits for the peer to end the stream (success) or reset it.
-func (s *session) request(ctx context.Context, h header) error {
-	c, err := s.openStream(ctx, h)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, c.Reset)()
-	c.CloseWrite()
-	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
-		return cmp.Or(err, errors.New("unexpected response"))
-	}
-	return nil
-}
-
-// answerCallBack handles kindCallBack. It ends the stream once the connection is established.
-func (e *Endpoint) answerCallBack(ctx context.Context, c *Conn, class Class) {
-	attempt, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
-	defer cancel()
-	if _, err := e.connect(ctx, attempt, c.peer, c.s.conn.RemoteAddr(), class); err != nil {
-		c.reset(streamNoRoute)
-		return
-	}
-	c.Close()
+	return s, err
 }
 
 // directWait limits how long a stream waits for a first direct attempt before it looks for a path through another node.

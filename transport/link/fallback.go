@@ -48,6 +48,11 @@ const (
 
 	// echoBytes is the size of the body of kindEcho, which is enough to fill one packet.
 	echoBytes = 1300
+	// maxFailedEchoes shows that full-size packets are lost. Congestion loses them too, and echoes add to it, so a
+	// congested path needs more failures, and gets a pause after an echo has passed.
+	maxFailedEchoes          = 2
+	maxFailedEchoesCongested = 8
+	congestedEchoPause       = time.Minute
 )
 
 // fallback is the part of a peer that concerns tunnels. Endpoint.mu guards it.
@@ -220,6 +225,7 @@ func (s *session) watchUDP() {
 	tick := time.NewTicker(e.cfg.KeepAlive)
 	defer tick.Stop()
 	var before map[*session]quic.ConnectionStats
+	passedAt := s.since // the handshake had full-size packets
 	for {
 		isSuspect := false
 		select {
@@ -249,9 +255,13 @@ func (s *session) watchUDP() {
 		}
 		before = now
 		closeAll(replaced, codeDuplicate, "replaced by UDP")
-		if isSuspect && s.losesFullPackets() {
+		if !isSuspect || s.isCongested() && time.Since(passedAt) < congestedEchoPause {
+			continue
+		}
+		if s.losesFullPackets() {
 			closeAll(udp, codeSizeLimited, "full-size UDP packets are lost")
 		}
+		passedAt = time.Now()
 	}
 }
 
@@ -262,9 +272,9 @@ func isStalling(before, now quic.ConnectionStats) bool {
 		(now.PacketsLost != before.PacketsLost || now.LatestRTT == before.LatestRTT && now.MeanDeviation == before.MeanDeviation)
 }
 
-// losesFullPackets reports whether two full-size echoes fail while other packets arrive.
+// losesFullPackets reports whether several full-size echoes in a row fail while other packets arrive.
 func (s *session) losesFullPackets() bool {
-	for failures := 0; failures < 2; {
+	for failures := 0; failures < maxFailedEchoes || failures < maxFailedEchoesCongested && s.isCongested(); {
 		before := s.conn.ConnectionStats()
 		err := s.echo(max(s.e.cfg.HandshakeTimeout, 4*before.SmoothedRTT))
 		if err == nil || errors.Is(err, ErrBusy) || !sleep(s.conn.Context(), dialStagger) {

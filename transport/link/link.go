@@ -78,7 +78,7 @@ type Config struct {
 	IdleTimeout time.Duration
 	// KeepAlive is the period of keep-alives. Default 4 s.
 	KeepAlive time.Duration
-	// HandshakeTimeout limits an idle handshake and the hello. Default 5 s.
+	// HandshakeTimeout limits an idle handshake. Default 5 s.
 	HandshakeTimeout time.Duration
 	// Streams is the number of streams that a peer may have open on one connection; further ones wait at the peer.
 	// Default 2,048, because user sessions last for hours.
@@ -233,6 +233,7 @@ type Endpoint struct {
 	totalSplices int                 // sum of splices
 	routes       map[mesh.NodeID]routeAnswer
 	copyLimits   map[mesh.NodeID]int64
+	nextTurn     time.Time       // for a handshake; see takeTurn
 	joining      bool            // a JoinListener is open
 	ctx          context.Context // of Run; nil before
 	wg           *sync.WaitGroup // of Run; add to it only under mu and before ctx ends

@@ -36,14 +36,13 @@ const (
 	maxLearned = 3
 )
 
-// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake, dialing and copies.
+// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake and copies.
 type peer struct {
 	id  mesh.NodeID
 	key mesh.KeyHash
 
-	wake    chan struct{}          // wakes the dial loop
-	dialing [classes]chan struct{} // held while dialing a connection other than Control
-	copies  throttle               // of what this node sends to it in class Copy
+	wake   chan struct{} // wakes the dial loop
+	copies throttle      // of what this node sends to it in class Copy
 
 	addrs         []netip.AddrPort
 	learned       []netip.AddrPort // most recent first
@@ -66,6 +65,7 @@ type peer struct {
 	introductions int                // since it went down, or since another peer came up
 	introducedAt  time.Time          // of the last one
 	windows       [classes]float64   // that the pacers of its last connections reached; 0 if unknown
+	times         pathTimes
 	fallback
 }
 
@@ -74,9 +74,6 @@ func newPeer(n Peer) *peer {
 		id: n.ID, key: n.Key, since: time.Now(), stop: func() {},
 		wake: make(chan struct{}, 1), tried: make(chan struct{}),
 		spliced: map[*Conn]struct{}{}, fallback: fallback{host: n.Host, httpsPort: n.HTTPSPort},
-	}
-	for i := range p.dialing {
-		p.dialing[i] = make(chan struct{}, 1)
 	}
 	p.setAddrs(n.Addrs, n.Learned)
 	return p
@@ -180,9 +177,10 @@ type session struct {
 	pacers [classes]*pacer
 	// --
 	streams  atomic.Int64
-	lastUsed atomic.Int64  // when a stream last began or ended, as a time.Duration after since
-	poke     chan struct{} // makes supervise check whether to close the connection
-	retired  bool          // replaced by another connection; guarded by Endpoint.mu
+	lastUsed atomic.Int64        // when a stream last began or ended, as a time.Duration after since
+	poke     chan struct{}       // makes supervise check whether to close the connection
+	retired  bool                // replaced by another connection; guarded by Endpoint.mu
+	dials    [classes]*classDial // in progress; control only; guarded by Endpoint.mu
 }
 
 // addr returns the peer's current address. If the peer dialed the connection and its router assigns another address or
@@ -317,13 +315,13 @@ func (e *Endpoint) greetIncoming(ctx context.Context, conn *quic.Conn) (*session
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, headerWait)
 	defer cancel()
 	st, err := conn.AcceptStream(ctx)
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("wait for hello: %w", err)
 	}
-	st.SetDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
+	st.SetDeadline(time.Now().Add(headerWait))
 	h, err := e.receiveHello(p, st)
 	if err != nil {
 		return nil, nil, nil, err
@@ -361,11 +359,7 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 	if err != nil {
 		return nil, fmt.Errorf("open hello: %w", err)
 	}
-	wait := e.cfg.HandshakeTimeout
-	if class != Control { // the peer's answer may compete with the mail that it already sends
-		wait = headerWait
-	}
-	st.SetDeadline(time.Now().Add(wait))
+	st.SetDeadline(time.Now().Add(headerWait))
 	stop := context.AfterFunc(ctx, func() { st.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if _, err := st.Write(ours); err != nil {
@@ -449,6 +443,11 @@ func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 		default:
 		}
 	}
+	for _, control := range p.sessions[Control] {
+		if d := control.dials[s.class]; d != nil {
+			d.cancel()
+		}
+	}
 	started := e.spawnLocked(func(ctx context.Context) { s.serve(ctx) })
 	if started && s.class == Control {
 		e.markUp(p, s, len(old) > 0)
@@ -499,6 +498,7 @@ func (e *Endpoint) forget(s *session) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.pastTraffic[s.class] = e.pastTraffic[s.class].plus(s)
+	p.times.observeRTT(s)
 	for class, pace := range s.pacers {
 		if pace != nil {
 			p.windows[class] = cmp.Or(pace.learnedWindow(), p.windows[class])

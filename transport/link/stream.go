@@ -451,8 +451,8 @@ func (s *session) acceptStreams() {
 	}
 }
 
-// headerWait limits how long an admitted peer may take to send a stream's header, or to finish the handshake of a
-// spliced stream. The sender already counts the stream as open, and on a full line its bytes can be dropped several times.
+// headerWait limits how long an admitted peer may take to send a hello or a stream's header, or to finish the handshake of a
+// spliced stream. On a full line, its bytes can be dropped several times.
 const headerWait = 30 * time.Second
 
 // incoming reads a stream's header and dispatches the stream.
@@ -477,7 +477,7 @@ func (s *session) incoming(ctx context.Context, c *Conn) {
 	case kindPeers:
 		e.answerPeers(c)
 	case kindCallBack:
-		e.answerCallBack(ctx, c, h.class)
+		answerCallBack(c, h.class)
 	case kindIntroduce:
 		e.introduce(ctx, c, h.node)
 	case kindSeenAt:

@@ -1,0 +1,77 @@
+package link
+
+import (
+	"cmp"
+	"time"
+)
+
+// A handshake takes five full-size packets, and an unanswered one ten. QUIC's congestion control does not limit them,
+// because each belongs to a new connection. On a narrow line, this node therefore spaces its handshakes.
+const (
+	// A line counts as narrow from minHandshakeCost, which is about 500 kbit/s. maxHandshakeCost is about 50 kbit/s.
+	minHandshakeCost = 100 * time.Millisecond
+	maxHandshakeCost = time.Second
+	// roundCosts is the pause per unreachable peer, in handshakes. It leaves most of the line for other traffic.
+	roundCosts = 8
+)
+
+// pathTimes holds the shortest times that were measured to a peer, or 0. They may be of different connections, because
+// the queue that a handshake causes also lengthens its round trips. Endpoint.mu guards it.
+type pathTimes struct{ handshake, rtt time.Duration }
+
+func (t *pathTimes) observeHandshake(took time.Duration) {
+	t.handshake = min(took, cmp.Or(t.handshake, took))
+}
+
+func (t *pathTimes) observeRTT(s *session) {
+	if st := s.conn.ConnectionStats(); st.MeanDeviation > 0 { // otherwise it may be QUIC's initial guess
+		t.rtt = min(st.MinRTT, cmp.Or(t.rtt, st.MinRTT))
+	}
+}
+
+// handshakeCost estimates how long a handshake occupies this node's line. It is 0 unless the paths to all measured peers
+// are narrow. The caller holds e.mu.
+func (e *Endpoint) handshakeCost() (cost time.Duration) {
+	for _, p := range e.peers {
+		if s := p.current(Control); s != nil {
+			p.times.observeRTT(s)
+		}
+		if p.times.handshake == 0 {
+			continue
+		}
+		excess := p.times.handshake - p.times.rtt
+		if excess < minHandshakeCost || p.times.rtt == 0 {
+			return 0
+		}
+		cost = min(excess, cmp.Or(cost, maxHandshakeCost))
+	}
+	return cost
+}
+
+// takeTurn returns how long a handshake for a class must wait until the earlier ones have probably left the line. The caller holds e.mu.
+func (e *Endpoint) takeTurn() time.Duration {
+	wait := max(0, time.Until(e.nextTurn))
+	e.nextTurn = time.Now().Add(wait + 2*e.handshakeCost())
+	return wait
+}
+
+// roundGap returns the least time between rounds of attempts to one unreachable peer. The caller holds e.mu.
+func (e *Endpoint) roundGap() (gap time.Duration) {
+	if cost := e.handshakeCost(); cost > 0 {
+		for _, p := range e.peers {
+			if !p.up {
+				gap += roundCosts * cost
+			}
+		}
+	}
+	return min(gap, dialLate)
+}
+
+// congestedDelay is the queuing delay from which a path counts as congested.
+const congestedDelay = 80 * time.Millisecond
+
+// isCongested reports whether the connection's packets have recently waited in a queue.
+func (s *session) isCongested() bool {
+	st := s.conn.ConnectionStats()
+	return st.SmoothedRTT-st.MinRTT > congestedDelay
+}
