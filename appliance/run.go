@@ -17,8 +17,8 @@ import (
 	"posthouse/mesh"
 )
 
-// linkGrace is how long the link stays open after a stop begins. Closing it ends every wait for another office. Raft's lease
-// and the gossip leave message run out within 3 s more, so that a stop takes at most 10 s, apart from the disk.
+// linkGrace is how long the link stays open in a stop, once the sessions have ended. Closing it ends every wait for another
+// office. Raft's lease and the gossip leave message run out within 3 s more.
 const linkGrace = 6 * time.Second
 
 // Run serves until ctx is canceled, then stops the node's components in reverse start order. It
@@ -84,11 +84,13 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	defer links.Stop()
 	links.Go("link", n.cluster.Link.Run)
 	defer closeStore() // before the link
-	defer lifecycle.AfterGrace(ctx, linkGrace, func() {
+	closeLinks := func() {
 		n.log.Warn("the stop is slow; closing the connections to other offices")
 		n.cluster.Peers.Leaving.Store(false) // no office would receive the message
 		links.Cancel()
-	})()
+	}
+	endGrace := lifecycle.AfterGrace(ctx, linkGrace, closeLinks)
+	defer func() { endGrace() }()
 
 	carriers := lifecycle.NewGroup(fail)
 	defer carriers.Stop()
@@ -111,9 +113,11 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	open := lifecycle.NewGroup(fail)
 	drain, err := openListeners(n, open)
 	defer func() {
-		cancel(nil)       // starts linkGrace if the store has failed
-		carriers.Cancel() // their wait for a mail server's last reply overlaps with the other steps
+		endGrace() // sessions may need other offices
 		drain()
+		carriers.Cancel() // their wait for a mail server's last reply overlaps with the other steps
+		cancel(nil)       // starts linkGrace if the store has failed
+		endGrace = lifecycle.AfterGrace(ctx, linkGrace, closeLinks)
 		open.Stop()
 	}()
 	if err != nil {

@@ -16,11 +16,19 @@ import (
 	"posthouse/transport/link"
 )
 
-// The wait for a client, the transfer of the master role and the leave message all run into their limits. Stop checks their sum.
-func TestCutOffMasterWithAStalledClientStopsInTime(t *testing.T) {
+// The transfer of the master role and the leave message run into their limits. Stop checks their sum.
+func TestCutOffMasterStopsInTime(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		w.Until("hq is the master", time.Minute, func() bool { return hq.sees("hq").Role == "master" })
+		w.Cut("hq").FromAll()
+		hq.Stop()
+	})
+}
+
+func TestStopWaitsForASlowSubmission(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		hq := w.Office("hq")
 		c, err := w.smtp("hq", 587, "hq@"+Domain, testPassword)
 		if err != nil {
 			t.Fatal(err)
@@ -29,14 +37,18 @@ func TestCutOffMasterWithAStalledClientStopsInTime(t *testing.T) {
 		if err := c.must("MAIL FROM:<hq@"+Domain+">", "250"); err != nil {
 			t.Fatal(err)
 		}
-		var stopping sync.WaitGroup
-		stopping.Go(hq.Stop)
-		time.Sleep(3900 * time.Millisecond)
-		if err := c.must("RCPT TO:<hq@"+Domain+">", "250"); err != nil {
+		p, done := hq.take() // Stop allows no time for sessions
+		defer done()
+		p.cancel()
+		time.Sleep(19 * time.Second)
+		if err := c.must("RCPT TO:<plzen@"+Domain+">", "250"); err != nil {
 			t.Errorf("the transaction was ended early: %v", err)
 		}
-		w.Cut("hq").FromAll()
-		stopping.Wait()
+		select {
+		case <-p.gone:
+		case <-time.After(time.Second + stopTime):
+			t.Error("a stalled client delays the stop")
+		}
 	})
 }
 

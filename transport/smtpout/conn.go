@@ -346,7 +346,7 @@ func (cn *conn) write(timeout time.Duration, b []byte) error {
 	return err
 }
 
-// dotGrace is how long the reply to the final dot is awaited after ctx ends. A node must stop within 10 s.
+// dotGrace is how long the reply to the final dot is awaited after ctx ends. It is part of the 10 s that a node has for stopping.
 const dotGrace = 9 * time.Second
 
 // arm sets a deadline without undoing the cancellation of ctx.

@@ -28,8 +28,8 @@ func (a *app) serve() *cobra.Command { return a.serveOn(environment.System) }
 func (a *app) serveOn(machine func(dnsServer string, logger *slog.Logger) environment.Environment) *cobra.Command {
 	return &cobra.Command{Use: "serve", Short: "Run the Posthouse server for this office",
 		Long: `Runs the server until it receives SIGTERM. The server then refuses new sessions, gives
-active sessions 4 seconds to finish, transfers the master role if this office is the master,
-and exits within 10 seconds unless its disk is slow.
+active sessions 20 seconds to finish, transfers the master role if this office is the master,
+and exits within 10 more seconds unless its disk is slow.
 Events are logged to standard error as JSON, one per line.`,
 		Args: usage(cobra.NoArgs),
 		Example: `  posthouse serve

@@ -30,8 +30,8 @@ import (
 	"posthouse/transport/smtpd"
 )
 
-// drainLimit bounds the wait for open sessions, which is part of the 10 s that a stop may take.
-const drainLimit = 4 * time.Second
+// drainLimit bounds the wait for open sessions, so that a whole shutdown takes less time than systemd allows.
+const drainLimit = 20 * time.Second
 
 // Deps holds what all listeners need from other features.
 type Deps struct {
