@@ -68,8 +68,9 @@ func newQueue(n *Node) *queue.Queue {
 		Carrier: n.queueCarrier, Route: n.router.Next, Resolve: n.router.ResolveReport, Full: n.space.IsDestinationFull,
 		Seen: n.cluster.Peers.IsDestinationOnline, Lost: n.cluster.Peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
 		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
-		GiveBack: func() bool {
-			return (n.sending.Line.IsDown() || n.cluster.Peers.IsRelieved()) && n.cluster.Peers.Sender() != ""
+		GiveBack: func(origin mesh.NodeID) bool {
+			peers := n.cluster.Peers
+			return (n.sending.Line.IsDown() || peers.IsRelieved()) && peers.Sender() != "" || peers.MayHaveGivenUp(origin)
 		},
 		Event: func(e queue.Event) {
 			n.counters.QueueEvent(e, n.now())

@@ -105,3 +105,33 @@ func TestMailAtDestroyedGatewayLeavesThroughAnother(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedOverGatewayDoesNotSendWhatAnotherHasSent(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", MX: new(true)}); err != nil {
+			t.Fatal(err)
+		}
+		w.TurnOnReplicas()
+		const to, subject = "later@example.net", "deferred twice"
+		retry := func(office string) {
+			if _, err := api.QueueRetry.Call(Ctx(), w.Office(office).API(), apitypes.QueueSelector{All: true}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		w.submitOutside("praha", to, subject)
+		time.Sleep(5 * time.Second)
+		retry("hq") // its next attempt is due in five minutes
+		w.Cut("hq").From("plzen", "praha")
+		w.Until("hq is failed over", time.Minute, func() bool { time.Sleep(time.Second); return w.FailOver("hq") == nil })
+		w.Until("another gateway has sent it", 2*time.Minute, func() bool { return len(w.Outside.acceptances(delivery{subject, to})) > 0 })
+		w.HealAll()
+		if err := w.MoveBack("hq", 2*time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		retry("hq")
+		if took := w.Outside.acceptances(delivery{subject, to}); len(took) != 1 {
+			t.Errorf("it was sent %s", w.deliveredBy(took))
+		}
+	})
+}

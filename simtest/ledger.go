@@ -435,7 +435,7 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	}
 }
 
-// twoGateways reports whether two gateways delivered a message because one of them stopped before it reported the
+// twoGateways reports whether two gateways delivered a message because one of them stopped or was failed over before it reported the
 // result, or the origin stopped before it recorded the result. The caller holds l.mu.
 func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
 	if !slices.ContainsFunc(took, func(t acceptance) bool { return t.from != took[0].from }) {
@@ -446,6 +446,13 @@ func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
 		return false
 	}
 	a, last := l.attempts[i], took[len(took)-1].at
+	for _, f := range l.failovers { // a gateway that is cut off cannot know that the origin has given up on it
+		isAway := func(t time.Time) bool { return f.returned.IsZero() || t.Before(f.returned) }
+		if f.isDone && f.address == userAddress(f.from.Name, 1) && last.After(f.asOf) &&
+			slices.ContainsFunc(took, func(t acceptance) bool { return t.from == f.from.Addr && isAway(t.at) }) {
+			return true
+		}
+	}
 	return slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {
 		held := f.at == l.w.Office(a.at).Addr || slices.ContainsFunc(took, func(t acceptance) bool { return t.from == f.at })
 		return held && f.to.After(a.when) && f.from.Before(last)

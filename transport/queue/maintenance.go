@@ -297,7 +297,7 @@ func (q *Queue) rerouteLeg(n legID) {
 	}
 	_, err := q.change(n, func(now time.Duration, r *row) []change {
 		ev := event{Kind: evRoutes}
-		back := r.OfferedBy != 0 && q.d.GiveBack != nil && q.d.GiveBack()
+		back := r.OfferedBy != 0 && q.d.GiveBack != nil && q.d.GiveBack(r.OfferedBy)
 		for i := range r.Rcpts {
 			x := &r.Rcpts[i]
 			if x.State == Waiting && back {

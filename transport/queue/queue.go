@@ -60,9 +60,8 @@ type Deps struct {
 	// Lost reports whether a gateway was revoked or has long been unreachable, so that other gateways must send the
 	// messages that it accepted without reporting an outcome. Optional.
 	Lost func(gateway mesh.NodeID) bool
-	// GiveBack reports whether this gateway cannot send, so that Reroute returns the unsent messages of other nodes to
-	// their origins. Optional.
-	GiveBack func() bool
+	// GiveBack reports whether Reroute returns the unsent messages that this gateway has accepted from an origin. Optional.
+	GiveBack func(origin mesh.NodeID) bool
 	// Decode reads a KindDeliver record (mailstore.ReadDelivered).
 	Decode func(log.Record) (Delivered, error)
 	// Host returns this node's host name, and Postmaster the sender address, for reports.

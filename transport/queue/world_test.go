@@ -148,7 +148,7 @@ func (w *world) deps() Deps {
 		},
 		Member:   func(n mesh.NodeID) bool { w.mu.Lock(); defer w.mu.Unlock(); return w.members[n] },
 		Lost:     func(n mesh.NodeID) bool { w.mu.Lock(); defer w.mu.Unlock(); return !w.members[n] },
-		GiveBack: w.offline.Load,
+		GiveBack: func(mesh.NodeID) bool { return w.offline.Load() },
 		Decode: func(rec log.Record) (d Delivered, err error) {
 			var m deliverMeta
 			err = cbor.Unmarshal(rec.Meta, &m)

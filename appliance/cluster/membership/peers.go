@@ -376,6 +376,15 @@ func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
 	return away && other
 }
 
+var failedOverUsers = domain.Select(func(u *domain.User) bool { return u.OwnNode() != u.Home })
+
+// MayHaveGivenUp reports whether a reachable office may have treated this gateway as lost, because it was failed over.
+// That office has then sent its mail through another gateway, and otherwise it can offer the mail again.
+func (ps *Peers) MayHaveGivenUp(origin mesh.NodeID) bool {
+	return ps.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: origin}) &&
+		slices.ContainsFunc(ps.cl.state.Selected(failedOverUsers), func(u *domain.User) bool { return u.OwnNode() == ps.cl.id() })
+}
+
 // Sender returns the name of the office that sends external mail while this one cannot reach the Internet, or "".
 func (ps *Peers) Sender() string {
 	v := ps.View.Load()
