@@ -1,10 +1,10 @@
 package replicator
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"posthouse/appliance/data/arrival"
@@ -19,6 +19,9 @@ type holder struct {
 	r         *Replicator
 	home      mesh.NodeID
 	interrupt func()
+	// began and beganAt are the last result of Now, in Unix seconds and by the monotonic clock.
+	began   int64
+	beganAt time.Time
 }
 
 // serveRounds stores the rounds that another office sends.
@@ -99,7 +102,17 @@ func (h *holder) Save(ctx context.Context, checkpoints []replica.Saved) error {
 		}
 		records[x.Mailbox] = a
 	}
-	return h.r.Moves.SaveReplicas(context.WithoutCancel(ctx), records)
+	if err := h.r.Moves.SaveReplicas(context.WithoutCancel(ctx), records); err != nil {
+		return err
+	}
+	h.r.mu.Lock()
+	defer h.r.mu.Unlock()
+	for _, x := range checkpoints {
+		if x.Checkpoint.AsOf == h.began && h.beganAt.After(h.r.confirmedAt[x.Mailbox]) {
+			h.r.confirmedAt[x.Mailbox] = h.beganAt
+		}
+	}
+	return nil
 }
 
 // Restart implements replica.Holder: it removes an incomplete replica so that copying starts again.
@@ -110,8 +123,12 @@ func (h *holder) Restart(ctx context.Context, m mesh.MailboxID) error {
 // Home implements replica.Holder: it returns the connected office.
 func (h *holder) Home() mesh.NodeID { return h.home }
 
-// Now implements replica.Holder: it returns the wall-clock time.
-func (h *holder) Now() time.Time { return h.r.Now() }
+// Now implements replica.Holder: it returns the wall-clock time, which dates the rounds that are being received.
+func (h *holder) Now() time.Time {
+	now := h.r.Now()
+	h.began, h.beganAt = now.Unix(), time.Now()
+	return now
+}
 
 // Confirm implements replica.Holder: it records that the replicas received from the connected office
 // are up to date. behind lists the mailboxes whose replicas are not.
@@ -134,15 +151,24 @@ func (h *holder) Confirm(behind []mesh.MailboxID) {
 	}
 }
 
-// asOf returns when a replica last had every change, in Unix seconds.
+// unknownAge is assumed for a replica whose age cannot be measured. It is the longest time for which relays keep a
+// message, so they offer all that they have.
+const unknownAge = 30 * 24 * time.Hour
+
+// asOf returns a time up to which a replica has every change, in Unix seconds. It allows for a wall clock that was set back.
 func (r *Replicator) asOf(m mesh.MailboxID, a arrival.Record) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at := max(a.Replica.AsOf, r.confirmed[m]); at <= r.Now().Unix() {
-		return at
+	now, stored := r.Now(), []int64{a.Replica.AsOf, r.confirmed[m]}
+	if at, ok := r.confirmedAt[m]; ok {
+		return min(slices.Max(stored), now.Add(-time.Since(at)).Unix())
 	}
-	// The wall clock was set back.
-	return r.Now().Add(-time.Since(cmp.Or(r.confirmedAt[m], r.started))).Unix()
+	// Both times are from before this process started, so a later one says nothing.
+	started := now.Add(-time.Since(r.started)).Unix()
+	if stored = slices.DeleteFunc(stored, func(at int64) bool { return at == 0 || at > started }); len(stored) == 0 {
+		return now.Add(-unknownAge).Unix()
+	}
+	return slices.Max(stored)
 }
 
 // Stored describes the replicas at this office, in no particular order.

@@ -89,7 +89,7 @@ type Replicator struct {
 
 	mu        sync.Mutex
 	confirmed map[mesh.MailboxID]int64 // when a heartbeat last confirmed each stored replica, in Unix seconds
-	// confirmedAt has the same times by the monotonic clock, for the heartbeats since started.
+	// confirmedAt is when a heartbeat or a round last did so, by the monotonic clock. It has only times since started.
 	confirmedAt map[mesh.MailboxID]time.Time
 	started     time.Time
 	streams     map[mesh.NodeID]int // open for rounds, by home
