@@ -30,6 +30,10 @@ type failover struct {
 	letters  map[imap.UID]Message // what from had shown
 	isDone   bool
 	returned time.Time // when from became the home again; zero if it has not
+	// generation is the one in which the failover took effect. isDiscarded means that a promotion on the other side
+	// of a split has undone it.
+	generation  uint64
+	isDiscarded bool
 }
 
 // lastFailover returns the last completed failover of an address from an office, or nil. The caller holds l.mu.
@@ -197,13 +201,33 @@ func (w *World) trackFailovers() (areDone bool) {
 			areDone = false
 			continue
 		}
+		generation := f.to.Status().Generation
 		w.ledger.mu.Lock()
-		f.isDone = true
+		f.isDone, f.generation = true, generation
 		w.ledger.mu.Unlock()
 		w.ledger.inherit(viewKey{user.Name, f.to.Name}, f.letters, f.asOf)
 		w.setHome(user, f.to)
 	}
 	return areDone
+}
+
+// trackDiscardedFailovers returns the users whose failover happened on the abandoned side of a split to their original
+// home. That office never stopped serving them, and receives the other side's messages under new UIDs. The offices must agree.
+func (w *World) trackDiscardedFailovers() {
+	w.ledger.mu.Lock()
+	failovers := slices.DeleteFunc(slices.Clone(w.ledger.failovers), func(f *failover) bool { return !f.isDone || !f.returned.IsZero() })
+	w.ledger.mu.Unlock()
+	for _, f := range slices.Backward(failovers) {
+		user := w.officeOf(f.address)
+		if w.Home(user.Name) != f.to || f.from.Status().Generation <= f.generation || !w.isHost(f.from, user.Name) {
+			continue
+		}
+		w.ledger.mu.Lock()
+		f.isDiscarded = true
+		w.ledger.mu.Unlock()
+		w.setHome(user, f.from)
+		w.note("the failover of %s's user to %s was discarded by a promotion", user.Name, f.to.Name)
+	}
 }
 
 // MoveBack waits until all offices agree and then moves an office's user back to that office, within a limit.
@@ -213,6 +237,7 @@ func (w *World) MoveBack(office string, limit time.Duration) error {
 		return fmt.Errorf("%s's user cannot move back because the offices disagree", office)
 	}
 	w.trackFailovers()
+	w.trackDiscardedFailovers()
 	home := w.Home(office)
 	if home == o {
 		return nil
@@ -347,6 +372,7 @@ func (x *player) checkReplicas() {
 	}
 	time.Sleep(returnLimit)
 	w.trackFailovers()
+	w.trackDiscardedFailovers()
 	if len(w.members()) < 2 {
 		return
 	}

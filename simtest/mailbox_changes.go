@@ -18,11 +18,15 @@ type deletion struct {
 }
 
 // isDeleted reports whether a message must stay deleted. A deletion may be undone only by a failover to a replica
-// that lacks it. The caller holds l.mu.
+// that lacks it, or by a promotion that discards the failover to the office where it was made. The caller holds l.mu.
 func (l *Ledger) isDeleted(d delivery) bool {
 	return slices.ContainsFunc(l.deletions[d], func(x deletion) bool {
 		return !x.ended.IsZero() && !slices.ContainsFunc(l.failovers, func(f *failover) bool {
-			return f.address == d.to && f.from == x.office && x.ended.After(f.asOf) && (f.returned.IsZero() || x.began.Before(f.returned))
+			abandoned := f.from
+			if f.isDiscarded {
+				abandoned = f.to
+			}
+			return f.address == d.to && abandoned == x.office && x.ended.After(f.asOf) && (f.returned.IsZero() || x.began.Before(f.returned))
 		})
 	})
 }
