@@ -106,19 +106,36 @@ func (x *change) keep(uid string, r *schedule.Received, data *ical.Component) er
 
 // withAnswers returns the organizer's event o with the pending replies applied.
 func (x *change) withAnswers(who *schedule.Calendar, uid string, o *ical.Component) (_ *ical.Component, from []string, err error) {
+	return x.withAnswersOf(who, uid, o, func(string) bool { return true })
+}
+
+// withAnswersOf is like withAnswers for some attendees. It applies the oldest reply first, because one that repeats the
+// current response is ignored.
+func (x *change) withAnswersOf(
+	who *schedule.Calendar, uid string, o *ical.Component, includes func(address string) bool,
+) (_ *ical.Component, from []string, err error) {
+	type reply struct {
+		from, version string
+		data          *ical.Component
+	}
+	var replies []reply
 	var bad error
 	err = scan(x.t, x.space().answers(uid), func(_ string, a answer) bool {
-		m, err := ical.Parse(a.Data)
-		if err != nil {
-			bad = err
-			return false
+		if includes(a.From) {
+			var m *ical.Component
+			if m, bad = ical.Parse(a.Data); bad == nil {
+				replies = append(replies, reply{a.From, schedule.Version(m), m})
+			}
 		}
-		from = append(from, a.From)
-		if r := who.Receive(o, m, func(address string) bool { return address == a.From }, false, true); r.Object != nil {
+		return bad == nil
+	})
+	slices.SortStableFunc(replies, func(a, b reply) int { return cmp.Compare(a.version, b.version) })
+	for _, a := range replies {
+		from = append(from, a.from)
+		if r := who.Receive(o, a.data, func(address string) bool { return address == a.from }, false, true); r.Object != nil {
 			o = r.Object
 		}
-		return true
-	})
+	}
 	return o, from, errors.Join(err, bad)
 }
 

@@ -184,6 +184,7 @@ func (x *change) compare(d *Difference, q BookingQuery) (bool, error) {
 	case !ok, claim.Replied == "" && slices.Contains(record.Rooms, migratedRoom{ID: d.Room}): // the next import asks the room
 		return false, nil
 	case claim.Invitation == nil:
+		d.Replied = claim.Replied
 		return held.User == d.User, nil
 	}
 	d.Invitation, d.Replied, d.IsAccepted = x.identify(claim.Invitation).Bytes(), claim.Replied, claim.IsAccepted

@@ -147,6 +147,11 @@ func (c *Comparison) settle(x *change, d Difference, source *Source, mayDecline 
 		if !d.IsDeleted {
 			x.explainRelease(old)
 		}
+		if ledger := decodeOrZero[ledgerRow](row).Ledger; d.Replied != "" && d.Replied < ledger.Replied {
+			if err := x.revoke(d, old, ledger); err != nil {
+				return err
+			}
+		}
 		return x.received(at, d.UID, stored, schedule.Received{Remove: true}, false)
 	}
 	a, err := c.decide(x, schedule.Booking{Object: old, Ledger: decodeOrZero[ledgerRow](row).Ledger}, d, source)
@@ -163,6 +168,19 @@ func (c *Comparison) settle(x *change, d Difference, source *Source, mayDecline 
 	x.recordAnswer(d.UID, d.User, a)
 	x.tell(a.Tell, d.UID)
 	return x.received(at, d.UID, stored, a.Received, false)
+}
+
+// revoke declines a booking that is being released, because its acceptance may still be on its way to the organizer.
+func (x *change) revoke(d Difference, booking *ical.Component, ledger schedule.Ledger) error {
+	replies, err := x.owned(x.p, x.now, "").Attend(booking, nil)
+	for _, m := range replies {
+		for _, e := range m.Data.Events() {
+			ledger.Replied = max(ledger.Replied, e.Value("DTSTAMP"))
+		}
+	}
+	x.recordAnswer(d.UID, d.User, schedule.Answer{Ledger: &ledger})
+	x.tell(replies, d.UID)
+	return err
 }
 
 // decide has the room answer the invitation of a difference.

@@ -485,6 +485,12 @@ func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Compone
 		if x.owner != nil && known && is(x.p.Address) { // the secretary's home has verified the sender
 			is = func(string) bool { return true }
 		}
+		if old != nil && method(data) == "REPLY" { // it may revoke a reply that is still pending
+			var err error
+			if old, _, err = x.withAnswersOf(who, hash(uid), old, is); err != nil {
+				return schedule.Received{}, err
+			}
+		}
 		r := who.Receive(old, data, is, known, quiet)
 		if old == nil && r.Object != nil {
 			return r, who.Inherit(r.Object, x.findByUID)
