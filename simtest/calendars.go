@@ -190,6 +190,13 @@ func (w *World) bookingProblems() (problems []string) {
 			}
 			continue
 		}
+		end := w.slotTime(b.slot).Add(meetingLength)
+		isOver := !roomOffice.now().Before(end) && !w.Home(b.organizer.Name).now().Before(end)
+		if isOver && (isExcused || slices.ContainsFunc(l.failovers, func(f *failover) bool {
+			return f.isDone && f.address == userAddress(b.organizer.Name, 1) && !b.at.Before(f.asOf)
+		})) {
+			continue // one side may have lost the booking, and offices do not compare meetings that are over by both clocks
+		}
 		if holders[b.room] == nil {
 			holders[b.room] = map[int]string{}
 		}
