@@ -55,7 +55,9 @@ func (o *Office) put(i *image) error {
 	if err != nil {
 		return fmt.Errorf("copy %s's Raft state: %w", o.Name, err)
 	}
-	o.wipe(i.disk.Copy(), votes)
+	disk := i.disk.Copy()
+	disk.SetFree(o.disk().Free()) // a full disk is a fault of the machine, which an image must not bring back
+	o.wipe(disk, votes)
 	for name, b := range i.files {
 		if err := os.WriteFile(filepath.Join(o.cfg.DataDir, name), b, 0o600); err != nil {
 			return err
