@@ -33,16 +33,18 @@ func FromContext(ctx context.Context) *Language {
 }
 
 // FromRequest returns the language for a request. In order of precedence, it uses QueryParam,
-// SelectedCode and the Accept-Language header.
+// SelectedCode and the Accept-Language header. It has the user's formats; see WithUserFormats.
 func FromRequest(r *http.Request) *Language {
 	code, chosen := SelectedCode(r), r.URL.Query()
 	if chosen.Has(QueryParam) {
 		code = chosen.Get(QueryParam)
 	}
-	if l := ByCode(code); l != nil {
-		return l
+	l := ByCode(code)
+	if l == nil {
+		l = FromAcceptLanguage(r.Header.Get("Accept-Language"))
 	}
-	return FromAcceptLanguage(r.Header.Get("Accept-Language"))
+	formats, _ := r.Context().Value(formatsKey{}).(Formats)
+	return l.WithFormats(formats)
 }
 
 // SelectedCode returns the code of the user's preferred language, falling back to the language

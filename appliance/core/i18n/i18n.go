@@ -37,6 +37,7 @@ type Language struct {
 	form    func(n int) int          // which form a number takes
 	catalog func() *catalog          // loaded on first use: most commands translate nothing
 	offices func(name string) string // see WithOfficeNames
+	formats Formats
 }
 
 // catalog holds the translations into one language, keyed by their English text.
@@ -188,7 +189,7 @@ func (l *Language) Date(t time.Time, layout string) string {
 		layout = l.text(layout)
 	}
 	month, day := months[t.Month()-1], days[t.Weekday()]
-	return strings.NewReplacer(month, l.text(month), day, l.text(day), day[:3], l.text(day[:3])).Replace(t.Format(layout))
+	return strings.NewReplacer(month, l.text(month), day, l.text(day), day[:3], l.text(day[:3])).Replace(t.Format(l.withClock(layout)))
 }
 
 // ShortDate formats t for a list: as the time of day if it is today, as the weekday if it is within
@@ -197,7 +198,7 @@ func (l *Language) ShortDate(t, now time.Time) string {
 	t = t.In(now.Location())
 	switch ago := daysBetween(t, now); {
 	case ago == 0:
-		return t.Format("15:04")
+		return l.Time(t)
 	case ago > 0 && ago < 7:
 		return l.text(days[t.Weekday()][:3])
 	case t.Year() == now.Year():
@@ -207,7 +208,7 @@ func (l *Language) ShortDate(t, now time.Time) string {
 }
 
 // DateGroup returns the group heading for t in a list sorted by date, such as "Today" or "Last
-// week".
+// week". Weeks are calendar weeks.
 func (l *Language) DateGroup(t, now time.Time) string {
 	t = t.In(now.Location())
 	switch days := daysBetween(t, now); {
@@ -215,9 +216,9 @@ func (l *Language) DateGroup(t, now time.Time) string {
 		return l.T("Today")
 	case days == 1:
 		return l.T("Yesterday")
-	case days < 7:
+	case days <= l.DaysIntoWeek(now):
 		return l.T("This week")
-	case days < 14:
+	case days <= l.DaysIntoWeek(now)+7:
 		return l.T("Last week")
 	}
 	return l.T("Earlier")

@@ -62,17 +62,17 @@ func (p Page) HelpURL() string {
 	return "/help/webmail"
 }
 
-// Templates holds a set of page templates for each language. It is safe for concurrent use.
-type Templates map[*i18n.Language]func() (*template.Template, error)
+// Templates holds a set of page templates for each language code. It is safe for concurrent use.
+type Templates map[string]func() (*template.Template, error)
 
 // NewTemplates calls parse for English at once, so that a syntax error prevents startup, and for any
 // other language when it is first used.
 func NewTemplates(parse func(*i18n.Language) (*template.Template, error)) (Templates, error) {
 	ps := Templates{}
 	for _, l := range i18n.All {
-		ps[l] = sync.OnceValues(func() (*template.Template, error) { return parse(l) })
+		ps[l.Code] = sync.OnceValues(func() (*template.Template, error) { return parse(l) })
 	}
-	if _, err := ps[i18n.All[0]](); err != nil {
+	if _, err := ps[i18n.All[0].Code](); err != nil {
 		return nil, err
 	}
 	return ps, nil
@@ -80,7 +80,7 @@ func NewTemplates(parse func(*i18n.Language) (*template.Template, error)) (Templ
 
 // Execute writes the named template in language l to w.
 func (ps Templates) Execute(w io.Writer, l *i18n.Language, name string, data any) error {
-	t, err := ps[l]()
+	t, err := ps[l.Code]()
 	if err != nil {
 		return err
 	}
