@@ -95,7 +95,7 @@ func (r *Report) text(p *printer) {
 		case r.Kind != Failed:
 		case p.forwarded:
 			p.wrap("What you can do: check the address, and change or turn off forwarding in your settings: https://" + clean(r.Reporter, 255,
-				p.global) + "/me")
+				p.global) + "/me?tab=mail")
 		case r.isForOwner():
 			p.wrap("What you can do: check whether the address still belongs in the group.")
 		default:
