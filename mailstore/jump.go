@@ -91,3 +91,21 @@ func (mb *Mailbox) jumpCounters(ctx context.Context, extent *Position) (folders 
 	})
 	return folders, err
 }
+
+// SkipTakeoverUIDs makes new UIDs continue beyond those of a replica that took over at the position and was then abandoned.
+// Otherwise a client of that replica that looks only above its highest UID would see no new mail. The mailbox may be in use.
+// It is idempotent.
+func (mb *Mailbox) SkipTakeoverUIDs(ctx context.Context, p *Position) error {
+	return mb.changeFolders(ctx, func() ([]log.Entry, []*recordEffect, error) {
+		r := folderRecord{Op: opShape, Subscribed: sortedNames(mb.subscribed)}
+		for _, f := range mb.sortedFolders() {
+			x := shapedFolder{ID: f.id, Name: f.name, Use: f.use}
+			if i, ok := p.find(f.id); ok {
+				x.UIDNext = UID(min(uint64(p.Folders[i].UIDNext)+2*uidJump, 1<<30))
+				f.nextUID = max(f.nextUID, x.UIDNext) // for messages that are logged before this record is applied
+			}
+			r.All = append(r.All, x)
+		}
+		return []log.Entry{mb.folderEntry(r)}, noEffects(1), nil
+	})
+}

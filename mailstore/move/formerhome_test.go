@@ -356,6 +356,33 @@ func TestTwoFormerHomesHandOverAMessageOnce(t *testing.T) {
 	third.check()
 }
 
+func TestOriginalContinuesAboveTheUIDsOfAnAbandonedTakeover(t *testing.T) {
+	ctx, original := t.Context(), firstHome(t)
+	original.deliver("before")
+	abandoned, base := original.copied()
+	abandoned.must(abandoned.box().JumpAhead(ctx, &base.Position))
+	abandoned.deliver("abandoned")
+	original.deliver("meanwhile")
+	_, used := abandoned.find("abandoned")
+	_, kept := original.find("meanwhile")
+
+	base.Position.Record = 0
+	for range 2 { // as after a lost confirmation
+		original.must(exchange(noLimit, func(c *Conn) error { return HandOver(ctx, abandoned.Deps, c, abandoned.box(), base, noProgress) },
+			func(c *Conn) error {
+				return AcceptHandover(ctx, original.Deps, c, original.box(), Handover{Position: base.Position, IsReversed: true,
+					Key: "progress", Space: "progress", Finish: func(rows.Reader, HandoverResult) error { return nil }})
+			}))
+	}
+	original.deliver("after")
+	_, adopted := original.find("abandoned")
+	_, after := original.find("after")
+	_, still := original.find("meanwhile")
+	if len(adopted) != 1 || adopted[0] <= used[0] || after[0] != adopted[0]+1 || !slices.Equal(still, kept) {
+		t.Errorf("abandoned UID %v became %v, the next is %v, and %v became %v", used, adopted, after, kept, still)
+	}
+}
+
 func TestRestoredHomeIsComparedByContent(t *testing.T) {
 	original := firstHome(t)
 	for _, subject := range []string{"kept", "deleted lately", "deleted long ago"} {

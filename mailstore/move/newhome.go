@@ -18,6 +18,8 @@ import (
 // Handover configures AcceptHandover.
 type Handover struct {
 	Position mailstore.Position // of the Baseline that the former home was given
+	// IsReversed means that the former home is the office that took over at Position, and this mailbox is the original.
+	IsReversed bool
 	// Key is the row that records the progress of all attempts, and Space its argument to rows.Store.Update.
 	Key, Space string
 	// Finish is called with the former home's rows once all mail is stored. The former home deletes its
@@ -111,6 +113,11 @@ func (r *handoverReceiver) run(ctx context.Context, c *Conn) error {
 func (r *handoverReceiver) start(ctx context.Context) error {
 	if len(r.plan.Folders) > mailstore.MaxFolders {
 		return errHandover
+	}
+	if r.IsReversed {
+		if err := r.box.SkipTakeoverUIDs(ctx, &r.Position); err != nil {
+			return err
+		}
 	}
 	stored, err := r.Rows.Get(r.Key)
 	if err == nil && stored != nil {

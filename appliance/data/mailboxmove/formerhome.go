@@ -109,7 +109,8 @@ func (v *Mover) servesCopyFrom(ctx context.Context, peer mesh.NodeID, u *domain.
 func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, split *separation) error {
 	m := box.ID()
 	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{
-		Position: split.Position, Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
+		Position: split.Position, IsReversed: split.isReversed,
+		Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
 		Finish: func(old rows.Reader, mail move.HandoverResult) error {
 			if err := v.mergeRows(ctx, m, old, split, mail.IsDiverged); err != nil {
 				return err
