@@ -32,6 +32,7 @@ import (
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/iolock"
 )
 
 // Deps holds what the manager needs from other features.
@@ -58,8 +59,9 @@ type Manager struct {
 	d     Deps
 	state *domain.Machine
 	// current is the certificate from the configured files, or else from the company CA, or else a self-signed one.
-	current atomic.Pointer[tls.Certificate]
-	rsa     rsaCertificate
+	current  atomic.Pointer[tls.Certificate]
+	renewing iolock.Mutex // founding a company renews at the same time as the task
+	rsa      rsaCertificate
 	// challengeSlots has an element for each ACME challenge that is being looked up at the other offices.
 	challengeSlots chan struct{}
 	// These wake the background work after a change of the names, candidates, settings or uploaded certificate.
@@ -371,6 +373,8 @@ func (c *Manager) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 
 // Renew replaces this office's certificate if that is due. A candidate signs it itself; any other office calls request.
 func (c *Manager) Renew(ctx context.Context, request func(ctx context.Context, csr []byte) ([]byte, error)) error {
+	c.renewing.Lock()
+	defer c.renewing.Unlock()
 	if !c.isDue() {
 		return nil
 	}
