@@ -44,7 +44,7 @@ func makeParts(n *Node) (parts, error) {
 		n.security.policy.Part(),
 		try(appPasswordsPart(n)),
 		apiTokensPart(n),
-		try(n.security.history.Part(n.userData.Portal().RequireVerifiedSession)),
+		try(signInHistoryPart(n)),
 		n.references.Part(),
 		assignmentsPart(n),
 		try(onboardingPart(n)),

@@ -95,7 +95,14 @@ func appPasswordsPart(n *Node) (Part, error) {
 			_, err := n.mailer.Write(ctx, l.T("Posthouse at %s", n.cfg.Name), "", to, subject, text)
 			return err
 		}})
+	n.userData.AddDevices(s.Devices)
 	return s.Part(), err
+}
+
+// signInHistoryPart records sign-ins, and lets users and administrators end browser sessions.
+func signInHistoryPart(n *Node) (Part, error) {
+	n.userData.AddDevices(n.security.history.Devices)
+	return n.security.history.Part(n.userData.Portal().RequireVerifiedSession)
 }
 
 func apiTokensPart(n *Node) Part {

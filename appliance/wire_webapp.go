@@ -87,7 +87,9 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 func pushPart(n *Node) (Part, error) {
 	p, err := push.New(n.host("push"), push.Deps{Portal: n.userData.Portal(), MessagePath: webmail.Notified, MeetingPath: calendar.Notified,
 		Calendars: func() push.Calendars { return n.Calendars() },
-		Language:  func(m mesh.MailboxID) (string, error) { return n.userData.Rules().Language(m) }})
+		Language:  func(m mesh.MailboxID) (string, error) { return n.userData.Rules().Language(m) },
+		Display:   n.userData.Display})
+	n.userData.AddDevices(p.Devices)
 	return p.Part(), err
 }
 

@@ -198,7 +198,8 @@ func TestSetupInstructionsPointToAppPasswordsWhenTwoFactorApplies(t *testing.T) 
 			if err := api.ChangeSettings.Do(Ctx(), hq.API(), change); err != nil {
 				t.Fatal(err)
 			}
-			for path, hint := range map[string]string{"/me": "need an app password instead", "/mail/config-v1.1.xml": appPasswordsPage,
+			for path, hint := range map[string]string{"/me?tab=devices": "need an app password instead",
+				"/mail/config-v1.1.xml":                   appPasswordsPage,
 				"/mail.mobileconfig?address=hq@" + Domain: appPasswordsPage} {
 				if _, page := b.expect(path, nil, 200); strings.Contains(page, hint) != applies {
 					t.Errorf("in the mode %s, %s should have %q: %v", mode, path, hint, applies)

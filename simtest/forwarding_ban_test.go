@@ -59,7 +59,7 @@ func TestForbiddingExternalForwarding(t *testing.T) {
 					})
 			})
 		}
-		if _, page := plzen.browse("plzen", "/me", nil); strings.Count(page, "Blocked: your company forbids") != 2 {
+		if _, page := plzen.browse("plzen", "/me?tab=mail", nil); strings.Count(page, "Blocked: your company forbids") != 2 {
 			t.Errorf("Settings does not mark the forwarding and the rule: %s", page)
 		}
 		if page := saveRule("-1", "invoice", partner); !strings.Contains(page, "Choose an internal address") {

@@ -16,7 +16,7 @@ import (
 const (
 	secondStepPage = "Trust this computer"
 	signInPage     = "User name or email address"
-	settingsPage   = `id="signature"`
+	settingsPage   = `id="display"`
 	changePage     = "/me/two-factor/change"
 )
 

@@ -34,9 +34,8 @@ func TestPartAppPasswordIsCreatedScannedAndRevoked(t *testing.T) {
 	}
 	f.signIn(b)
 	b.Open(f.origin + "/me")
-	b.Click("#app-passwords .btn")
-	b.Fill("[name=name]", "Eva's iPhone")
-	b.ClickText("button", "Create app password")
+	b.Fill("#phone-setup [name=name]", "Eva's iPhone")
+	b.ClickText("button", "Show QR code")
 	b.WaitVisible(".app-password button")
 	password := b.Text(".app-password code")
 	b.Reload()

@@ -29,7 +29,8 @@ func TestPartSignInHistoryAndSigningOut(t *testing.T) {
 	f.signIn(b)
 	f.signIn(b) // the first session stays open
 	b.Open(f.origin + "/me")
-	b.Click("#sign-ins .btn")
+	b.ClickText(".index a", "Security")
+	b.Click("#sign-ins a")
 	b.WaitText("#browsers", "this browser")
 	audit("own-sign-ins")
 	b.Click("#browsers button")

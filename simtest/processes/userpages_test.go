@@ -109,7 +109,12 @@ func userPages() []userPage {
 		{"webmail/recall", "", "/webmail?in=Sent", openRecallPage, ".panel button.main"}, // the undo period is over by now
 		{"webmail/mail", "recalled", "", recallMessage, "#read .recall dl"},
 
-		{"preferences/me", "", "/me", nil, "[name=signature]"},
+		{"preferences/me", "general", "/me", chooseDisplaySettings, "#phone-setup"},
+		{"preferences/me", "calendar", "", clicks(".index a|Calendar"), "#invitations"},
+		{"preferences/me", "security", "", clicks(".index a|Security"), "#sign-ins a"},
+		{"preferences/me", "devices", "", listDevices, "#removing .danger"},
+		{"preferences/me", "device removed", "", removeDevice, "#your-devices"},
+		{"preferences/me", "mail", "/me#away", submitAutoReplyAfterSignOut, "[name=signature]"},
 		{"signatures/signatures", "", "", clicks("#signature .btn"), ".signature-editor"},
 		{"preferences/rules", "", "/me/rules", nil, "[action='/me/rules/change']"},
 		{"preferences/rule", "", "/me/rules/edit", nil, "form.edit"},
@@ -117,14 +122,14 @@ func userPages() []userPage {
 		{"preferences/rulejob", "count", "", clicks("[value=count]"), ".rule-job h2"},
 		{"preferences/senders", "", "/me/senders", nil, "form.needs"},
 		{"preferences/space", "", "/me/space", nil, "main .card"},
-		{"preferences/held", "", "/me/held", nil, "[href='/me#held']"},
+		{"preferences/held", "", "/me/held", nil, "[href$='#held']"},
 		{"preferences/deleted", "", "/me/deleted", nil, "[name=key]"},
 		{"history/signins", "", "/me/sign-ins", nil, "#activity .needs"},
 		{"history/signins", "confirmation", "", clicks("#browsers .btn"), "main .danger"},
 		{"push/notifications", "", "/me/notifications", nil, "main .card"},
 		{"imapimport/mine", "", "/me/old-mail", nil, "[type=password]"},
 		{"layout/unlock", "", "/administration", nil, ".own [name=password]"},
-		{"preferences/password", "", "/me", changePassword, "main:not(:has(form))"},
+		{"preferences/password", "", "/me?tab=security", changePassword, "main:not(:has(form))"},
 		{"scheduling/away", "", "", visitWithUnknownHome, "main [data-waits] .btn"},
 	}
 }

@@ -118,9 +118,9 @@ func TestPartAnEmployeeWorksInTheBrowser(t *testing.T) {
 	}
 
 	// An undone message is a draft again. It has the signature that she saves at her home office.
-	b.Open(base + "/me")
+	b.Open(base + "/me?tab=mail")
 	b.Fill("[name=signature]", "Anna, hall 2")
-	b.Click("form[action='/me/signature'] button")
+	b.Click("#signature button")
 	b.WaitText(".done", "Signature saved")
 	b.Open(base + "/webmail")
 	b.Press("c")

@@ -238,6 +238,6 @@ func daysBetween(t, now time.Time) int {
 //	{{translate .StoredText}}
 //	{{office .Home}}
 func (l *Language) Funcs() template.FuncMap {
-	return template.FuncMap{"say": l.T, "count": l.Count, "date": l.Date, "size": l.Size, "number": l.Number,
+	return template.FuncMap{"say": l.T, "count": l.Count, "date": l.Date, "timeOfDay": l.Time, "size": l.Size, "number": l.Number,
 		"render": l.Render, "translate": l.Translate, "lang": func() string { return l.Code }, "office": l.Office}
 }

@@ -34,7 +34,7 @@ func (s *Service) notify(ctx context.Context, u *domain.User, name string, by cr
 	}
 	text := strings.Join([]string{first,
 		l.T("An app password gives a mail or calendar client access to your email, calendars and contacts."),
-		l.T("If you did not expect this, revoke it under “Settings” > “App passwords”, change your password and contact your administrator."),
+		l.T("If you did not expect this, revoke it under “Settings” > “Devices”, change your password and contact your administrator."),
 	}, "\n\n")
 	err := s.d.SendMail(ctx, l, u.Address, l.T("New app password: %s", name), text+"\n")
 	if err != nil {

@@ -229,7 +229,7 @@ func (s *Service) serveRevoke(w http.ResponseWriter, r *http.Request, who portal
 		return
 	}
 	s.setups.forget(u.ID, id)
-	http.Redirect(w, r, returnLinkOf(r).URL("", "revoked", "yes"), http.StatusSeeOther)
+	http.Redirect(w, r, layout.AfterRemoval(r, returnLinkOf(r).URL("", "revoked", "yes")), http.StatusSeeOther)
 }
 
 // serveProfile downloads the Apple profile with a new password. The URL has only the password's ID, which is no secret.

@@ -107,7 +107,8 @@ func (p page) act(w http.ResponseWriter, r *http.Request, who portal.User, next 
 }
 
 func (p page) signOutBrowser(w http.ResponseWriter, r *http.Request, who portal.User) {
-	p.act(w, r, who, pagePath+"?ended=yes", func(u *domain.User) error { return p.endSessionOf(r.Context(), u, r.PostForm.Get("session")) })
+	next := layout.AfterRemoval(r, pagePath+"?ended=yes")
+	p.act(w, r, who, next, func(u *domain.User) error { return p.endSessionOf(r.Context(), u, r.PostForm.Get("session")) })
 }
 
 func (p page) signOutEverywhere(w http.ResponseWriter, r *http.Request, who portal.User) {

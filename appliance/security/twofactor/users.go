@@ -31,7 +31,7 @@ type Users struct {
 // http.ServeMux pattern.
 func (u Users) Mount() (map[string]http.Handler, error) {
 	d := u.Deps
-	d.Realm, d.Paths = u, Paths{Base: "/me/two-factor", Login: portal.LoginPath, Back: "/me#two-factor",
+	d.Realm, d.Paths = u, Paths{Base: "/me/two-factor", Login: portal.LoginPath, Back: "/me?tab=security",
 		AppPasswords: autoconfig.AppPasswordsPath}
 	f, err := New(d)
 	if err != nil {

@@ -105,7 +105,7 @@ func (ls Renderer) Render(w io.Writer, l *i18n.Language, p Page) error {
 func clientSetup(l *i18n.Language, i apitypes.Invitation) string {
 	if i.NeedsAppPassword {
 		return l.T("In Outlook, Thunderbird or another mail client, enter your email address and the server %s.", i.Server) + " " +
-			l.T("As the password, use an app password from “Settings” > “App passwords”.")
+			l.T("As the password, use an app password from “Settings” > “Devices”.")
 	}
 	return l.T("In Outlook, Thunderbird or another mail client, enter your email address, your password and the server %s.", i.Server)
 }
@@ -125,7 +125,7 @@ func Mail(l *i18n.Language, company string, zone *time.Location, i apitypes.Invi
 		lines = append(lines, "1. "+l.T("Use the password that you were given."), "")
 	}
 	lines = append(lines,
-		"2. "+l.T("On your phone")+": "+l.T("Open %s, sign in, and go to “Settings” > “Phone and computer”.", i.WebmailURL), "",
+		"2. "+l.T("On your phone")+": "+l.T("Open %s, sign in, and go to “Settings” > “Devices”.", i.WebmailURL), "",
 		"3. "+l.T("On your computer")+": "+l.T("Open the same web address to read your email.")+" "+clientSetup(l, i), "")
 	return l.T("Your email address at %s", company), strings.Join(lines, "\n")
 }

@@ -62,17 +62,26 @@ func (p Page) HelpURL() string {
 	return "/help/webmail"
 }
 
-// Templates holds a set of page templates for each language code. It is safe for concurrent use.
-type Templates map[string]func() (*template.Template, error)
+// Templates holds a set of page templates for each language and time format. It is safe for concurrent use.
+type Templates map[variant]func() (*template.Template, error)
+
+type variant struct {
+	language string
+	hour12   bool
+}
 
 // NewTemplates calls parse for English at once, so that a syntax error prevents startup, and for any
 // other language when it is first used.
 func NewTemplates(parse func(*i18n.Language) (*template.Template, error)) (Templates, error) {
 	ps := Templates{}
 	for _, l := range i18n.All {
-		ps[l.Code] = sync.OnceValues(func() (*template.Template, error) { return parse(l) })
+		for _, hour12 := range []bool{false, true} {
+			ps[variant{l.Code, hour12}] = sync.OnceValues(func() (*template.Template, error) {
+				return parse(l.WithFormats(i18n.Formats{Hour12: hour12}))
+			})
+		}
 	}
-	if _, err := ps[i18n.All[0].Code](); err != nil {
+	if _, err := ps[variant{language: i18n.All[0].Code}](); err != nil {
 		return nil, err
 	}
 	return ps, nil
@@ -80,7 +89,7 @@ func NewTemplates(parse func(*i18n.Language) (*template.Template, error)) (Templ
 
 // Execute writes the named template in language l to w.
 func (ps Templates) Execute(w io.Writer, l *i18n.Language, name string, data any) error {
-	t, err := ps[l.Code]()
+	t, err := ps[variant{l.Code, l.Formats().Hour12}]()
 	if err != nil {
 		return err
 	}

@@ -54,6 +54,8 @@ type User struct {
 	Company string
 	// LogoURL is the address of the company logo, or "". The Portal sets it before it calls a Page.
 	LogoURL string
+	// Theme is "light", "dark", or "" to follow the device. The user's home sets it before it calls a Page.
+	Theme string
 }
 
 // ErrBadCredentials indicates an incorrect user name or password.
@@ -83,6 +85,8 @@ type Deps struct {
 	Language func(User) string
 	// SetLanguage stores the user's chosen language.
 	SetLanguage func(context.Context, User, string) error
+	// Display, if not nil, returns a local user's formats and theme.
+	Display func(User) (formats i18n.Formats, theme string)
 	// LookupUser returns the user with the given ID if that user is allowed to sign in.
 	LookupUser func(mesh.ID) (User, bool)
 	// Sessions signs, verifies and revokes browser sessions.
@@ -196,6 +200,10 @@ const catchUpTimeout = 3 * time.Second
 // submitted was not processed.
 const NotSavedParam = "undone"
 
+// TabParam is the query parameter that selects one of several pages at a path. A form's URL has it too, so that the user returns to
+// the right page after signing in.
+const TabParam = "tab"
+
 // page returns the URL of the requested page or, for a POST, of the page with the form.
 func page(r *http.Request) string {
 	switch {
@@ -204,7 +212,11 @@ func page(r *http.Request) string {
 	case r.URL.Path == LoginPath || r.URL.Path == LogoutPath:
 		return StartPath
 	}
-	return path.Dir(r.URL.Path) + "?" + NotSavedParam + "=yes" // /me/vacation is a form of /me
+	query := url.Values{NotSavedParam: {"yes"}}
+	if tab := r.URL.Query().Get(TabParam); tab != "" {
+		query.Set(TabParam, tab)
+	}
+	return path.Dir(r.URL.Path) + "?" + query.Encode() // /me/vacation is a form of /me
 }
 
 // RequireSession wraps a page for browsers so that it requires a signed-in user. Other visitors are
@@ -238,6 +250,11 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 	h := func(w http.ResponseWriter, r *http.Request, who User) {
 		if p.d.OnAuthenticated != nil {
 			p.d.OnAuthenticated(r)
+		}
+		if p.d.Display != nil {
+			var formats i18n.Formats
+			formats, who.Theme = p.d.Display(who)
+			r = i18n.WithUserFormats(r, formats)
 		}
 		serve(w, p.withLanguage(r, who), p.withCompany(who))
 	}

@@ -36,6 +36,7 @@ func TestWhoseOfficeIsAwayTriesAgain(t *testing.T) {
 		{"PROPFIND", "/dav/", "", text + "\n"},
 		{"GET", "/me?done=vacation", "text/html,*/*", text + " /me?done=vacation"},
 		{"POST", "/me/vacation", "text/html,*/*", text + " /me?undone=yes"},
+		{"POST", "/me/vacation?tab=mail", "text/html,*/*", text + " /me?tab=mail&undone=yes"},
 		{"POST", "/me/deleted/restore", "text/html,*/*", text + " /me/deleted?undone=yes"},
 		{"POST", "/me/login", "text/html,*/*", text + " /webmail"},
 	} {

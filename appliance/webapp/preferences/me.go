@@ -2,9 +2,7 @@ package preferences
 
 import (
 	"errors"
-	"html/template"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -27,6 +25,8 @@ var confirmations = map[string]i18n.Text{
 	"noinvitations": i18n.Text("Invitations from colleagues will appear only in your calendar."),
 	"signature":     i18n.Text("Signature saved."),
 	"numbers":       i18n.Text("Phone numbers saved. Colleagues can see them in Contacts."),
+	"display":       i18n.Text("Display settings saved."),
+	"removed":       i18n.Text("Device removed."),
 }
 
 // refusals lists the English errors of the operations behind the page's forms, which the command line shows too.
@@ -70,29 +70,30 @@ func undone(r *http.Request, says string) string {
 const pressAgain = i18n.Text("The action was not completed. Try again.")
 
 type mineBody struct {
+	Tab  tab
+	Tabs []tab
+	devicesBody
+	i18n.Formats
 	apitypes.MailRules         // as typed, when it was refused
 	HasAutoReply, IsForwarding bool
+	KeepsCopy                  bool         // the state of the forwarding form's checkbox
 	DeletedForwardTo           string       // the forwarding address, if its owner was deleted
 	AutoReplyStartNotice       string       // set if the automatic reply starts in the future
 	Numbers                    PhoneNumbers // as entered, if they were rejected
-	autoconfig.Servers
-	ProfileQR     layout.QR    // links to the public Apple profile, which lacks the user's name
-	CACertPath    string       // URL path of the CA certificate
-	DAVx5         template.URL // opens DAVx5 with the server URL and user name
-	CanImport     bool         // see Deps.CanImport
-	HasLists      bool         // see Deps.HasMailingLists
-	Notice, Error string
-	Language      string // code of the chosen language, or ""
-	Languages     []*i18n.Language
-	Rules         []ruleLine
-	SenderCount   int // number of allowed and blocked senders
-	LinkCount     int // number of public calendar links
+	CanImport                  bool         // see Deps.CanImport
+	HasLists                   bool         // see Deps.HasMailingLists
+	Notice, Error              string
+	Language                   string // code of the chosen language, or ""
+	Languages                  []*i18n.Language
+	Rules                      []ruleLine
+	SenderCount                int // number of allowed and blocked senders
+	LinkCount                  int // number of public calendar links
 	// OwnSignatures replace the default signature, by address.
 	OwnSignatures map[string]compose.Signature
 	usage
 }
 
-// ServeSettings serves the main Settings page.
+// ServeSettings serves the five Settings pages.
 func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user portal.User) {
 	if r.URL.Query().Has("signature") {
 		p.d.ServeSignatures(w, r, user)
@@ -115,7 +116,8 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 	}
 	b := mineBody{MailRules: rules, HasAutoReply: rules.AutoReply != "", IsForwarding: rules.ForwardTo != "",
 		Error: wrong, Language: chosen(r), Languages: i18n.All,
-		CanImport: p.d.CanImport(), CACertPath: autoconfig.CACertPath}
+		CanImport: p.d.CanImport(), Tab: tabOf(r), Tabs: tabs, Formats: l.Formats()}
+	b.KeepsCopy = rules.KeepCopy || !b.IsForwarding
 	b.HasLists = p.d.HasMailingLists != nil && p.d.HasMailingLists()
 	if binding.IsPlaceholder(rules.ForwardTo) {
 		b.DeletedForwardTo, b.ForwardTo = binding.Display(rules.ForwardTo), ""
@@ -136,6 +138,9 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 			*to = r.PostForm.Get(name)
 		}
 	}
+	if r.URL.Path == "/me/forward" {
+		b.KeepsCopy = r.PostForm.Has("keep")
+	}
 	if b.Rules, b.SenderCount, err = p.summarizeRules(r, who); err == nil {
 		b.usage, _, err = p.usage(who)
 	}
@@ -148,12 +153,8 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 	if b.OwnSignatures, err = p.d.OwnSignatures(who); err != nil {
 		p.d.Log.Warn("cannot read signatures", "user", who.Address, "err", err)
 	}
-	b.Servers = p.d.Servers(who)
-	dav := b.DAVURL()
-	dav.Scheme, dav.User = "davx5", url.User(who.Address)
-	b.DAVx5 = template.URL(dav.String())
-	if b.ProfileQR, err = layout.NewQR("https://" + r.Host + autoconfig.ProfilePath(who.Address)); err != nil {
-		p.d.Log.Warn("cannot generate QR code", "err", err)
+	if ShowsCredentials(r) {
+		b.devicesBody = p.devices(r, who)
 	}
 	p.render(w, r, code, "me.html", layout.Page{Title: "Settings", User: who, Body: b})
 }
@@ -200,7 +201,7 @@ func (p *Preferences) setRules(w http.ResponseWriter, r *http.Request, who porta
 		p.refuse(w, r, who, err)
 		return
 	}
-	http.Redirect(w, r, "/me?done="+done, http.StatusSeeOther)
+	confirm(w, r, done)
 }
 
 // SetAutoReply changes the user's automatic reply.

@@ -21,7 +21,7 @@ func TestPeopleSeeHowToSetUpTheirDevices(t *testing.T) {
 		DAVPath: "/dav/"}
 	page := func() string {
 		s := openSite(t, func(d *Deps) { d.Servers = func(portal.User) autoconfig.Servers { return servers } })
-		return s.get(200, "/me", nil)
+		return s.get(200, "/me?tab=devices", nil)
 	}
 	public := page()
 	for _, want := range []string{
@@ -69,7 +69,7 @@ func TestPeopleSayTheirTelephoneNumbers(t *testing.T) {
 	}
 	n.Directory = "corp"
 	if page := s.get(200, "/me", nil); !strings.Contains(page, "This information comes from the directory corp.") ||
-		strings.Contains(page, "/me/numbers") {
+		strings.Contains(page, `"/me/numbers"`) {
 		t.Error("what a directory decides can be changed here, or nobody says that it does")
 	}
 }
@@ -80,12 +80,12 @@ func TestAVacationReplySaysWhenItBeginsInTheCompanysTimeZone(t *testing.T) {
 		d.Rules = func(context.Context, portal.User) (apitypes.MailRules, error) { return r, nil }
 		d.Now = func() time.Time { return now }
 	})
-	page := s.get(200, "/me?done=vacation", nil)
+	page := s.get(200, "/me?tab=mail&done=vacation", nil)
 	if !strings.Contains(page, "Your automatic reply starts on Monday, 4 January") || strings.Contains(page, "reply is on") {
 		t.Error("it does not say when it begins")
 	}
 	now = now.In(time.FixedZone("Prague", 3600))
-	s.has(s.get(200, "/me?done=vacation", nil), "Your automatic reply is on.")
+	s.has(s.get(200, "/me?tab=mail&done=vacation", nil), "Your automatic reply is on.")
 }
 
 func TestChangingThePasswordRevokesCalendarLinksOnRequest(t *testing.T) {
@@ -110,9 +110,9 @@ func TestChangingThePasswordRevokesCalendarLinksOnRequest(t *testing.T) {
 	failure = nil
 	s.get(422, "/me/password", url.Values{"old": {"wrong"}, "revoke-links": {"yes"}})
 	s.get(200, "/me/password", url.Values{"old": {"correct"}})
-	s.has(s.get(200, "/me", nil), "Also revoke my 2 public calendar links")
+	s.has(s.get(200, "/me?tab=security", nil), "Also revoke my 2 public calendar links")
 	s.has(s.get(200, "/me/password", revoke), "have been revoked")
-	if strings.Contains(s.get(200, "/me", nil), "revoke-links") {
+	if strings.Contains(s.get(200, "/me?tab=security", nil), "revoke-links") {
 		t.Error("the form offers to revoke links that do not exist")
 	}
 }
@@ -123,5 +123,6 @@ func TestSettingsShowTheSignaturesInUse(t *testing.T) {
 			return map[string]compose.Signature{anna.Address: {Text: "Anna <Sales>", HTML: "<b>Anna</b>"}, "info@company.test": {}}, nil
 		}
 	})
-	s.has(s.get(200, "/me", nil), "Anna &lt;Sales&gt;", `href="/me?signature=anna%40company.test"`, "No signature", "Default signature")
+	s.has(s.get(200, "/me?tab=mail", nil), "Anna &lt;Sales&gt;",
+		`href="/me?signature=anna%40company.test"`, "No signature", "Default signature")
 }

@@ -20,8 +20,12 @@ type PhoneNumbers struct {
 // maxNumber is the length of a telephone number, in characters.
 const maxNumber = 50
 
-// SetPhoneNumbers changes the user's phone numbers.
+// SetPhoneNumbers changes the user's phone numbers or, with the URL parameter "display", the display settings.
 func (p *Preferences) SetPhoneNumbers(w http.ResponseWriter, r *http.Request, user portal.User) {
+	if r.URL.Query().Has("display") { // not a path of its own, which an older front office would not forward
+		p.setDisplay(w, r, user)
+		return
+	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	phone, mobile := strings.TrimSpace(r.PostFormValue("phone")), strings.TrimSpace(r.PostFormValue("mobile"))
 	for _, n := range []string{phone, mobile} {
@@ -34,5 +38,5 @@ func (p *Preferences) SetPhoneNumbers(w http.ResponseWriter, r *http.Request, us
 		p.refuse(w, r, user, err)
 		return
 	}
-	http.Redirect(w, r, "/me?done=numbers", http.StatusSeeOther)
+	confirm(w, r, "numbers")
 }

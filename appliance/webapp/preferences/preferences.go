@@ -1,4 +1,4 @@
-// Package preferences implements the Settings page of the webmail and its subpages, where users
+// Package preferences implements the five Settings pages of the webmail and their subpages, where users
 // manage their own settings and see their mailbox usage. Other packages store and apply the
 // settings.
 //
@@ -90,14 +90,15 @@ type Deps struct {
 
 // Preferences serves the Settings pages.
 type Preferences struct {
-	d     Deps
-	pages layout.Templates
+	d       Deps
+	pages   layout.Templates
+	sources []layout.DeviceSource
 }
 
 // New parses the templates of the Settings pages. Use Pages to get their handlers.
 func New(d Deps) (*Preferences, error) {
-	ps, err := layout.New(pages, template.FuncMap{"isInProgress": isInProgress})
-	return &Preferences{d, ps}, err
+	ps, err := layout.New(pages, template.FuncMap{"isInProgress": isInProgress, "link": newLink})
+	return &Preferences{d: d, pages: ps}, err
 }
 
 // Page handles a request from a signed-in user.

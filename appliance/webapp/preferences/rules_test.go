@@ -30,12 +30,13 @@ import (
 
 // site is the pages of an office with one person, Anna.
 type site struct {
-	t    *testing.T
-	mux  *http.ServeMux
-	mail access.Mail
-	kept *rules.Store
-	held []apitypes.QuarantinedMessage
-	jobs *rulejob.Service
+	t     *testing.T
+	mux   *http.ServeMux
+	pages *Preferences
+	mail  access.Mail
+	kept  *rules.Store
+	held  []apitypes.QuarantinedMessage
+	jobs  *rulejob.Service
 	// gate, while it is set, makes a job receive its error from it each time it opens the mailbox.
 	gate atomic.Pointer[chan error]
 }
@@ -102,6 +103,7 @@ func openSite(t *testing.T, more ...func(*Deps)) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.pages = p
 	for pattern, page := range p.Pages() {
 		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, anna) })
 	}
@@ -130,7 +132,7 @@ func (s *site) get(want int, address string, form url.Values) string {
 // has checks that a page says all of this.
 func (s *site) has(page string, want ...string) {
 	s.t.Helper()
-	_, page, _ = strings.Cut(page, "<main>")
+	_, page, _ = strings.Cut(page, "<main")
 	for _, x := range want {
 		if !strings.Contains(page, x) {
 			s.t.Errorf("no %q in\n%s", x, page)
@@ -210,7 +212,7 @@ func TestARuleIsTriedSavedDoneAndTakenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.has(s.get(200, "/me/rules", nil), "The folder Shop &amp; Co no longer exists, so matching messages stay in the inbox.")
-	s.has(s.get(200, "/me", nil), "The folder Shop &amp; Co no longer exists")
+	s.has(s.get(200, "/me?tab=mail", nil), "The folder Shop &amp; Co no longer exists")
 	s.has(s.get(200, "/me/rules/edit?n=0", nil), "Shop &amp; Co (no longer exists)")
 }
 
@@ -298,7 +300,7 @@ func TestPeopleSeeWhatFillsTheirMailboxAndWhatIsHeld(t *testing.T) {
 	if strings.Index(page, "largest<") > strings.Index(page, "size-28-") || strings.Contains(page, "size-2-") {
 		t.Errorf("not the largest messages first:\n%s", page)
 	}
-	s.has(s.get(200, "/me", nil), "of 1 MB used")
+	s.has(s.get(200, "/me?tab=mail", nil), "of 1 MB used")
 
 	s.held = []apitypes.QuarantinedMessage{{Office: "hq", ID: "7", From: "joe@example.net", Subject: "<i>Invoice</i>", Accepted: time.Now()}}
 	page = s.get(200, "/me/held", nil)

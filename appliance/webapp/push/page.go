@@ -95,6 +95,24 @@ func (p *Push) render(w http.ResponseWriter, r *http.Request, who portal.User, c
 	p.pages.Respond(p.h.Log, w, r, code, "notifications.html", page)
 }
 
+// Devices is the layout.DeviceSource of browsers that get notifications.
+func (p *Push) Devices(r *http.Request, who portal.User) (devices []layout.Device, isIncomplete bool) {
+	u, ok := p.state.User(who.ID)
+	if !ok {
+		return nil, false
+	}
+	l, zone := i18n.FromRequest(r), layout.TimeZone(r, p.h.Company.TimeZone())
+	for _, d := range devicesOf(u) {
+		details := []string{l.T("added %s§device", l.Date(time.Unix(d.Since, 0).In(zone), "2 January 2006"))}
+		if !d.isActive(u) {
+			details = append(details, l.T("stopped§notifications"))
+		}
+		devices = append(devices, layout.Device{Kind: l.T("Notifications"), Name: l.T(d.Name), Details: details,
+			RemovePath: Path + "/remove", IDField: "device", ID: d.id()})
+	}
+	return devices, false
+}
+
 // changed applies a form's change and redirects to the page.
 func (p *Push) changed(w http.ResponseWriter, r *http.Request, who portal.User, said string,
 	change func(u *domain.User) (map[string]string, error)) {
@@ -119,7 +137,7 @@ func (p *Push) changed(w http.ResponseWriter, r *http.Request, who portal.User, 
 		p.h.Log.Warn("cannot change notification settings", "user", who.Address, "err", err)
 		p.render(w, r, who, http.StatusServiceUnavailable, l.T("Something went wrong. Try again in a moment."))
 	default:
-		http.Redirect(w, r, Path+"?done="+url.QueryEscape(said), http.StatusSeeOther)
+		http.Redirect(w, r, layout.AfterRemoval(r, Path+"?done="+url.QueryEscape(said)), http.StatusSeeOther)
 	}
 }
 

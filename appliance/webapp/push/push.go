@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
@@ -46,6 +47,8 @@ type Deps struct {
 	Calendars func() Calendars
 	// Language returns the code of a local user's chosen language, or "" if the device's language applies.
 	Language func(mesh.MailboxID) (string, error)
+	// Display, if not nil, returns a local user's formats.
+	Display func(mesh.MailboxID) (formats i18n.Formats, theme string)
 	// MessagePath returns the URL path that opens a message received at the given time.
 	MessagePath func(*mime.Envelope, time.Time) string
 	// MeetingPath returns the URL path that shows a meeting starting at the given time.

@@ -181,6 +181,10 @@ func (p *Push) notify(ctx context.Context, u *domain.User, d *device, topic stri
 	if l == nil {
 		l = i18n.All[0]
 	}
+	if p.d.Display != nil {
+		formats, _ := p.d.Display(u.Mailbox)
+		l = l.WithFormats(formats)
+	}
 	n := say(l, choiceOf(u).ShowPreview)
 	n.Title, n.Text, n.Topic = truncate(n.Title), truncate(n.Text), topic
 	return p.send(ctx, u, message{Device: d.id(), Note: n, TTLSeconds: int(life.Seconds())})

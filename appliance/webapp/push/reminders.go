@@ -170,7 +170,7 @@ func (p *Push) reminderNote(l *i18n.Language, r calendars.Reminder, showsTitle b
 	}
 	if t.Sub(p.h.Now()).Abs() >= clockOnly {
 		// The device converts a time to its own zone but not a date, so this text names its zone instead.
-		switch date := l.Date(t, "Monday, 2 January") + t.Format(", 15:04 MST"); {
+		switch date := l.Date(t, "Monday, 2 January") + ", " + l.Time(t) + t.Format(" MST"); {
 		case isAboutStart:
 			n.Text = l.T("Starts on %s", date)
 		case hasEnded:
@@ -180,7 +180,7 @@ func (p *Push) reminderNote(l *i18n.Language, r calendars.Reminder, showsTitle b
 		}
 		return n
 	}
-	n.At, n.Clock = t.Unix(), t.Format("15:04")
+	n.At, n.Clock = t.Unix(), l.Time(t)
 	switch {
 	case isAboutStart && !showsTitle:
 		n.Title = l.T("A meeting starts at %s", n.Clock)

@@ -3,7 +3,6 @@ package userdata
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http"
@@ -39,6 +38,14 @@ type mailRules struct{ *Service }
 func (p *Service) MailPart() part.Part {
 	m, usersChanged, web := mailRules{p}, new(task.Signal), p.portal.RequireSessions(p.settings.Pages())
 	web["GET /me/settings.css"] = p.settings.StyleSheetHandler()
+	settings, verified := web["GET /me"], p.portal.RequireVerifiedSession(p.settings.ServeSettings)
+	web["GET /me"] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if preferences.ShowsCredentials(r) {
+			verified.ServeHTTP(w, r)
+		} else {
+			settings.ServeHTTP(w, r)
+		}
+	})
 	return part.Part{
 		Name: "personal",
 		Ops: []api.Route{
@@ -391,53 +398,4 @@ func (p mailRules) settingsDeps() preferences.Deps {
 		Mailbox:           func(who portal.User) (*mailstore.Mailbox, error) { return p.Store.Mail().Mailbox(who.Mailbox) },
 		RenderUnavailable: p.pages.RenderUnavailable, Log: p.NewLogger("settings"),
 	}
-}
-
-// deleted implements preferences.Deps.ListDeleted.
-func (p mailRules) deleted(who portal.User, from, most int) (out []preferences.DeletedMail, all int, err error) {
-	box, err := p.Store.Mail().Mailbox(who.Mailbox)
-	if err != nil {
-		return nil, 0, err
-	}
-	uses := map[string]mailstore.SpecialUse{}
-	for _, f := range box.Folders() {
-		uses[f.Name] = f.Use
-	}
-	ds, err := box.Deleted()
-	all = len(ds)
-	for _, d := range ds[min(from, all):min(from+most, all)] {
-		m, err := d.Message()
-		if err != nil {
-			continue // it was purged by compaction or because the disk was full
-		}
-		x := preferences.DeletedMail{Key: hex.EncodeToString([]byte(d.Key)), Subject: m.Structure.Envelope.Subject, Folder: d.Folder,
-			Use: uses[d.Folder], Received: d.Info.Received, DeletedOn: d.Day}
-		for _, a := range m.Structure.Envelope.From {
-			x.From = cmp.Or(a.Name, a.Mailbox+"@"+a.Host)
-		}
-		out = append(out, x)
-	}
-	return out, all, err
-}
-
-// restore implements preferences.Deps.RestoreDeleted.
-func (p mailRules) restore(ctx context.Context, who portal.User, keys []string) (int, error) {
-	box, err := p.Store.Mail().Mailbox(who.Mailbox)
-	if err != nil {
-		return 0, err
-	}
-	ds, err := box.Deleted()
-	if keys != nil {
-		ds = slices.DeleteFunc(ds, func(d mailstore.DeletedMessage) bool {
-			return !slices.Contains(keys, hex.EncodeToString([]byte(d.Key)))
-		})
-	}
-	if err != nil || len(ds) == 0 {
-		return 0, err
-	}
-	f, err := box.EnsureFolder(ctx, preferences.RestoredFolder, "")
-	if err != nil {
-		return 0, err
-	}
-	return f.Restore(ctx, ds)
 }

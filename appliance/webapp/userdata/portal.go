@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -36,6 +37,18 @@ func (p *Service) Language(m mesh.MailboxID) *i18n.Language {
 	code, _ := p.rules.Language(m)
 	return cmp.Or(i18n.ByCode(code), p.Company.Language())
 }
+
+// Display returns a local user's formats and theme.
+func (p *Service) Display(m mesh.MailboxID) (formats i18n.Formats, theme string) {
+	d, err := p.rules.Display(m)
+	if err != nil {
+		p.NewLogger("portal").Warn("cannot read user's display settings", "mailbox", m, "err", err)
+	}
+	return i18n.Formats{Hour12: d.Hour12, DaysBeforeMonday: d.DaysBeforeMonday}, d.Theme
+}
+
+// AddDevices adds a kind of device to Settings > Devices. Call it before the node starts.
+func (p *Service) AddDevices(source layout.DeviceSource) { p.settings.AddDevices(source) }
 
 func (p *Service) newPortal() *portal.Portal {
 	return portal.New(portal.Deps{
@@ -65,6 +78,7 @@ func (p *Service) newPortal() *portal.Portal {
 			}
 			return p.rules.SetLanguage(ctx, who.Mailbox, code)
 		},
+		Display: func(who portal.User) (i18n.Formats, string) { return p.Display(who.Mailbox) },
 		LookupUser: func(id mesh.ID) (portal.User, bool) {
 			u, ok := p.state.User(id)
 			if !ok || u.Disabled {

@@ -5,7 +5,8 @@ addEventListener("install", (e) => { e.waitUntil(skipWaiting()); });
 
 addEventListener("push", (e) => {
   const n = e.data.json(), at = new Date((n.at ?? 0) * 1000);
-  const here = [at.getHours(), at.getMinutes()].map((x) => String(x).padStart(2, "0")).join(":");
+  const [hours, minutes] = [at.getHours(), at.getMinutes()].map((x) => String(x).padStart(2, "0"));
+  const here = n.clock?.endsWith("M") ? `${hours % 12 || 12}:${minutes}\u00a0${hours < 12 ? "AM" : "PM"}` : `${hours}:${minutes}`;
   const text = (says) => n.clock ? says?.replace(n.clock, here) : says; // a time is that of this device
   // Safari does not replace a notification that has the same tag.
   const closed = registration.getNotifications().then((all) => all.forEach((x) => x.tag === n.topic && x.close())).catch(() => {});
