@@ -20,6 +20,7 @@ type taskPage struct {
 	*taskLine
 	Tag        string
 	Into       []ticked // the lists that it can be moved to
+	To         string   // the ID of the selected list
 	Priorities []struct {
 		Level int
 		Text  string
@@ -28,6 +29,7 @@ type taskPage struct {
 	Repeating   []repeat
 	Recurrence  string // describes a rule that is no preset
 	Day, At     string // as the form has them
+	DueTime     string // At in the user's format
 	PrivateNote string // why privacy makes the task read-only
 	Error       string
 	Zone        string
@@ -67,7 +69,7 @@ func (s *Pages) openTask(v *visit) (*taskPage, error) {
 	if lists[i].hides(t.data, t.event) {
 		t.Title = v.Lang.T("Busy")
 	}
-	p := &taskPage{taskLine: &taskLine{todo: t, List: lists[i], Name: o.Name}, Tag: o.etag, Priorities: priorities,
+	p := &taskPage{taskLine: &taskLine{todo: t, List: lists[i], Name: o.Name}, Tag: o.etag, To: lists[i].ID, Priorities: priorities,
 		Level: level(t.Priority), Repeating: repeats, Zone: v.zone().String(), object: o}
 	if p.Back = v.Form.Get("back"); !strings.HasPrefix(p.Back, Path+"?") {
 		p.Back = at(tasked, v.Now)
@@ -80,7 +82,7 @@ func (s *Pages) openTask(v *visit) (*taskPage, error) {
 		p.Day = t.Due.Format(time.DateOnly)
 	}
 	if t.Timed {
-		p.At = t.Due.Format("15:04")
+		p.At, p.DueTime = t.Due.Format("15:04"), v.Lang.Time(t.Due)
 	}
 	for _, c := range lists {
 		if c.Write && c.Owner == lists[i].Owner {
@@ -230,7 +232,7 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 	if r := f.Get("repeats"); isPreset(r) {
 		is.Repeats = r
 	}
-	p.Day, p.At, p.Level = f.Get("due"), f.Get("at"), level(is.Priority)
+	p.Day, p.At, p.Level, p.To = f.Get("due"), f.Get("at"), level(is.Priority), f.Get("to")
 	is.Due, is.Timed = time.Time{}, p.At != ""
 	if p.Day != "" {
 		day, err := time.ParseInLocation(time.DateOnly, p.Day, v.zone())
@@ -261,8 +263,8 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 			return nil, "", err
 		}
 	}
-	if to := f.Get("to"); to != p.List.ID && slices.ContainsFunc(p.Into, func(c ticked) bool { return c.ID == to }) {
-		err = d.move(v.Context(), p.List.ID, p.Name, to)
+	if p.To != p.List.ID && slices.ContainsFunc(p.Into, func(c ticked) bool { return c.ID == p.To }) {
+		err = d.move(v.Context(), p.List.ID, p.Name, p.To)
 	}
 	return d, "", err
 }
