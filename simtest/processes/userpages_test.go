@@ -78,6 +78,7 @@ func userPages() []userPage {
 		{"calendar/event", "invitation", "/calendar?view=list&day={day}", clicks(".event|Planning", ".popover a|Details"),
 			".one-event [value=maybe]"},
 		{"calendar/calendar", "undo", "/calendar?day={day}", clicks(".event|Call", ".popover [value=delete]"), ".did"},
+		{"calendar/editcalendar", "", "", clicks(".new-calendar"), "[name=color]"},
 		{"calendar/tasks", "", "/calendar?view=tasks&in=errands", nil, "button.tick"},
 		{"calendar/removelist", "", "", clicks("[value=remove]"), "[value=sure]"},
 		{"calendar/task", "", "/calendar?view=tasks", clicks(".tasks li a|Keys"), "[name=priority]"},

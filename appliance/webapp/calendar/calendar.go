@@ -48,9 +48,9 @@ type Calendar struct {
 	Write bool
 	// IsMember is true for a calendar of a shared mailbox in which the user has full access.
 	IsMember bool
-	// Internet reports whether the calendar is a subscription; Ink is then its color.
+	// Internet reports whether the calendar is a subscription.
 	Internet bool
-	Ink      string
+	Ink      string    // the color that its owner has chosen, or ""
 	AsOf     time.Time // the last successful refresh, if refreshing has failed for a day
 	// Readers are the colleagues with whom the user shares the calendar, sorted by name.
 	Readers []Reader

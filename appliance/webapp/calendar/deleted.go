@@ -47,7 +47,7 @@ func (s *Pages) deleted(v *visit) error {
 		}
 		if at, ok := data.Stamp(begin, v.zone()); ok {
 			if r.When = v.Lang.Date(at.In(v.zone()), "Mon 2 Jan 2006"); !at.Date {
-				r.When += at.In(v.zone()).Format(" 15:04")
+				r.When += " " + v.Lang.Time(at.In(v.zone()))
 			}
 		}
 		if s.d.Same(ical.Address(e.Get("ORGANIZER")), v.Who.Address) {

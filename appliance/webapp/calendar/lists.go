@@ -1,7 +1,6 @@
 package calendar
 
 import (
-	"bytes"
 	"encoding/xml"
 	"fmt"
 	"net/http"
@@ -15,13 +14,25 @@ import (
 // firstList is the task list that every user has, and the default for new tasks.
 const firstList = "tasks"
 
-// createListBody is the MKCALENDAR request for a task list (RFC 4791 section 5.3.1).
-const createListBody = `<c:mkcalendar xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:set><d:prop>` +
-	`<d:displayname>%s</d:displayname>` +
-	`<c:supported-calendar-component-set><c:comp name="VTODO"/></c:supported-calendar-component-set></d:prop></d:set></c:mkcalendar>`
+// The requests that create a calendar for one kind of component (RFC 4791 section 5.3.1) and that change its properties.
+const (
+	createBody = `<c:mkcalendar xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:set><d:prop>%s` +
+		`<c:supported-calendar-component-set><c:comp name="%s"/></c:supported-calendar-component-set></d:prop></d:set></c:mkcalendar>`
+	changeBody = `<d:propertyupdate xmlns:d="DAV:"><d:set><d:prop>%s</d:prop></d:set></d:propertyupdate>`
+)
 
-// changeLists creates or deletes a task list.
+// nameProperty returns the XML of a calendar's name.
+func nameProperty(name string) string {
+	var text strings.Builder
+	xml.Escape(&text, []byte(name))
+	return "<d:displayname>" + text.String() + "</d:displayname>"
+}
+
+// changeLists creates or deletes a task list, or handles the form of a calendar.
 func (s *Pages) changeLists(v *visit) error {
+	if v.Form.Has(calendarParam) {
+		return s.editCalendar(v)
+	}
 	to := at(tasked, v.Now)
 	if v.Form.Get("do") != "add" {
 		removed, err := s.removeList(v)
@@ -35,12 +46,8 @@ func (s *Pages) changeLists(v *visit) error {
 		s.redirect(v, to)
 		return nil
 	}
-	var text bytes.Buffer
-	if err := xml.EscapeText(&text, []byte(name)); err != nil {
-		return err
-	}
 	id := identity.NewID().String()
-	a, err := s.program(v).ask(v.Context(), "MKCALENDAR", s.program(v).path(id, ""), fmt.Appendf(nil, createListBody, text.String()))
+	a, err := s.program(v).ask(v.Context(), "MKCALENDAR", s.program(v).path(id, ""), fmt.Appendf(nil, createBody, nameProperty(name), "VTODO"))
 	if err == nil && a.code/100 != 2 {
 		err = a.refused()
 	}
@@ -64,12 +71,12 @@ func (s *Pages) removeList(v *visit) (removed bool, err error) {
 		return err == nil, err // already deleted
 	}
 	p := s.program(v)
-	tasks, err := p.find(v.Context(), list.ID, fmt.Appendf(nil, taskQuery, ""))
+	tasks, err := p.count(v.Context(), list.ID, "VTODO")
 	if err != nil {
 		return false, err
 	}
-	if len(tasks) > 0 && v.Form.Get("do") != "sure" {
-		return false, s.draw(v, http.StatusOK, "removelist.html", list.Label, listPage{list, len(tasks)})
+	if tasks > 0 && v.Form.Get("do") != "sure" {
+		return false, s.draw(v, http.StatusOK, "removelist.html", list.Label, listPage{list, tasks})
 	}
 	a, err := p.ask(v.Context(), http.MethodDelete, p.path(list.ID, ""), nil)
 	if err == nil && a.code/100 != 2 {

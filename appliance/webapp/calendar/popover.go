@@ -28,7 +28,10 @@ type popover struct {
 	Location, Description     template.HTML
 	Call                      *eventtext.Call
 	Organizer                 Somebody // zero for an event without guests
-	Guests, MoreGuests, Rooms []invited
+	Sender                    string   // who has sent the invitation on behalf of the organizer, or ""
+	Guests, MoreGuests        []popoverGuest
+	Rooms                     []invited
+	Copies                    []meetingCopy // nil unless the meeting is in several calendars
 	GuestCount, AcceptedCount int
 	Unbooked                  map[string][]string // see eventPage
 	OnBehalfOf                string              // see eventPage
@@ -43,6 +46,12 @@ type popover struct {
 	Fields                          url.Values // identify the event in a form
 }
 
+// popoverGuest is a guest in the list of a popover.
+type popoverGuest struct {
+	invited
+	IsOptional bool
+}
+
 // eventOrPopover serves an event's page or the content of its popover.
 func (s *Pages) eventOrPopover(v *visit) error {
 	if !v.Form.Has(popoverParam) || v.Form.Get("name") == "" {
@@ -52,7 +61,11 @@ func (s *Pages) eventOrPopover(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "popover.html", s.newPopover(v, p))
+	content := s.newPopover(v, p)
+	if content.Copies, err = s.requestedCopies(v); err != nil {
+		return err
+	}
+	return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "popover.html", content)
 }
 
 func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
@@ -86,8 +99,12 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 	if organizer := event.Get("ORGANIZER"); ical.Address(organizer) != "" {
 		out.Organizer = s.participant(v, p, organizer)
 		out.IsExternal = out.Organizer.Name == organizer.Param("CN") && !slices.Contains(p.Everybody, out.Organizer)
+		sender := &ical.Property{Value: organizer.Param("SENT-BY")} // RFC 5545 section 3.2.18
+		if address := ical.Address(sender); address != "" && !s.d.Same(address, out.Organizer.Address) {
+			out.Sender = s.participant(v, p, sender).Name
+		}
 	}
-	out.addParticipants(p.Invited)
+	out.addParticipants(p.Invited, event)
 	out.Unbooked, out.OnBehalfOf, out.Scope = p.Unbooked, p.OnBehalfOf(), p.Scope
 	out.CanRemind = p.CanRemind && p.Calendar.Mine && !out.IsCanceled
 
@@ -103,13 +120,17 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 	return out
 }
 
-func (p *popover) addParticipants(all []invited) {
+func (p *popover) addParticipants(all []invited, event *ical.Component) {
+	isOptional := map[string]bool{}
+	for _, a := range event.All("ATTENDEE") {
+		isOptional[ical.Address(a)] = strings.EqualFold(a.Param("ROLE"), "OPT-PARTICIPANT")
+	}
 	for _, x := range all {
 		if x.Room {
 			p.Rooms = append(p.Rooms, x)
 			continue
 		}
-		if p.Guests = append(p.Guests, x); x.Good {
+		if p.Guests = append(p.Guests, popoverGuest{x, isOptional[strings.ToLower(x.Address)]}); x.Good {
 			p.AcceptedCount++
 		}
 	}

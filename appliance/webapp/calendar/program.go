@@ -187,6 +187,24 @@ func (p program) find(ctx context.Context, calendar string, query []byte) ([]obj
 	return out, nil
 }
 
+const countQuery = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><d:getetag/></d:prop>` +
+	`<c:filter><c:comp-filter name="VCALENDAR"><c:comp-filter name="%s"/></c:comp-filter></c:filter></c:calendar-query>`
+
+// count returns the number of a calendar's objects that have a component, such as VEVENT. A series counts once.
+func (p program) count(ctx context.Context, calendar, component string) (int, error) {
+	a, err := p.ask(ctx, "REPORT", p.path(calendar, ""), fmt.Appendf(nil, countQuery, component), "Depth", "1")
+	if err != nil {
+		return 0, err
+	} else if a.code != http.StatusMultiStatus {
+		return 0, a.refused()
+	}
+	var found struct {
+		Response []struct{} `xml:"response"`
+	}
+	err = xml.Unmarshal(a.body.Bytes(), &found)
+	return len(found.Response), err
+}
+
 // refused returns the error for an unsuccessful response, worded for the user if possible.
 func (a *answer) refused() error {
 	says := func(what string) bool { return bytes.Contains(a.body.Bytes(), []byte(what)) }

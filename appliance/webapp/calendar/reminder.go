@@ -95,7 +95,7 @@ func reminderKey(alarm *ical.Component) string {
 
 // offsetText describes a time relative to the start of an event.
 func offsetText(lang *i18n.Language, offset time.Duration, isAllDay bool) string {
-	switch clock := (time.Time{}).Add(offset).Format("15:04"); {
+	switch clock := lang.Time(time.Time{}.Add(offset)); {
 	case offset == 0:
 		return lang.T("At start of event")
 	case isAllDay && offset > 0 && offset < oneDay:
@@ -122,7 +122,7 @@ func (p *eventPage) alarmText(alarm *ical.Component) (text string) {
 	case alarm.Get("PROXIMITY") != nil || alarm.Get("X-APPLE-PROXIMITY") != nil:
 		text = p.lang.T("When arriving at or leaving a location")
 	case isAbsolute:
-		text = p.lang.Date(at.In(p.home), "Mon 2 Jan 2006") + at.In(p.home).Format(", 15:04")
+		text = p.lang.Date(at.In(p.home), "Mon 2 Jan 2006") + ", " + p.lang.Time(at.In(p.home))
 	case !isRelative:
 		text = p.lang.T("Custom (unchanged)")
 	case !isRelativeToEnd(alarm):

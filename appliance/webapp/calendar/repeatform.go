@@ -152,7 +152,7 @@ func (p *eventPage) RecurrenceOptions(field string) (options []formOption) {
 			selected = []string{f.Weekday}
 		}
 		for i := range 7 {
-			day := time.Weekday((i + 1) % 7)
+			day := (lang.WeekStart() + time.Weekday(i)) % 7
 			add(strconv.Itoa(int(day)), lang.T(day.String()), selected...)
 			options[i].ShortText = lang.T(day.String()[:3])
 		}

@@ -123,7 +123,7 @@ func line(v *visit, back string, list ticked, name string, t *todo) *taskLine {
 			x.When = day(v, at)
 		}
 		if t.Timed {
-			x.When += at.Format(" 15:04")
+			x.When += " " + v.Lang.Time(at)
 		}
 	}
 	return x

@@ -62,18 +62,34 @@ func (s *Pages) ticked(v *visit) (all []ticked, err error) {
 			all = append(all, ticked{Calendar: Calendar{ID: id, Name: x.Name, Owner: x}, Label: x.Name, Room: true})
 		}
 	}
-	n := 0
 	for i := range all {
 		x := &all[i]
-		if x.Key = keyOf(x.ID); x.Internet {
-			x.Colour = Nearest(x.Ink)
-		} else {
-			x.Colour = n % len(Colours)
-			n++
-		}
+		x.Key = keyOf(x.ID)
 		x.On = slices.Contains(changed, x.Key) == x.Room
 	}
+	assignColors(all)
 	return all, nil
+}
+
+// assignColors gives the user's calendars their chosen colors, and distributes the remaining colors among the others.
+// The first calendar is blue unless it has a color of its own.
+func assignColors(all []ticked) {
+	hasColor := func(c ticked) bool { return c.Internet || c.Mine && c.Ink != "" }
+	uses := make([]int, len(Colours))
+	for i, c := range all {
+		if hasColor(c) {
+			all[i].Colour = Nearest(c.Ink)
+		}
+		if hasColor(c) || i == 0 {
+			uses[all[i].Colour]++
+		}
+	}
+	for i, c := range all {
+		if !hasColor(c) && i > 0 {
+			all[i].Colour = slices.Index(uses, slices.Min(uses))
+			uses[all[i].Colour]++
+		}
+	}
 }
 
 // keyOf returns a short key for a calendar, because the cookie holds many.

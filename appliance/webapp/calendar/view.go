@@ -49,11 +49,13 @@ type entry struct {
 	Link          string // to the event's page; "" for busy times
 	Calendar      string // its name
 	IsDraggable   bool
-	IsContinued   bool     // started on the previous day
-	key           string   // of the calendar
-	own           bool     // in one of the user's calendars
-	uid           string   // the same in all participants' calendars; "" for busy times
-	who           []string // addresses of the attendees, or of the busy room or colleague
+	IsContinued   bool          // started on the previous day
+	key           string        // of the calendar
+	own           bool          // in one of the user's calendars
+	uid           string        // the same in all participants' calendars; "" for busy times and colleagues' private events
+	who           []string      // addresses of the attendees, or of the busy room or colleague
+	copies        []meetingCopy // one for each calendar that has it
+	lang          *i18n.Language
 }
 
 // Minutes returns the start in minutes after midnight, and the duration in minutes.
@@ -67,9 +69,27 @@ func (e *entry) Times() string {
 	case e.AllDay:
 		return ""
 	case e.Start.Equal(e.End):
-		return e.Start.Format("15:04")
+		return e.From()
 	}
-	return e.Start.Format("15:04") + " – " + e.End.Format("15:04")
+	from, to := e.From(), e.To()
+	if midnight(e.Start, 0).Equal(midnight(e.End, 0)) && e.Start.Hour()/12 == e.End.Hour()/12 {
+		from, _, _ = strings.Cut(from, "\u00a0") // as in "9 – 10:30 AM"
+	}
+	return from + " – " + to
+}
+
+// From formats the start time.
+func (e *entry) From() string { return shortTime(e.lang, e.Start) }
+
+// To formats the end time.
+func (e *entry) To() string { return shortTime(e.lang, e.End) }
+
+// shortTime formats the time of day where space is limited: a 12-hour clock omits the minutes of a full hour.
+func shortTime(l *i18n.Language, t time.Time) string {
+	if l.Formats().Hour12 {
+		return strings.Replace(l.Time(t), ":00", "", 1)
+	}
+	return l.Time(t)
 }
 
 // column is one day on a page.
@@ -89,7 +109,7 @@ type column struct {
 // slot is a period in the grid with its start time: a clickable half hour, or an hour's label.
 type slot struct {
 	place
-	At string
+	At time.Time
 }
 
 // shown is the data of pages/calendar.html.
@@ -119,7 +139,15 @@ type shown struct {
 	Views              []viewLink
 	Coming, Earlier    []*entry  // search results
 	First, Last, Until time.Time // the first and last day shown, and the day after
+
+	lang *i18n.Language
 }
+
+// Time formats the start of a slot.
+func (p *shown) Time(t time.Time) string { return shortTime(p.lang, t) }
+
+// Hour12 reports whether the user has a 12-hour clock.
+func (p *shown) Hour12() bool { return p.lang.Formats().Hour12 }
 
 type viewLink struct {
 	View view
@@ -144,7 +172,7 @@ func at(v view, day time.Time) string {
 // Month returns the weeks of the month for the date picker.
 func (p *shown) Month() (weeks [][]time.Time) {
 	first := time.Date(p.Day.Year(), p.Day.Month(), 1, 0, 0, 0, 0, p.Day.Location())
-	for d := monday(first); d.Before(first.AddDate(0, 1, 0)); d = midnight(d, 7) {
+	for d := startOfWeek(p.lang, first); d.Before(first.AddDate(0, 1, 0)); d = midnight(d, 7) {
 		var week []time.Time
 		for i := range 7 {
 			week = append(week, midnight(d, i))
@@ -158,12 +186,13 @@ func midnight(t time.Time, days int) time.Time {
 	return time.Date(t.Year(), t.Month(), t.Day()+days, 0, 0, 0, 0, t.Location())
 }
 
-// monday returns the first day of t's week.
-func monday(t time.Time) time.Time { return midnight(t, -int(t.Weekday()+6)%7) }
+// startOfWeek returns the first day of t's week.
+func startOfWeek(l *i18n.Language, t time.Time) time.Time { return midnight(t, -l.DaysIntoWeek(t)) }
 
 // parseView returns the page for the view and day in a request, without events.
 func parseView(v *visit) *shown {
-	p := &shown{View: view(v.Form.Get("view")), Day: midnight(v.Now, 0), Today: midnight(v.Now, 0), Zone: v.zone().String(), Views: views}
+	p := &shown{View: view(v.Form.Get("view")), Day: midnight(v.Now, 0), Today: midnight(v.Now, 0), Zone: v.zone().String(), Views: views,
+		lang: v.Lang}
 	if d, err := time.ParseInLocation(time.DateOnly, v.Form.Get("day"), v.zone()); err == nil && d.Year() > 1900 && d.Year() < 3000 {
 		p.Day = d
 	}
@@ -175,7 +204,7 @@ func parseView(v *visit) *shown {
 		p.Title = v.Lang.Date(p.Day, "Monday, 2 January 2006")
 	case monthly:
 		next := time.Date(p.Day.Year(), p.Day.Month()+1, 1, 0, 0, 0, 0, v.zone())
-		p.First, p.Until = monday(first), midnight(monday(midnight(next, -1)), 7)
+		p.First, p.Until = startOfWeek(v.Lang, first), midnight(startOfWeek(v.Lang, midnight(next, -1)), 7)
 		p.Before, p.After = first.AddDate(0, -1, 0), next
 		p.Title = v.Lang.T(monthNames[p.Day.Month()-1]) + p.Day.Format(" 2006")
 	case listed:
@@ -185,7 +214,7 @@ func parseView(v *visit) *shown {
 		p.First, p.Until, p.Title = p.Day, midnight(p.Day, 1), v.Lang.T("Tasks")
 	default:
 		p.View = weekly
-		p.First, p.Until = monday(p.Day), midnight(monday(p.Day), 7)
+		p.First, p.Until = startOfWeek(v.Lang, p.Day), midnight(startOfWeek(v.Lang, p.Day), 7)
 		p.Before, p.After = midnight(p.Day, -7), midnight(p.Day, 7)
 	}
 	if p.Last = midnight(p.Until, -1); p.Title == "" {
@@ -217,6 +246,9 @@ func formatDateRange(l *i18n.Language, from, to time.Time) string {
 func (s *Pages) show(v *visit) error {
 	if begins := v.Form.Get(notified); begins != "" {
 		return s.meeting(v, begins)
+	}
+	if v.Form.Has(calendarParam) {
+		return s.editCalendar(v)
 	}
 	p := parseView(v)
 	if v.Form.Has(portal.NotSavedParam) {
@@ -331,7 +363,8 @@ func (s *Pages) busyEntries(v *visit, c ticked, within freebusy.Interval) (out [
 	}
 	for _, b := range t.Busy {
 		out = append(out, &entry{Interval: freebusy.Interval{Start: b.Start.In(v.zone()), End: b.End.In(v.zone())}, Colour: c.Colour,
-			Title: c.Name, Place: b.Title, Calendar: c.Label, key: c.Key, who: []string{c.Owner.Address}})
+			Title: c.Name, Place: b.Title, Calendar: c.Label, key: c.Key, who: []string{c.Owner.Address}, lang: v.Lang,
+			copies: []meetingCopy{newCopy(v.Lang, c, "")}})
 	}
 	return out, notes
 }
@@ -349,9 +382,10 @@ func (s *Pages) missing(v *visit, c ticked, err error) string {
 func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 	e := &entry{Interval: freebusy.Interval{Start: x.Start.In(v.zone()), End: x.End.In(v.zone())}, AllDay: x.AllDay, Colour: c.Colour,
 		Title: cmp.Or(x.Event.Get("SUMMARY").Text(), v.Lang.T("(no title)")), Place: x.Event.Get("LOCATION").Text(),
-		Calendar: c.Label, key: c.Key, own: c.Mine, uid: x.Event.Value("UID")}
+		Calendar: c.Label, key: c.Key, own: c.Mine, uid: x.Event.Value("UID"), lang: v.Lang,
+		copies: []meetingCopy{newCopy(v.Lang, c, c.ID+"/"+o.Name)}}
 	if c.hides(o.Component, x.Event) {
-		e.Title, e.Place = v.Lang.T("Busy"), ""
+		e.Title, e.Place, e.uid = v.Lang.T("Busy"), "", "" // merging it with another copy would show which meeting it is
 	}
 	q := url.Values{"in": {c.ID}, "name": {o.Name}}
 	if !x.ID.IsZero() {
@@ -400,35 +434,6 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 		e.RoomWarning = strings.Join(declinedRooms, ", ")
 	}
 	return e
-}
-
-// mergeDuplicates keeps one entry for a meeting that is in several calendars, preferably the user's
-// own, and drops what colleagues have canceled or declined.
-func mergeDuplicates(es []*entry) (out []*entry) {
-	at := map[string]int{}
-	for _, e := range es {
-		if e.Off && !e.own || e.uid == "" && slices.ContainsFunc(es, e.isBusyFor) {
-			continue
-		}
-		key := e.uid + ical.UTC(e.Start)
-		i, there := at[key]
-		switch {
-		case e.uid == "" || !there:
-			at[key] = len(out)
-			out = append(out, e)
-		case e.own && !out[i].own:
-			e.Calendar += ", " + out[i].Calendar
-			out[i] = e
-		default:
-			out[i].Calendar += ", " + e.Calendar
-		}
-	}
-	return out
-}
-
-// isBusyFor reports whether the busy time e is caused by the meeting m.
-func (e *entry) isBusyFor(m *entry) bool {
-	return m.uid != "" && !m.Off && m.Start.Equal(e.Start) && m.End.Equal(e.End) && slices.Contains(m.who, strings.ToLower(e.who[0]))
 }
 
 // fillColumns adds entries to the columns of their days.
@@ -499,10 +504,8 @@ func (p *shown) layOutGrid(now time.Time) {
 	}
 }
 
-// clock formats the time that is a number of half hours after midnight.
-func clock(halves int) string {
-	return time.Date(0, 1, 1, 0, 30*halves, 0, 0, time.UTC).Format("15:04")
-}
+// clock returns the time of day that is a number of half hours after midnight.
+func clock(halves int) time.Time { return time.Date(0, 1, 1, 0, 30*halves, 0, 0, time.UTC) }
 
 // maxInMonth is how many lines of events a day has in the month view.
 const maxInMonth = 4

@@ -163,7 +163,7 @@ func (s *Service) items(j *job, from source, visit func(ical.Entry, string)) ite
 }
 
 // startPreview requires s.mu, as do startImport and startUndo.
-func (s *Service) startPreview(j *job, zone *time.Location) {
+func (s *Service) startPreview(j *job, zone *time.Location, lang *i18n.Language) {
 	sources := j.sources
 	s.start(j, previewing, countEntries(sources), func(ctx context.Context) error {
 		found, previewer := summary{added: make([]addedCounts, len(sources))}, s.h.Store.Calendars().NewImport(j.mailbox)
@@ -175,7 +175,7 @@ func (s *Service) startPreview(j *job, zone *time.Location) {
 				}
 			})
 			if err := previewer.Preview(ctx, "", items, func(r calendars.ImportResult) {
-				found.add(i, from, current, r, zone)
+				found.add(i, from, current, r, zone, lang)
 			}); err != nil {
 				return err
 			}

@@ -175,7 +175,7 @@ func (s *Service) upload(v *request) error {
 	if previous != nil {
 		s.discard(previous)
 	}
-	s.startPreview(s.newJob(v.user.Mailbox, sources, memory), v.zone)
+	s.startPreview(s.newJob(v.user.Mailbox, sources, memory), v.zone, v.lang)
 	return nil
 }
 
@@ -218,7 +218,7 @@ func (s *Service) changeJob(v *request) (err error) {
 			}
 		}
 		j.sources, j.memory.bytes, decoded.bytes = seen.sources, j.memory.bytes-replaced+decoded.bytes, replaced
-		s.startPreview(j, v.zone)
+		s.startPreview(j, v.zone, v.lang)
 	case action == "import" && (hasPreview || j.Step == importing && j.Failure != ""):
 		j.targets = seen.targets
 		s.startImport(j)

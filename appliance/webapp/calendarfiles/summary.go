@@ -38,8 +38,9 @@ type entryList struct {
 type listedEntry struct {
 	Title string
 	// Start is zero for an entry that has none. For an all-day event, it is midnight in the user's time zone.
-	Start              time.Time
-	IsAllDay, IsSeries bool
+	Start    time.Time
+	Time     string // of Start, in the user's format; "" for an all-day event
+	IsSeries bool
 	// Reason is a key of the translation catalogs. File and Line are set together with it.
 	Reason, File string
 	Line         int
@@ -77,11 +78,14 @@ func readEntry(entry ical.Entry) (item calendars.MigrationItem, rejection string
 }
 
 // add counts an entry of the source with the given index.
-func (s *summary) add(index int, from source, entry ical.Entry, result calendars.ImportResult, zone *time.Location) {
+func (s *summary) add(index int, from source, entry ical.Entry, result calendars.ImportResult, zone *time.Location, l *i18n.Language) {
 	events := entry.Object.Events()
 	e := events[max(0, slices.IndexFunc(events, func(e *ical.Component) bool { return e.Get("RECURRENCE-ID") == nil }))]
 	start, _ := entry.Object.Stamp(e.Get("DTSTART"), zone)
-	listed := listedEntry{Title: shorten(entry.Title), Start: start.In(zone), IsAllDay: start.Date, IsSeries: e.Get("RRULE") != nil}
+	listed := listedEntry{Title: shorten(entry.Title), Start: start.In(zone), IsSeries: e.Get("RRULE") != nil}
+	if !start.Date {
+		listed.Time = l.Time(listed.Start)
+	}
 	switch {
 	case result.Reason == calendars.ImportRepeated:
 		listed.Reason, listed.File, listed.Line = problemTexts[ical.Duplicate], from.fileName, entry.Line

@@ -139,7 +139,7 @@ func describeStatus(v *visit, x *calendars.Feed) (text string, bad bool) {
 	at := func(t time.Time) string {
 		t = t.In(v.now.Location())
 		if t.Format(time.DateOnly) == v.now.Format(time.DateOnly) {
-			return v.lang.T("today at %s", t.Format("15:04"))
+			return v.lang.T("today at %s", v.lang.Time(t))
 		}
 		return v.lang.Date(t, "Monday, 2 January 15:04")
 	}

@@ -16,12 +16,12 @@ const avatarTints = 8
 func Avatar(name, address string) template.HTML {
 	tint := crc32.ChecksumIEEE([]byte(strings.ToLower(address))) % avatarTints
 	return template.HTML(fmt.Sprintf(`<span class="avatar tint%d" aria-hidden="true">%s</span>`,
-		tint, template.HTMLEscapeString(initials(name, address))))
+		tint, template.HTMLEscapeString(Initials(name, address))))
 }
 
-// initials returns the first letters of the first and the last word of name. If name has no letters
+// Initials returns the first letters of the first and the last word of name. If name has no letters
 // or digits, it uses address instead.
-func initials(name, address string) string {
+func Initials(name, address string) string {
 	for _, text := range []string{name, address} {
 		var first []rune
 		for word := range strings.FieldsSeq(text) {

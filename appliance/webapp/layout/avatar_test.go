@@ -12,8 +12,8 @@ func TestInitials(t *testing.T) {
 		{"<&>", "_x@example.com", "X"},
 		{"", "", "?"},
 	} {
-		if got := initials(c.name, c.address); got != c.want {
-			t.Errorf("initials(%q, %q) = %q, want %q", c.name, c.address, got, c.want)
+		if got := Initials(c.name, c.address); got != c.want {
+			t.Errorf("Initials(%q, %q) = %q, want %q", c.name, c.address, got, c.want)
 		}
 	}
 }

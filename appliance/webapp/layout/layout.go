@@ -49,7 +49,7 @@ type Page struct {
 }
 
 // Initials returns up to two initials of the user, which label the account menu.
-func (p Page) Initials() string { return initials(p.User.Name, p.User.Address) }
+func (p Page) Initials() string { return Initials(p.User.Name, p.User.Address) }
 
 // HelpURL returns the URL of the user manual's page for the active Section.
 func (p Page) HelpURL() string {

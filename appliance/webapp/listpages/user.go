@@ -35,7 +35,7 @@ func (f formatter) DescribeReason(reason string) string {
 
 // FormatTime formats t as a date and a time of day, in the page's language and time zone.
 func (f formatter) FormatTime(t time.Time) string {
-	return f.language.Date(t.In(f.zone), "2 January 2006") + ", " + t.In(f.zone).Format("15:04")
+	return f.language.Date(t.In(f.zone), "2 January 2006") + ", " + f.language.Time(t.In(f.zone))
 }
 
 // listRow is a list as one user sees it.

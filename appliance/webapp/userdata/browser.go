@@ -57,10 +57,10 @@ func (p *Service) calendarsOfKind(kind string, who portal.User) (out []calendar.
 		}
 		x := p.principal(u)
 		one := calendar.Calendar{ID: id, Name: c.Name, Owner: calendar.Somebody{Name: x.Name, Address: x.Address, IsTeam: isTeam(u)},
-			Mine: owner == who.Mailbox, Write: write && c.Feed == nil, Readers: p.readers(c)}
+			Mine: owner == who.Mailbox, Write: write && c.Feed == nil, Readers: p.readers(c), Ink: c.Props[calendar.ColourProperty]}
 		one.IsMember = !one.Mine && p.isSharedMailboxMember(owner, who.Mailbox)
 		if c.Feed != nil {
-			one.Internet, one.Ink = true, c.Props[calendar.ColourProperty]
+			one.Internet = true
 			if x := c.Feed; !x.Since.IsZero() && p.Now().Sub(x.Since) > 24*time.Hour {
 				one.AsOf = x.Read
 			}

@@ -5,6 +5,8 @@
   let held, moved = false;
   const quarter = (minutes) => Math.round(minutes / 15) * 15;
   const clock = (minutes) => [minutes / 60, minutes % 60].map((n) => String(Math.floor(n)).padStart(2, "0")).join(":");
+  const label = (minutes) => (document.querySelector("[data-hour12]")
+    ? `${Math.floor(minutes / 60) % 12 || 12}${clock(minutes).slice(2)}\u00a0${minutes < 720 ? "AM" : "PM"}` : clock(minutes));
   const step = (hours) => hours.querySelector(".free").getBoundingClientRect().height / 6; // pixels of five minutes
   const under = (e, what) => document.elementsFromPoint(e.clientX, e.clientY).find((x) => x.matches(what));
 
@@ -72,7 +74,7 @@
       move(e) {
         long = Math.min(Math.max(15, quarter((e.clientY - hours.getBoundingClientRect().top - top) / five * 5)), 1439 - h * 60 - m);
         event.style.height = `${long / 5 * five}px`;
-        event.textContent = `${clock(h * 60 + m)} – ${clock(h * 60 + m + long)}`;
+        event.textContent = `${label(h * 60 + m)} – ${label(h * 60 + m + long)}`;
       },
       drop: () => {
         url.searchParams.set("to", clock(h * 60 + m + long));

@@ -10,6 +10,7 @@ const isSheet = matchMedia("(max-width: 600px)"); // as in popover.css
  * @typedef {object} Popover
  * @property {HTMLDialogElement} dialog
  * @property {HTMLAnchorElement} link the event in the calendar
+ * @property {HTMLAnchorElement} source leads to the copy that is shown; at first, this is link
  * @property {number} clickOffset distance of the click from the link's left edge, in pixels
  * @property {AbortController} [request]
  */
@@ -82,7 +83,7 @@ function pageURL(link) {
 
 /** @param {Popover} popover */
 async function load(popover) {
-  const request = popover.request = new AbortController(), url = pageURL(popover.link);
+  const request = popover.request = new AbortController(), url = pageURL(popover.source);
   const timer = setTimeout(() => request.abort(), TIMEOUT_MS);
   url.searchParams.set("popover", "1");
   showState(popover, "loading");
@@ -93,7 +94,7 @@ async function load(popover) {
     if (popover !== current) return;
     if (content) show(popover, content);
     // A whole page is the sign-in page, or comes from an office that was rolled back.
-    else if (response.ok || response.status === 401) location.assign(popover.link.href);
+    else if (response.ok || response.status === 401) location.assign(popover.source.href);
     else showState(popover, "error", page.querySelector("main [role=alert]")?.textContent);
   } catch {
     if (popover === current) showState(popover, "error");
@@ -120,7 +121,7 @@ function close() {
 function open(link, click) {
   const dialog = document.createElement("dialog"), box = link.getBoundingClientRect();
   const isPointer = click.detail > 0;
-  const popover = current = { dialog, link, clickOffset: isPointer ? click.clientX - box.left : box.width / 3 };
+  const popover = current = { dialog, link, source: link, clickOffset: isPointer ? click.clientX - box.left : box.width / 3 };
   dialog.className = `popover ${[...link.classList].find((name) => /^k\d$/.test(name)) ?? ""}`;
   dialog.setAttribute("aria-labelledby", "popover-title");
   dialog.addEventListener("close", () => {
@@ -158,11 +159,16 @@ document.addEventListener("click", (event) => {
     return;
   }
   const { dialog, link } = current, target = /** @type {Element} */ (event.target);
+  const copy = target.closest("[data-load]");
   if (isDoubleClick) {
     event.preventDefault();
     location.assign(pageURL(link));
   } else if (target.closest("[data-close]")) {
     close();
+  } else if (copy instanceof HTMLAnchorElement && !hasModifier) {
+    event.preventDefault();
+    current.source = copy;
+    load(current);
   } else if (target.closest("[data-retry]")) {
     load(current);
   } else if (target === dialog && wasPressedOutside) {
