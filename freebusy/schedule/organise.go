@@ -32,7 +32,7 @@ func (c *Calendar) Organize(old, o *ical.Component) []Message {
 			c.prepare(old, was, o, e, stamp, over)
 			if !over {
 				c.place(e)
-				c.placeReplacement(e, cmp.Or(was[c.date(o, e)], was[""]))
+				c.placeRequested(e, cmp.Or(was[c.date(o, e)], was[""]))
 			}
 		}
 		c.keepSequence(old, o, renumbered)
@@ -190,7 +190,12 @@ func (c *Calendar) messagesTo(to string, old, o *ical.Component, renumbered date
 	ours := c.Ours(to)
 	// A guest who misses a new SEQUENCE would send replies that look outdated.
 	isOutdated := c.Renamed || slices.ContainsFunc(now.keys(), func(date string) bool { return renumbered[date] != nil })
-	loud := isOutdated && !ours || c.differs(old, before, o, now, false) || c.hasRestoredDate(old, o, before, now)
+	loud := !ours && (isOutdated || c.hasOtherRooms(before, now)) || c.differs(old, before, o, now, false) ||
+		c.hasRestoredDate(old, o, before, now)
+	if !ours {
+		c.addRoomsToLocation(before)
+		c.addRoomsToLocation(now)
+	}
 	if loud && ours && ContinuationUID(old, o) != "" { // the series that continues it sends the notification
 		loud = c.changedUntil(old, before, o, now)
 	}
@@ -300,7 +305,9 @@ func notableDetails(e *ical.Component, all bool) string {
 	if all {
 		var list []string
 		for _, a := range e.All("ATTENDEE") {
-			list = append(list, ical.Address(a))
+			if list = append(list, ical.Address(a)); strings.EqualFold(a.Param("ROLE"), "OPT-PARTICIPANT") {
+				list[len(list)-1] += ";optional"
+			}
 		}
 		slices.Sort(list)
 		b.WriteString("\n" + strings.Join(list, " "))

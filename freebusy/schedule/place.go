@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -59,11 +60,46 @@ func (c *Calendar) place(e *ical.Component) {
 	}
 }
 
-// placeReplacement makes a room that replaces another the location of an event that has none, before the room has
-// answered, so that the update to the guests names it. before may be nil.
-func (c *Calendar) placeReplacement(e, before *ical.Component) {
-	if address := c.newRoom(before, e); address != "" && strings.TrimSpace(e.Text("LOCATION")) == "" {
-		e.SetText("LOCATION", c.room(address)).SetParam(placedParam, address)
+// placeRequested makes a newly invited room the location of an event that has none, before the room has answered, so that
+// the message to the guests names it. before may be nil.
+func (c *Calendar) placeRequested(e, before *ical.Component) {
+	for _, a := range e.All("ATTENDEE") {
+		address := ical.Address(a)
+		if strings.TrimSpace(e.Text("LOCATION")) == "" && isServerScheduled(a) && c.room(address) != "" && c.attendee(before, address) == nil {
+			e.SetText("LOCATION", c.room(address)).SetParam(placedParam, address)
+		}
+	}
+}
+
+// hasOtherRooms reports whether a date has gained or lost a room.
+func (c *Calendar) hasOtherRooms(before, now dates) bool {
+	rooms := func(e *ical.Component) (names []string) {
+		for _, a := range e.All("ATTENDEE") {
+			if name := c.room(ical.Address(a)); name != "" {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		return names
+	}
+	for date, e := range now {
+		if was := cmp.Or(before[date], before[""]); was != nil && !slices.Equal(rooms(was), rooms(e)) {
+			return true
+		}
+	}
+	return false
+}
+
+// addRoomsToLocation appends the rooms that have not declined to each location of an external guest's view, unless it names
+// them already. That guest's app does not know the rooms, and gets no update when they accept.
+func (c *Calendar) addRoomsToLocation(view dates) {
+	for _, e := range view {
+		for _, a := range e.All("ATTENDEE") {
+			name, text := c.room(ical.Address(a)), strings.TrimSpace(e.Text("LOCATION"))
+			if name != "" && partstat(a) != "DECLINED" && !strings.Contains(strings.ToLower(text), strings.ToLower(name)) {
+				e.SetText("LOCATION", strings.TrimPrefix(text+"; "+name, "; "))
+			}
+		}
 	}
 }
 

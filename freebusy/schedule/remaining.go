@@ -36,6 +36,9 @@ func (c *Calendar) renumberRemainingDates(was, now dates) dates {
 // tellRemainingDates returns the messages to an attendee whose view changes from the series in before to the single
 // dates in now.
 func (c *Calendar) tellRemainingDates(to string, old, o *ical.Component, before, now dates, stamp string) []Message {
+	if !c.Ours(to) {
+		c.addRoomsToLocation(now)
+	}
 	var events []*ical.Component
 	for _, date := range now.keys() {
 		events = append(events, now[date])
