@@ -25,7 +25,6 @@ import (
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/appliance/webapp/scheduling"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/freebusy"
 )
@@ -90,6 +89,10 @@ type Times struct {
 	// Away reports that the office is unreachable; AsOf is then the time of the cached data.
 	Away bool
 	AsOf time.Time
+	// Until, Hours and HasOwnHours are as in scheduling.Availability.
+	Until       time.Time
+	Hours       freebusy.Hours
+	HasOwnHours bool
 }
 
 // Deps are the dependencies of the pages.
@@ -107,8 +110,6 @@ type Deps struct {
 	// Same reports whether two addresses belong to the same user.
 	Same  func(a, b string) bool
 	Times func(address string, within freebusy.Interval) Times
-	// FindTime serves the page that suggests times for an open event form.
-	FindTime func(http.ResponseWriter, *http.Request, portal.User, scheduling.Event)
 	// Booking returns a room's restrictions for a user. Alike returns the rooms that can replace a
 	// room, the most similar first.
 	Booking func(room, who string) Booking

@@ -17,7 +17,6 @@ import (
 
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
@@ -163,7 +162,6 @@ func newOffice(t testing.TB) *office {
 		t.Fatal(err)
 	}
 	o.deps = &pages.d
-	o.deps.FindTime = func(http.ResponseWriter, *http.Request, portal.User, scheduling.Event) {} // see addPlanner
 	for pattern, page := range pages.Pages() {
 		o.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, o.who) })
 	}
@@ -562,7 +560,7 @@ func TestEnterAddsGuestsAndInvitesNobody(t *testing.T) {
 		}
 		f["guest"] = append(f["guest"], "Jan, Otto")
 		code, page, _ := o.send(Path+"/guests", f)
-		if code != 200 || strings.Count(page, `value="jan@x"`) != 1 || !strings.Contains(page, "No one matches “Otto”.") {
+		if code != 200 || strings.Count(page, `"guest" value="jan@x"`) != 1 || !strings.Contains(page, "No one matches “Otto”.") {
 			t.Errorf("%d %s", code, page)
 		}
 		f["guest"] = f["guest"][:4]

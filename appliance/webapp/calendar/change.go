@@ -25,6 +25,7 @@ type details struct {
 	Reminders          []string  // see reminder.Key
 	Colour             string    // one of inEvent, or "" for the calendar's color
 	Guests             []Somebody
+	Optional           []string // the addresses of the optional guests
 }
 
 // length returns the duration of the event. Whole days count 24 hours.
@@ -54,7 +55,7 @@ func (d *details) sameRecurrence(is *details) bool { return d.samePattern(is) &&
 func (d *details) same(is *details) bool {
 	return d.Title == is.Title && d.Place == is.Place && d.Note == is.Note && d.Private == is.Private && d.Free == is.Free &&
 		d.Colour == is.Colour && d.sameTime(is) && d.sameRecurrence(is) &&
-		slices.Equal(d.Reminders, is.Reminders) && slices.Equal(d.Guests, is.Guests)
+		slices.Equal(d.Reminders, is.Reminders) && slices.Equal(d.Guests, is.Guests) && slices.Equal(d.Optional, is.Optional)
 }
 
 // scope selects the occurrences of a series that a change applies to.
@@ -149,7 +150,7 @@ func (c *change) applyFields(e, base *ical.Component) {
 	c.applyGuests(e)
 }
 
-// applyGuests adds and removes attendees of e.
+// applyGuests adds and removes attendees of e, and changes only the roles that the user has changed.
 func (c *change) applyGuests(e *ical.Component) {
 	contains := func(list []Somebody, address string) bool {
 		return slices.ContainsFunc(list, func(x Somebody) bool { return strings.EqualFold(x.Address, address) })
@@ -177,6 +178,14 @@ func (c *change) applyGuests(e *ical.Component) {
 			kind = "ROOM"
 		}
 		add("ATTENDEE", x, ical.Param{Name: "CUTYPE", Values: []string{kind}})
+	}
+	for _, a := range e.All("ATTENDEE") {
+		switch was, is := c.was.IsOptional(ical.Address(a)), c.is.IsOptional(ical.Address(a)); {
+		case is && !was:
+			a.SetParam("ROLE", optionalRole)
+		case was && !is:
+			a.SetParam("ROLE", "REQ-PARTICIPANT")
+		}
 	}
 }
 

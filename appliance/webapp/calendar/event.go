@@ -36,6 +36,7 @@ type eventPage struct {
 	New         []invited // guests to add
 	Rooms       []invited // that are not invited yet
 	NoRoom      []noRoom
+	Grid        *availabilityGrid
 	Typed       []string // entries that match no guest
 	Organiser   string
 	Everybody   []Somebody
@@ -70,6 +71,10 @@ type eventPage struct {
 	at      time.Time           // its recurrence ID; zero if the event does not repeat
 	planned []freebusy.Interval // caches dates
 	problem string              // what is wrong with the submitted time or recurrence
+
+	// These cache storedTimes.
+	replaced       []freebusy.Interval
+	replacedWithin freebusy.Interval
 }
 
 // DescriptionHTML returns the description with links.
@@ -293,14 +298,14 @@ func when(v *visit, d *details) string {
 	}
 	out, same := date(d.Start), midnight(d.Start, 0).Equal(midnight(end, 0))
 	if !d.AllDay {
-		out += d.Start.Format(", 15:04")
+		out += ", " + v.Lang.Time(d.Start)
 	}
 	switch {
 	case same && !d.AllDay:
-		out += d.End.Format(" – 15:04")
+		out += " – " + v.Lang.Time(d.End)
 	case !same:
 		if out += " – " + date(end); !d.AllDay {
-			out += d.End.Format(", 15:04")
+			out += ", " + v.Lang.Time(d.End)
 		}
 	}
 	return out
@@ -329,6 +334,7 @@ func (s *Pages) form(v *visit, code int, p *eventPage) error {
 	if p.May {
 		p.summarizeRecurrence()
 		s.look(v, p)
+		s.showAvailability(v, p)
 	}
 	day := p.Start
 	if day.IsZero() {

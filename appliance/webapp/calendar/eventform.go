@@ -41,6 +41,10 @@ func (s *Pages) typed(v *visit, p *eventPage) (d details, problem string) {
 	if d.Guests = s.guests(v, p); problem == "" && len(d.Guests) > maxGuests {
 		problem = v.Lang.T("An event can have at most %d guests. Invite a group instead.", maxGuests)
 	}
+	d.Optional = p.submittedOptional(v, d.Guests)
+	if d.Place == "" && p.isPlaceARoom() { // see TypedPlace
+		d.Place = was.Place
+	}
 	p.details, p.planned = d, nil
 	return d, cmp.Or(problem, p.Lost)
 }

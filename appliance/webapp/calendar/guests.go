@@ -19,6 +19,9 @@ import (
 
 const maxGuests = 500
 
+// optionalRole is the ROLE of an optional guest (RFC 5545 section 3.2.16).
+const optionalRole = "OPT-PARTICIPANT"
+
 // invited is a guest or room with its response, or one that may be invited.
 type invited struct {
 	Somebody
@@ -93,6 +96,9 @@ func (s *Pages) readGuests(v *visit, p *eventPage, organiser string) {
 			x.Says += " “" + said + "”"
 		}
 		p.Invited, p.Guests = append(p.Invited, x), append(p.Guests, x.Somebody)
+		if !x.Room && strings.EqualFold(a.Param("ROLE"), optionalRole) {
+			p.Optional = append(p.Optional, x.Address)
+		}
 	}
 }
 
@@ -105,6 +111,52 @@ func (s *Pages) guests(v *visit, p *eventPage) (all []Somebody) {
 		}
 	}
 	return append(all, s.chosen(v, p)...)
+}
+
+// IsOptional reports whether the guest with an address is optional.
+func (d *details) IsOptional(address string) bool {
+	return slices.ContainsFunc(d.Optional, func(a string) bool { return strings.EqualFold(a, address) })
+}
+
+// OptionalChoice returns the checkbox that makes a guest optional.
+func (p *eventPage) OptionalChoice(x invited) invited {
+	return invited{Somebody: x.Somebody, On: p.IsOptional(x.Address)}
+}
+
+// submittedOptional returns the addresses of the guests that the form marks as optional.
+func (p *eventPage) submittedOptional(v *visit, guests []Somebody) (optional []string) {
+	marked := v.Form["optional"]
+	if !v.Form.Has("optional-list") { // the page is from an earlier release
+		marked = p.stored.Optional
+	}
+	for _, x := range guests {
+		if !x.Room && slices.Contains(marked, x.Address) {
+			optional = append(optional, x.Address)
+		}
+	}
+	return optional
+}
+
+// RoomPlace returns the name of the room that becomes the location if none is entered, or "".
+func (p *eventPage) RoomPlace() string {
+	for _, x := range p.participants() {
+		if x.Room && !x.Declined {
+			return x.Name
+		}
+	}
+	return ""
+}
+
+// TypedPlace returns the location, unless the server has written it for a room. That one follows the room.
+func (p *eventPage) TypedPlace() string {
+	if p.Place == p.stored.Place && p.isPlaceARoom() {
+		return ""
+	}
+	return p.Place
+}
+
+func (p *eventPage) isPlaceARoom() bool {
+	return p.event != nil && p.event.Get("LOCATION").Param("X-POSTHOUSE-ROOM") != ""
 }
 
 // chosen returns the guests that the form adds.
@@ -186,11 +238,11 @@ func (s *Pages) look(v *visit, p *eventPage) {
 // busy describes a guest's other events during this one. It returns "" if none are known.
 func (s *Pages) busy(v *visit, p *eventPage, x invited) string {
 	var times []string
-	for _, b := range s.plans(p, x, p.Interval) {
+	for _, b := range s.conflicts(v, p, x) {
 		if b.End.Sub(b.Start) >= 23*time.Hour {
 			return v.Lang.T("busy all day")
 		}
-		times = append(times, b.Start.In(v.zone()).Format("15:04")+" – "+b.End.In(v.zone()).Format("15:04"))
+		times = append(times, v.Lang.Time(b.Start.In(v.zone()))+" – "+v.Lang.Time(b.End.In(v.zone())))
 	}
 	if len(times) == 0 {
 		return ""
@@ -201,13 +253,13 @@ func (s *Pages) busy(v *visit, p *eventPage, x invited) string {
 // unmoved reports whether the form leaves the time of the event unchanged.
 func (p *eventPage) unmoved() bool { return p.Start.Equal(p.was.Start) && p.End.Equal(p.was.End) }
 
-// conflictWarning warns of the busy guests and the rooms that will decline, except those whose addresses
+// conflictWarning warns of the busy required guests and the rooms that will decline, except those whose addresses
 // are in told. It returns "" if there are none.
 func (p *eventPage) conflictWarning(told []string) string {
 	var busy, warnings []string
 	for _, x := range slices.Concat(p.Invited, p.New, p.Rooms) {
 		switch {
-		case !x.On || x.Busy == "" || x.Declined && p.unmoved() || slices.Contains(told, x.Address):
+		case !x.On || x.Busy == "" || x.Declined && p.unmoved() || p.IsOptional(x.Address) || slices.Contains(told, x.Address):
 		case x.isRule:
 			warnings = append(warnings, p.lang.T("%s cannot be booked (%s).", x.Name, x.Busy))
 		default:
@@ -223,7 +275,7 @@ func (p *eventPage) conflictWarning(told []string) string {
 	return strings.Join(warnings, " ")
 }
 
-// guestFields renders the guest section of the form after a change.
+// guestFields renders the guest section and the availability grid of the form after a change.
 func (s *Pages) guestFields(v *visit) error {
 	p, err := s.open(v)
 	if err != nil {
@@ -236,5 +288,6 @@ func (s *Pages) guestFields(v *visit) error {
 		p.Interval = freebusy.Interval{} // without a valid time, there are no conflicts
 	}
 	s.look(v, p)
-	return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "guests", p)
+	s.showAvailability(v, p)
+	return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "guest-fields", p)
 }

@@ -86,11 +86,11 @@ func isTaken(date freebusy.Interval, busy []freebusy.Busy, held []ical.Occurrenc
 // occupied describes a room's other bookings during a single event, or returns "".
 func (s *Pages) occupied(v *visit, p *eventPage, room invited) string {
 	var times []string
-	for _, b := range s.plans(p, room, p.Interval) {
+	for _, b := range s.conflicts(v, p, room) {
 		if b.End.Sub(b.Start) >= 23*time.Hour {
 			return v.Lang.T("unavailable all day")
 		}
-		one := b.Start.In(v.zone()).Format("15:04") + " – " + b.End.In(v.zone()).Format("15:04")
+		one := v.Lang.Time(b.Start.In(v.zone())) + " – " + v.Lang.Time(b.End.In(v.zone()))
 		if b.Title != "" {
 			one += " (" + b.Title + ")"
 		}

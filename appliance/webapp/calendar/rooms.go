@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 )
@@ -28,17 +29,16 @@ type noRoom struct {
 	invited
 	Others []Somebody // rooms that are free on all dates
 	At     string     // a later time on that day at which the room and all guests are free, or ""
+	AtText string     // At for display
 	Dates  []string   // on which the room is taken, if the event is a series
 }
 
-// plans returns when a user or room is busy, apart from the event itself.
-func (s *Pages) plans(p *eventPage, x invited, within freebusy.Interval) []freebusy.Busy {
-	if !within.End.After(within.Start) {
+// conflicts returns when a user or room is busy during the event, apart from the event itself.
+func (s *Pages) conflicts(v *visit, p *eventPage, x invited) []freebusy.Busy {
+	if !p.End.After(p.Start) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.d.Times(x.Address, within).Busy), func(b freebusy.Busy) bool {
-		return !b.Overlaps(within) || !x.Declined && b.Start.Equal(p.was.Start) && b.End.Equal(p.was.End)
-	})
+	return slices.DeleteFunc(s.availability(v, p, x, p.Interval).Busy, func(b freebusy.Busy) bool { return !b.Overlaps(p.Interval) })
 }
 
 // instead finds alternatives for each chosen room that will decline.
@@ -48,7 +48,10 @@ func (s *Pages) instead(v *visit, p *eventPage) {
 		if !x.Room || !x.On || x.Busy == "" && x.Taken == "" {
 			continue
 		}
-		n := noRoom{invited: x, At: s.later(p, x)}
+		n := noRoom{invited: x}
+		if at := s.later(v, p, x); !at.IsZero() {
+			n.At, n.AtText = at.Format("15:04"), v.Lang.Time(at)
+		}
 		for _, date := range s.forecast(v, p, x).dates {
 			n.Dates = append(n.Dates, fullDate(v, date.Start))
 		}
@@ -63,25 +66,25 @@ func (s *Pages) instead(v *visit, p *eventPage) {
 	}
 }
 
-// later returns a time after the event's, on the same day, at which a room and all guests are free.
-func (s *Pages) later(p *eventPage, room invited) string {
+// later returns a time after the event's, on the same day, at which a room and the required guests are free, or zero.
+func (s *Pages) later(v *visit, p *eventPage, room invited) time.Time {
 	day := freebusy.Interval{Start: p.Start, End: midnight(p.Start, 1)}
 	if p.AllDay || p.End.After(day.End) || len(p.dates()) > 1 || room.isRule {
-		return ""
+		return time.Time{}
 	}
-	busy := [][]freebusy.Busy{s.plans(p, room, day), s.plans(p, invited{Somebody: p.Calendar.Owner}, day)}
-	for _, x := range slices.Concat(p.Invited, p.New) {
-		if x.On && !x.Room {
-			busy = append(busy, s.plans(p, x, day))
+	var required []scheduling.Availability
+	for _, x := range p.participants() {
+		if !p.IsOptional(x.Address) {
+			required = append(required, s.availability(v, p, x, day))
 		}
 	}
-	for _, t := range freebusy.Suggest(busy, day, p.End.Sub(p.Start), freebusy.Office(p.Start.Location()), 1) {
-		return t.Start.In(p.Start.Location()).Format("15:04")
+	for _, t := range scheduling.Suggest(required, day, p.End.Sub(p.Start), 1) {
+		return t.Start
 	}
-	return ""
+	return time.Time{}
 }
 
-// suit applies a chosen alternative, another room or time, to the fields of the form.
+// suit applies a chosen alternative, such as another room or time, to the fields of the form.
 func suit(v *visit, what, value string) {
 	f := v.Form
 	switch what {
@@ -91,6 +94,15 @@ func suit(v *visit, what, value string) {
 			f[field] = slices.DeleteFunc(f[field], func(a string) bool { return a == was })
 		}
 		f.Add("guest", is)
+	case "day":
+		f.Set("grid-day", f.Get("day")+" "+value)
+	case "time":
+		if parts := strings.Fields(value); len(parts) == 3 {
+			f["day"], f["from"], f["to"] = parts[:1], parts[1:2], parts[2:]
+			for _, field := range []string{"last", "allday", "grid-day"} {
+				f.Del(field)
+			}
+		}
 	case "at":
 		from, err1 := time.Parse("15:04", f.Get("from"))
 		to, err2 := time.Parse("15:04", f.Get("to"))

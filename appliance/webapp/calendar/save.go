@@ -17,9 +17,6 @@ import (
 
 // save handles the buttons of the event page.
 func (s *Pages) save(v *visit) error {
-	if err := restoreEventForm(v); err != nil {
-		return err
-	}
 	p, err := s.open(v)
 	if err != nil {
 		return err
@@ -82,15 +79,12 @@ func (s *Pages) submit(v *visit, p *eventPage, action string) error {
 	case v.Form.Get("part") == "recurrence": // recurrence.js updates the summary
 		p.summarizeRecurrence()
 		return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "recurrence", p)
-	case action == "plan" && p.Lost == "": // suggestions would ignore an unknown guest
-		s.findTime(v, p)
-		return nil
 	case p.AtReminders:
 		return s.form(v, http.StatusOK, p)
-	case action == "resume":
+	case action == "time":
 		p.Error, p.When, p.Moved = problem, when(v, &is), problem == "" && p.Name != "" && !p.unmoved()
 		return s.form(v, http.StatusOK, p)
-	case action == "room" || action == "at" || action == "plan":
+	case action == "room" || action == "at" || action == "day" || action == "plan":
 		p.Error = problem
 		return s.form(v, http.StatusOK, p)
 	case action == "add" || action == "enter" && problem == "" && len(is.Guests) > 0: // Enter sends no invitations

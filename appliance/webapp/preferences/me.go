@@ -23,6 +23,7 @@ var confirmations = map[string]i18n.Text{
 	"forward": i18n.Text("Forwarding is on."), "noforward": i18n.Text("Forwarding is off."),
 	"invitations":   i18n.Text("You will also receive invitations from colleagues by email."),
 	"noinvitations": i18n.Text("Invitations from colleagues will appear only in your calendar."),
+	"hours":         i18n.Text("Working hours saved."),
 	"signature":     i18n.Text("Signature saved."),
 	"numbers":       i18n.Text("Phone numbers saved. Colleagues can see them in Contacts."),
 	"display":       i18n.Text("Display settings saved."),
@@ -90,6 +91,7 @@ type mineBody struct {
 	LinkCount                  int // number of public calendar links
 	// OwnSignatures replace the default signature, by address.
 	OwnSignatures map[string]compose.Signature
+	Hours         hoursForm
 	usage
 }
 
@@ -132,6 +134,7 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 		}
 	}
 	b.Numbers = p.d.PhoneNumbers(who)
+	b.Hours = p.workingHoursForm(r, who)
 	for name, to := range map[string]*string{"text": &b.AutoReply, "from": &b.From, "until": &b.Until, "colleagues": &b.InternalAutoReply,
 		"to": &b.ForwardTo, "signature": &b.Signature, "phone": &b.Numbers.Phone, "mobile": &b.Numbers.Mobile} {
 		if r.PostForm.Has(name) {
@@ -233,6 +236,10 @@ func (p *Preferences) SetForward(w http.ResponseWriter, r *http.Request, user po
 
 // SetInvitations sets whether invitations from colleagues are also delivered by email.
 func (p *Preferences) SetInvitations(w http.ResponseWriter, r *http.Request, user portal.User) {
+	if r.URL.Query().Has("hours") { // not a path of its own, which an older front office would not forward
+		p.SetWorkingHours(w, r, user)
+		return
+	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	only, done := r.PostFormValue("mail") == "", "invitations"
 	if only {

@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/rulejob"
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rules"
@@ -44,6 +45,10 @@ type Deps struct {
 	PhoneNumbers func(portal.User) PhoneNumbers
 	// SetPhoneNumbers changes the user's phone numbers in the company address list.
 	SetPhoneNumbers func(ctx context.Context, user portal.User, phone, mobile string) error
+	// WorkingHours returns the user's working hours, which are zero until SetWorkingHours has stored some.
+	WorkingHours func(portal.User) (scheduling.WorkingHours, error)
+	// SetWorkingHours stores the user's working hours and publishes them to the other offices.
+	SetWorkingHours func(context.Context, portal.User, scheduling.WorkingHours) error
 	// Servers returns the server settings for the user's mail client.
 	Servers func(portal.User) autoconfig.Servers
 	// ListDeleted returns a page of the user's deleted messages, most recently deleted first, and

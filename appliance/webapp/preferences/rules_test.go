@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/webapp/compose"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/rulejob"
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal/journaltest"
@@ -75,11 +76,12 @@ func openSite(t *testing.T, more ...func(*Deps)) *site {
 			}
 			return s.kept.SetList(ctx, who.Mailbox, list)
 		},
-		OpenMail:   func(context.Context, portal.User) (access.Mail, error) { return s.mail, nil },
-		Mailbox:    func(who portal.User) (*mailstore.Mailbox, error) { return store.Mailbox(who.Mailbox) },
-		CountLinks: func(portal.User) (int, error) { return 0, nil },
-		CanImport:  func() bool { return false },
-		RuleJobs:   s.jobs, IsForwardingBlocked: func(string) bool { return false },
+		OpenMail:     func(context.Context, portal.User) (access.Mail, error) { return s.mail, nil },
+		Mailbox:      func(who portal.User) (*mailstore.Mailbox, error) { return store.Mailbox(who.Mailbox) },
+		WorkingHours: func(portal.User) (h scheduling.WorkingHours, err error) { return h, nil },
+		CountLinks:   func(portal.User) (int, error) { return 0, nil },
+		CanImport:    func() bool { return false },
+		RuleJobs:     s.jobs, IsForwardingBlocked: func(string) bool { return false },
 		OwnSignatures: func(portal.User) (map[string]compose.Signature, error) { return nil, nil },
 		ListQuarantined: func(context.Context, portal.User) ([]apitypes.QuarantinedMessage, []string, error) {
 			return s.held, []string{"plzen"}, nil

@@ -16,10 +16,10 @@ import (
 	"posthouse/freebusy"
 )
 
-const (
-	offered   = 8   // times
-	maxPeople = 200 // in one search
-)
+const offered = 8 // times
+
+// MaxPeople limits the guests in one search.
+const MaxPeople = 200
 
 // question holds the search parameters from the form.
 type question struct {
@@ -30,7 +30,7 @@ type question struct {
 	After   time.Time // suggest only later times; zero for no limit
 	Title   string
 	// EventFields holds the fields of the event form in a URL that an earlier release has made. They are passed back to the form
-	// with the chosen time. The current form uses Event.
+	// with the chosen time.
 	EventFields []field
 }
 
@@ -54,7 +54,6 @@ type findBody struct {
 	Candidates []Invitee // users who can be added
 	Chosen     []Invitee
 	Unmatched  string // an entered name that did not match exactly one user
-	Event      *Event // nil unless the search is for an open event form
 	Searched   bool
 	answer
 	Zone            clock
@@ -65,7 +64,8 @@ type findBody struct {
 // answer is the result of a search.
 type answer struct {
 	Choices []choice
-	Bars    []bar
+	Bars    []Bar
+	Offers  []Stretch // the choices on that day
 	Day     time.Time // the day that Bars shows
 	Notes   []string
 }
@@ -99,7 +99,7 @@ func (p *Planner) read(r *http.Request) (q question, wrong i18n.Text) {
 			q.EventFields, long = append(q.EventFields, field{name, x}), long+len(x)
 		}
 	}
-	if len(q.People) > maxPeople {
+	if len(q.People) > MaxPeople {
 		return q, i18n.Text("You can check availability for up to 200 people at a time.")
 	}
 	return q, ""
@@ -130,7 +130,7 @@ func (p *Planner) ServeFindTime(w http.ResponseWriter, r *http.Request, user por
 	r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
 	l := i18n.FromRequest(r)
 	q, wrong := p.read(r)
-	b := findBody{question: q, Searched: r.Form.Has("minutes"), Zone: clockAt(q.From),
+	b := findBody{question: q, Searched: r.Form.Has("minutes"), Zone: clockAt(l, q.From),
 		UnreachableHome: p.d.UnreachableHome(user)}
 	if r.URL.Query().Has(portal.NotSavedParam) {
 		b.Error = l.T("No invitations were sent. Search for a time again.")
@@ -144,7 +144,7 @@ func (p *Planner) ServeFindTime(w http.ResponseWriter, r *http.Request, user por
 		x, say := named(b.Candidates, typed)
 		if say != "" {
 			b.Unmatched, b.Error = typed, l.T(say, typed)
-		} else if !slices.Contains(b.People, x.Address) && len(b.People) < maxPeople {
+		} else if !slices.Contains(b.People, x.Address) && len(b.People) < MaxPeople {
 			b.People = append(b.People, x.Address)
 		}
 	}
@@ -157,42 +157,7 @@ func (p *Planner) ServeFindTime(w http.ResponseWriter, r *http.Request, user por
 	case wrong != "":
 		b.Error = l.T(wrong)
 	case b.Searched:
-		attendees := []Invitee{{Address: user.Address, Name: user.Name}}
-		for _, address := range b.People {
-			attendees = append(attendees, Invitee{Address: address})
-		}
-		b.answer = p.search(l, b.question, user, attendees)
-	}
-	p.render(w, r, http.StatusOK, "find.html", layout.Page{Title: "Find a time", Section: calendar, User: user, Body: &b})
-}
-
-// EventFormField is the form field in which the page posts Event.Form back to the calendar.
-const EventFormField = "event-form"
-
-// Event is an open event form that needs a time.
-type Event struct {
-	Form      string // all fields of the form, which the page does not interpret
-	Title     string
-	Day       string        // the first day to search, as time.DateOnly
-	Length    time.Duration // an hour is used if it is not between a minute and 10 hours
-	Attendees []Invitee     // the calendar's owner, the guests and the rooms
-}
-
-// ServeEventTimes serves the page that suggests times for an event; r's form must be parsed. The page posts to the event form's URL.
-// Its field "time" has the selected start and end in Unix seconds, or is empty if the user goes back. Without that field, the
-// request is another search, for which the calendar calls ServeEventTimes again.
-func (p *Planner) ServeEventTimes(w http.ResponseWriter, r *http.Request, user portal.User, e Event) {
-	r = r.Clone(r.Context())
-	if r.Form = r.PostForm; !r.Form.Has(EventFormField) {
-		r.Form = url.Values{"from": {e.Day}, "minutes": {strconv.Itoa(int(e.Length.Minutes()))}}
-	}
-	l := i18n.FromRequest(r)
-	q, _ := p.read(r) // the only error is about q.People, which is not used
-	b := findBody{question: q, Event: &e, Zone: clockAt(q.From), Searched: len(e.Attendees)-1 <= maxPeople}
-	if b.Searched {
-		b.answer = p.search(l, q, user, e.Attendees)
-	} else {
-		b.Error = l.T("You can check availability for up to 200 people at a time.")
+		b.answer = p.search(l, b.question, user)
 	}
 	p.render(w, r, http.StatusOK, "find.html", layout.Page{Title: "Find a time", Section: calendar, User: user, Body: &b})
 }
@@ -210,8 +175,8 @@ func named(all []Invitee, typed string) (found Invitee, wrong i18n.Text) {
 }
 
 // search returns the first times that suit all attendees, with notes about them.
-func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendees []Invitee) (out answer) {
-	names := map[string]string{}
+func (p *Planner) search(l *i18n.Language, q question, who portal.User) (out answer) {
+	names := map[string]string{who.Address: who.Name}
 	var rooms []Invitee
 	for _, s := range p.d.Invitees() {
 		names[s.Address] = s.Name
@@ -226,13 +191,10 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendee
 	if now.Before(since) {
 		since = now
 	}
-	var busy [][]freebusy.Busy
-	var people []string
-	for _, x := range attendees {
-		people, names[x.Address] = append(people, x.Address), cmp.Or(names[x.Address], x.Name, x.Address)
-	}
+	people := append([]string{who.Address}, q.People...)
 	known := make([]Availability, len(people))
 	for i, a := range people {
+		names[a] = cmp.Or(names[a], a)
 		t := p.d.Availability(a, freebusy.Interval{Start: since, End: until})
 		if known[i] = t; t.Until.IsZero() {
 			out.Notes = append(out.Notes, l.T("There is no availability information for %s.", names[a]))
@@ -242,11 +204,8 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendee
 			as := l.Date(t.AsOf.In(zone), "Monday, 2 January 15:04")
 			out.Notes = append(out.Notes, l.T("The office that hosts %s is unreachable. Showing availability as of %s.", names[a], as))
 		}
-		if t.Until.Before(until) {
-			until = t.Until
-		}
-		busy = append(busy, t.Busy)
 	}
+	known[0] = known[0].ForViewer(zone)
 	from := q.From
 	if from.Before(now) {
 		from = now
@@ -259,7 +218,11 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendee
 	for i, r := range rooms {
 		taken[i] = p.d.Availability(r.Address, freebusy.Interval{Start: since, End: until})
 	}
-	for _, i := range freebusy.Suggest(busy, freebusy.Interval{Start: from, End: until}, length, freebusy.Office(zone), 500) {
+	times, isCompromise := SuggestOrCompromise(known, freebusy.Interval{Start: from.In(zone), End: until}, length, 500)
+	if isCompromise {
+		out.Notes = append(out.Notes, l.T("No time fits everyone’s working hours. These times are outside them for some guests."))
+	}
+	for _, i := range times {
 		c := choice{Interval: i}
 		for n, r := range rooms {
 			if !slices.ContainsFunc(taken[n].Busy, func(b freebusy.Busy) bool { return b.Overlaps(i) }) {
@@ -279,15 +242,21 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendee
 		at := out.Choices[0].Start.In(zone)
 		out.Day = time.Date(at.Year(), at.Month(), at.Day(), 0, 0, 0, 0, zone)
 	}
+	line := Timeline{Day: out.Day, FirstHour: firstHour, LastHour: lastHour}
+	for _, c := range out.Choices {
+		if s := line.Stretch(c.Interval); s.W > 0 {
+			out.Offers = append(out.Offers, s)
+		}
+	}
 	for i, a := range people {
 		name := names[a]
 		if a == who.Address {
 			name = l.T("You§availability")
 		}
-		out.Bars = append(out.Bars, draw(l, name, known[i], &out))
+		out.Bars = append(out.Bars, line.Bar(l, name, known[i]))
 	}
 	for i, r := range rooms[:min(len(rooms), 3)] {
-		out.Bars = append(out.Bars, draw(l, r.Name, taken[i], &out))
+		out.Bars = append(out.Bars, line.Bar(l, r.Name, taken[i]))
 	}
 	return out
 }

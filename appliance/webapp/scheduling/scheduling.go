@@ -1,6 +1,7 @@
 // Package scheduling implements the pages for finding a meeting time and viewing room availability.
 // It also renders the sign-in page and the service-unavailable page for package portal. Choosing a
-// time opens the event form of package calendar.
+// time opens the event form of package calendar, whose availability grid uses this package's bars
+// and suggestions.
 //
 // The pages work without JavaScript. Package portal authenticates the requests.
 package scheduling
@@ -44,6 +45,18 @@ type Availability struct {
 	Unreachable bool
 	// AsOf is when Busy was last known to be current.
 	AsOf time.Time
+	// Hours are the working hours. They are zero for a room, which is available at any time.
+	Hours freebusy.Hours
+	// HasOwnHours is true if the user has set Hours, which are otherwise the company's default.
+	HasOwnHours bool
+}
+
+// ForViewer adapts the availability of the signed-in user, whose default hours apply in the time zone of the browser.
+func (a Availability) ForViewer(zone *time.Location) Availability {
+	if !a.HasOwnHours {
+		a.Hours = freebusy.Office(zone)
+	}
+	return a
 }
 
 // Meeting holds the details that a user entered in the booking form.
@@ -97,7 +110,7 @@ func New(d Deps) (*Planner, error) {
 	}
 	ps, err := layout.New(pages, template.FuncMap{
 		"iso":  func(t time.Time) string { return t.Format(time.DateOnly) },
-		"hour": func(t time.Time) string { return t.Format("15:04") },
+		"hour": func(t time.Time) string { return t.Format("15:04") }, // for fields and URLs
 		"at":   func(page string, day time.Time) nav { return nav{page, day} },
 	})
 	return &Planner{d, ps, doors}, err
@@ -139,16 +152,23 @@ func (p *Planner) RenderUnavailable(w http.ResponseWriter, r *http.Request, reas
 		User: portal.User{Company: p.d.CompanyName()}, Body: body})
 }
 
-// clock tells a page the time zone of its times.
+// clock tells a page the time zone and format of its times.
 type clock struct {
 	At     time.Time
 	Offset int // seconds east of UTC at that time
 	Name   string
+	lang   *i18n.Language
 }
 
-func clockAt(t time.Time) clock {
+// Time formats a time of day for the user.
+func (c clock) Time(t time.Time) string { return c.lang.Time(t) }
+
+// Hour returns the label of a full hour.
+func (c clock) Hour(hour int) string { return HourLabel(c.lang, hour) }
+
+func clockAt(l *i18n.Language, t time.Time) clock {
 	_, offset := t.Zone()
-	return clock{At: t, Offset: offset, Name: layout.TimeZoneName(t)}
+	return clock{At: t, Offset: offset, Name: layout.TimeZoneName(t), lang: l}
 }
 
 // Book books a meeting: it creates the event in the user's own calendar and invites the guests and
@@ -187,7 +207,7 @@ func (p *Planner) Book(w http.ResponseWriter, r *http.Request, user portal.User)
 		return
 	}
 	m.At.Start, m.At.End = m.At.Start.In(zone), m.At.End.In(zone)
-	body := map[string]any{"Meeting": m, "Zone": clockAt(m.At.Start)}
+	body := map[string]any{"Meeting": m, "Zone": clockAt(l, m.At.Start)}
 	p.render(w, r, http.StatusOK, "made.html", layout.Page{Title: i18n.Text("Meeting scheduled"), Section: calendar, User: user, Body: body})
 }
 
@@ -208,7 +228,7 @@ type roomDay struct {
 
 // ServeRooms serves the page that shows the availability of all rooms on one day.
 func (p *Planner) ServeRooms(w http.ResponseWriter, r *http.Request, user portal.User) {
-	zone := layout.TimeZone(r, p.d.TimeZone())
+	l, zone := i18n.FromRequest(r), layout.TimeZone(r, p.d.TimeZone())
 	now := p.d.Now().In(zone)
 	day := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, zone)
 	if d, err := time.ParseInLocation(time.DateOnly, r.FormValue("day"), zone); err == nil {
@@ -219,7 +239,7 @@ func (p *Planner) ServeRooms(w http.ResponseWriter, r *http.Request, user portal
 		Hours                 []int
 		Rooms                 []roomDay
 		Zone                  clock
-	}{Zone: clockAt(day), Day: day, PrevDay: day.AddDate(0, 0, -1), NextDay: day.AddDate(0, 0, 1)}
+	}{Zone: clockAt(l, day), Day: day, PrevDay: day.AddDate(0, 0, -1), NextDay: day.AddDate(0, 0, 1)}
 	for h := firstHour; h < lastHour; h++ {
 		b.Hours = append(b.Hours, h)
 	}
@@ -230,7 +250,7 @@ func (p *Planner) ServeRooms(w http.ResponseWriter, r *http.Request, user portal
 		t := p.d.Availability(s.Address, freebusy.Interval{Start: day, End: day.AddDate(0, 0, 1)})
 		x := roomDay{Invitee: s}
 		if t.Unreachable {
-			x.Note = i18n.FromRequest(r).T("as of %s", t.AsOf.In(zone).Format("15:04"))
+			x.Note = l.T("as of %s", l.Time(t.AsOf.In(zone)))
 		}
 		for half := 2 * firstHour; half < 2*lastHour; half++ {
 			i := freebusy.Interval{Start: time.Date(day.Year(), day.Month(), day.Day(), 0, 30*half, 0, 0, zone)}

@@ -25,9 +25,9 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 	return calendar.New(calendar.Deps{Program: p.serveDAV, Calendars: p.readableCalendars, Lists: p.taskLists, Everybody: p.guests,
 		Times: func(address string, within freebusy.Interval) calendar.Times {
 			t := p.availability(address, within)
-			return calendar.Times{Busy: t.Busy, Away: t.Unreachable, AsOf: t.AsOf}
+			return calendar.Times{Busy: t.Busy, Away: t.Unreachable, AsOf: t.AsOf, Until: t.Until, Hours: t.Hours, HasOwnHours: t.HasOwnHours}
 		},
-		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, FindTime: p.pages.ServeEventTimes,
+		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.Company.TimeZone, Now: p.Now, Log: p.NewLogger("webcalendar")})
 }

@@ -47,6 +47,8 @@ type busyPiece struct {
 	BooksDates bool `cbor:"3,keyasint,omitempty"`
 	// HomeVersion is the user's at the time of publication. Older releases omit it.
 	HomeVersion uint64 `cbor:"4,keyasint,omitempty"`
+	// Hours are zero unless the user has set working hours. Older releases omit them.
+	Hours scheduling.WorkingHours `cbor:"5,keyasint,omitzero"`
 }
 
 // publishedBusy returns what an office has published for a mailbox, and when that last changed.
@@ -190,7 +192,8 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 }
 
 // renewBusyTimes returns a step that publishes free/busy information again if its period is a month off, because the
-// calendar has not changed for that long or the clock was wrong. It looks whenever the date has changed.
+// calendar has not changed for that long or the clock was wrong, or if it lacks the user's working hours after a crash or a
+// rollback. It looks at startup and whenever the date has changed.
 func (p *Service) renewBusyTimes() task.Step {
 	var checkedDay time.Time
 	return task.Every(time.Minute, func(context.Context) error {
@@ -201,7 +204,11 @@ func (p *Service) renewBusyTimes() task.Step {
 		checkedDay = today
 		for _, u := range p.state.Users() {
 			b, _, ok := p.publishedBusy(p.Offices.Self(), u.Mailbox)
-			if ok && today.Add(freebusy.Known).Sub(time.Unix(b.Until, 0)).Abs() >= freebusy.Past {
+			if !ok {
+				continue
+			}
+			if hours, _ := p.storedHours(u.Mailbox); hours != b.Hours ||
+				today.Add(freebusy.Known).Sub(time.Unix(b.Until, 0)).Abs() >= freebusy.Past {
 				p.busyChanged(u.Mailbox)
 			}
 		}
@@ -238,8 +245,12 @@ func (p *Service) publishUser(ctx context.Context, u *domain.User) error {
 	now := p.Now()
 	b := p.busyTimes(u.Mailbox, freebusy.Interval{Start: now.Add(-freebusy.Past), End: now.Add(freebusy.Known)})
 	_, isRoom := accounts.RoomOf(u)
+	hours, err := p.storedHours(u.Mailbox)
+	if err != nil { // the busy times matter more
+		p.NewLogger("calendars").Warn("cannot read working hours", "user", u.Address, "err", err)
+	}
 	data, err := cbor.Marshal(busyPiece{Until: b.Until.Truncate(24 * time.Hour).Unix(), Busy: freebusy.Pack(b.Busy), BooksDates: isRoom,
-		HomeVersion: u.HomeVersion})
+		HomeVersion: u.HomeVersion, Hours: hours})
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (p *Service) CalendarsPart() part.Part {
 		Calls: []peer.Endpoint{migratedBookingCall.Handle(p.Offices, p.serveMigratedBooking),
 			differencesCall.Handle(p.Offices, p.comparer.serveDifferences), comparisonCall.Handle(p.Offices, p.comparer.serveComparison),
 			transferProbe.Handle(p.Offices, serveTransferProbe)},
-		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m)} },
+		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m), hoursKey(m)} },
 		References:   p.calendarReferences(),
 		RegisterData: p.openCalendars,
 		OnArrival:    p.arrived,
@@ -115,6 +115,7 @@ func (p *Service) openCalendars() {
 		},
 	})
 	p.calendars.WatchAddresses(p.Addresses.Note)
+	p.watchHours()
 	p.dav = davd.New(davd.Deps{
 		Store: p.calendars, Now: p.Now, Log: p.NewLogger("calendars"), SplitName: listimport.SplitName,
 		Find: func(address string) (davd.Principal, bool) {

@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/preferences"
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
@@ -359,6 +360,8 @@ func (p mailRules) settingsDeps() preferences.Deps {
 		SetRules:        p.ChangeOwnRules,
 		ServeSignatures: p.signatures.ServePage, SaveSignature: p.signatures.HandleForm, OwnSignatures: p.signatures.Own,
 		CountLinks: p.countLinks, RevokeLinks: p.revokeLinks,
+		WorkingHours:    func(who portal.User) (scheduling.WorkingHours, error) { return p.storedHours(who.Mailbox) },
+		SetWorkingHours: p.setWorkingHours,
 		SetPassword: func(r *http.Request, who portal.User, old, password string) error {
 			check := signin.Request{Name: who.Address, Password: old, Protocol: signin.PasswordCheck, From: portal.ClientAddr(r)}
 			switch _, err := p.Authenticate(r.Context(), check); {

@@ -86,6 +86,7 @@ func (p *Service) availability(address string, w freebusy.Interval) scheduling.A
 	}
 	b := p.busyTimes(u.Mailbox, w)
 	b.Unreachable = !p.Offices.IsOnline(u.Home)
+	b.Hours, b.HasOwnHours = p.workingHours(u)
 	return b
 }
 

@@ -35,9 +35,10 @@
     const body = new URLSearchParams([...new FormData(form)].filter(([name, value]) => name !== "guest" || value !== typed));
     const sent = new Set(body.getAll("guest"));
     const answer = await fetch("/calendar/guests", { method: "POST", body }).catch(() => {});
-    if (!answer?.ok || answer.redirected) return;
-    const next = new DOMParser().parseFromString(await answer.text(), "text/html").querySelector("#guests");
+    if (!answer?.ok || answer.redirected) return form.dispatchEvent(new Event("guestsfailed")); // for session.js
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html"), next = page.querySelector("#guests");
     if (!next || mine !== asked) return;
+    form.dispatchEvent(new CustomEvent("guestschecked", { detail: page })); // for availability.js
     const old = form.querySelector("#guests"), focus = old.contains(document.activeElement) && document.activeElement;
     const field = names(next).at(-1), rooms = next.querySelector(":scope > details");
     field.value = texts().filter((x) => !sent.has(x)).join(", ");
@@ -47,10 +48,11 @@
     for (const x of form.querySelectorAll(":scope > [role=alert]")) x.remove(); // was said of what stood there before
     swaps = false;
     if (!focus) return;
-    ([...next.querySelectorAll("[type=checkbox]")].find((x) => focus.type === "checkbox" && x.value === focus.value) ?? field).focus();
+    const isSame = (x) => focus.type === "checkbox" && x.name === focus.name && x.value === focus.value;
+    ([...next.querySelectorAll("[type=checkbox]")].find(isSame) ?? field).focus();
   };
   form.addEventListener("change", (e) => {
-    if (swaps || !/^(guest|keep|day|last|from|to|allday|zone|repeats|repeat-.*|ends|scope)$/.test(e.target.name)) return;
+    if (swaps || !/^(guest|keep|optional|in|grid-day|day|last|from|to|allday|zone|repeats|repeat-.*|ends|scope)$/.test(e.target.name)) return;
     if (e.target === document.activeElement && names().includes(e.target)) names().at(-1).focus(); // was chosen from the list
     look();
   });
@@ -81,6 +83,6 @@
   // Nobody loses what is typed by a wrong click.
   let changed = false;
   form.addEventListener("input", () => { changed = true; });
-  form.addEventListener("submit", () => { changed = false; });
+  form.addEventListener("submit", (e) => { changed &&= e.defaultPrevented; });
   addEventListener("beforeunload", (e) => { if (changed) e.preventDefault(); });
 })();
