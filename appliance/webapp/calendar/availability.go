@@ -229,3 +229,25 @@ func (g *availabilityGrid) suggest(v *visit, required []scheduling.Availability,
 		}
 	}
 }
+
+// shadeOffHours marks the time outside the user's working hours in a week or day view, or the owner's in a calendar's column.
+func (s *Pages) shadeOffHours(v *visit, p *shown) {
+	if s.d.Hours == nil {
+		return
+	}
+	for _, c := range p.Columns {
+		address := v.Who.Address
+		if c.Calendar != nil {
+			address = c.Calendar.Owner.Address
+		}
+		var a scheduling.Availability
+		if a.Hours, a.HasOwnHours = s.d.Hours(address); strings.EqualFold(address, v.Who.Address) {
+			a = a.ForViewer(v.zone())
+		}
+		line := scheduling.Timeline{Day: c.Day, FirstHour: p.Hour, LastHour: p.Hour + len(p.Hours)}
+		for _, off := range scheduling.OffHours(a.Hours, line.Interval()) {
+			x := line.Stretch(off.Interval)
+			c.OffHours = append(c.OffHours, place{Top: x.X / step, Height: x.W / step, Lanes: 1})
+		}
+	}
+}

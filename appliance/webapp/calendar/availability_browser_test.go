@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/freebusy"
 )
 
 func TestPartAvailabilityGrid(t *testing.T) {
 	o := newOffice(t)
 	o.addColleagues()
+	o.deps.Hours = func(string) (h freebusy.Hours, isOwn bool) { return h, false }
 	browser, _ := startBrowser(t, o)
 	var isSignedOut atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -42,6 +44,14 @@ func TestPartAvailabilityGrid(t *testing.T) {
 			if b.Desktop(); device == "phone" {
 				b.Phone()
 			}
+			picture := func(name string) {
+				if dir := os.Getenv("PICTURES"); dir != "" {
+					b.Screenshot(filepath.Join(dir, name+"-"+device+".png"))
+					b.Dark(true)
+					b.Screenshot(filepath.Join(dir, name+"-"+device+"-dark.png"))
+					b.Dark(false)
+				}
+			}
 			b.Open(address)
 			id := browsertest.Eval[string](b, `document.querySelector("[name=id]").value`)
 			b.Fill("[name=title]", "Salary review")
@@ -52,14 +62,10 @@ func TestPartAvailabilityGrid(t *testing.T) {
 			b.WaitText(".local-time", "10:00 New York")
 			b.Click(`[name=optional][value="jan@x"]`)
 			b.WaitText(".availability-grid", "Optional")
+			picture("guests")
 			b.Click(".availability-times button")
 			waitForTime(b, "Monday, 11 January 2027, 15:00 – 16:00")
-			if dir := os.Getenv("PICTURES"); dir != "" {
-				b.Screenshot(filepath.Join(dir, "grid-"+device+".png"))
-				b.Dark(true)
-				b.Screenshot(filepath.Join(dir, "grid-"+device+"-dark.png"))
-				b.Dark(false)
-			}
+			picture("grid")
 			b.Audit()
 			b.Click("#grid-next")
 			b.WaitText(".availability-head", "Tue 12 Jan")
@@ -73,11 +79,12 @@ func TestPartAvailabilityGrid(t *testing.T) {
 
 			isSignedOut.Store(true)
 			b.Click("[value=save]")
-			b.WaitText("#not-sent", "You are signed out.")
+			b.WaitText("[data-session-check]", "You are signed out.")
 			isSignedOut.Store(false)
 			b.Click("[value=save]")
 			wantSaved(t, b, id, "Salary review", "Agenda", "20270113T120000", "20270113T130000", "CLASS:PRIVATE", "-PT10M", "OPT-PARTICIPANT",
 				"jan@x", "big@x", "ann@x", "pat@example.net")
+			picture("week")
 		})
 	}
 

@@ -219,3 +219,14 @@ func TestEventFormSurvivesEveryDetour(t *testing.T) {
 		})
 	}
 }
+
+func TestDayViewShadesTimeOutsideWorkingHours(t *testing.T) {
+	o := newOffice(t)
+	london, _ := freebusy.Zone("Europe/London")
+	o.deps.Hours = func(string) (freebusy.Hours, bool) { return freebusy.Office(london), true }
+	for day, want := range map[string]string{"2027-01-11": "t0 h12", "2027-01-16": "t0 h120"} {
+		if got := submatches(`"off-duty (t\d+ h\d+)`, o.get(Path+"?view=day&day="+day)); !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: %q", day, got)
+		}
+	}
+}

@@ -110,6 +110,8 @@ type Deps struct {
 	// Same reports whether two addresses belong to the same user.
 	Same  func(a, b string) bool
 	Times func(address string, within freebusy.Interval) Times
+	// Hours returns a user's working hours, and whether the user has set them. It may be nil.
+	Hours func(address string) (hours freebusy.Hours, isOwn bool)
 	// Booking returns a room's restrictions for a user. Alike returns the rooms that can replace a
 	// room, the most similar first.
 	Booking func(room, who string) Booking

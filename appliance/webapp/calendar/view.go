@@ -101,7 +101,8 @@ type column struct {
 	Whole         []*entry
 	Tasks         []*taskLine // due on this day
 	Entries       []*entry
-	More          int    // the number of events that do not fit
+	More          int // the number of events that do not fit
+	OffHours      []place
 	Free          []slot // a click on one creates an event
 	Now           string // CSS classes of the current-time line, or ""
 }
@@ -318,6 +319,7 @@ func (s *Pages) show(v *visit) error {
 		p.Columns = slices.DeleteFunc(p.Columns, func(c *column) bool { return len(c.Whole)+len(c.Entries) == 0 && !c.Chosen })
 	default:
 		p.layOutGrid(v.Now)
+		s.shadeOffHours(v, p)
 		s.due(v, p)
 	}
 	return s.draw(v, http.StatusOK, "calendar.html", p.Title, p)

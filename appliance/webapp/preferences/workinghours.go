@@ -117,5 +117,5 @@ func (p *Preferences) SetWorkingHours(w http.ResponseWriter, r *http.Request, us
 		p.refuse(w, r, user, err)
 		return
 	}
-	http.Redirect(w, r, "/me?done=hours", http.StatusSeeOther)
+	confirm(w, r, "hours")
 }

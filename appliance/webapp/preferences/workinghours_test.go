@@ -18,7 +18,7 @@ import (
 )
 
 // hoursPage is the page with the form.
-const hoursPage = "/me"
+const hoursPage = "/me?tab=calendar"
 
 func TestWorkingHoursForm(t *testing.T) {
 	var stored scheduling.WorkingHours

@@ -86,5 +86,6 @@ func (t Timeline) Bar(l *i18n.Language, name string, a Availability) Bar {
 
 // HourLabel returns the short name of a full hour for a scale, as "14" or "2 PM".
 func HourLabel(l *i18n.Language, hour int) string {
-	return strings.TrimPrefix(strings.Replace(l.Time(time.Date(0, 1, 1, hour, 0, 0, 0, time.UTC)), ":00", "", 1), "0")
+	text := l.Time(time.Date(0, 1, 1, hour, 0, 0, 0, time.UTC))
+	return strings.TrimPrefix(strings.Replace(text, ":00", "", 1), "0")
 }

@@ -27,7 +27,7 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 			t := p.availability(address, within)
 			return calendar.Times{Busy: t.Busy, Away: t.Unreachable, AsOf: t.AsOf, Until: t.Until, Hours: t.Hours, HasOwnHours: t.HasOwnHours}
 		},
-		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups,
+		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.Company.TimeZone, Now: p.Now, Log: p.NewLogger("webcalendar")})
 }

@@ -72,3 +72,11 @@ func (p *Service) workingHours(u *domain.User) (hours freebusy.Hours, isOwn bool
 	}
 	return hours, isOwn
 }
+
+// hoursOf implements calendar.Deps.Hours.
+func (p *Service) hoursOf(address string) (hours freebusy.Hours, isOwn bool) {
+	if u, ok := p.state.Login(address); ok {
+		return p.workingHours(u)
+	}
+	return hours, false
+}

@@ -35,7 +35,9 @@
     const body = new URLSearchParams([...new FormData(form)].filter(([name, value]) => name !== "guest" || value !== typed));
     const sent = new Set(body.getAll("guest"));
     const answer = await fetch("/calendar/guests", { method: "POST", body }).catch(() => {});
-    if (!answer?.ok || answer.redirected) return form.dispatchEvent(new Event("guestsfailed")); // for session.js
+    const signedOut = form.querySelector("[data-session-check]");
+    if (signedOut && answer) signedOut.hidden = !answer.redirected;
+    if (!answer?.ok || answer.redirected) return;
     const page = new DOMParser().parseFromString(await answer.text(), "text/html"), next = page.querySelector("#guests");
     if (!next || mine !== asked) return;
     form.dispatchEvent(new CustomEvent("guestschecked", { detail: page })); // for availability.js
@@ -83,6 +85,6 @@
   // Nobody loses what is typed by a wrong click.
   let changed = false;
   form.addEventListener("input", () => { changed = true; });
-  form.addEventListener("submit", (e) => { changed &&= e.defaultPrevented; });
+  form.addEventListener("submit", () => { changed = false; });
   addEventListener("beforeunload", (e) => { if (changed) e.preventDefault(); });
 })();

@@ -32,8 +32,11 @@ addEventListener("submit", async (event) => {
   try {
     notice.hidden = !await isSignedOut(notice.dataset.sessionCheck ?? "");
     state = "submitting";
+    // A script may have replaced the part of the form that had the button.
+    const detached = event.submitter?.isConnected === false ? form.appendChild(event.submitter) : null;
     if (notice.hidden) form.requestSubmit(event.submitter);
     else notice.scrollIntoView({ block: "center" });
+    detached?.remove();
   } finally {
     state = "idle";
   }
