@@ -154,8 +154,11 @@ func (c *candidate) field(k fieldKey) (bool, error) {
 			return c.contains(st.Envelope.Subject, k.text), nil
 		default:
 			return slices.ContainsFunc(*participantsIn(&st.Envelope, k.name), func(a mime.Address) bool {
+				if k.isAddress {
+					a.Name = ""
+				}
 				c.plain = appendSearchText(c.plain[:0], &a)
-				return c.plainContains(k.text)
+				return c.plainContains(k.text) && (!k.isAddress || len(c.folded) == len(k.text))
 			}), nil
 		}
 	}
@@ -221,7 +224,7 @@ func (c *candidate) participants(k key) (bool, error) {
 		return indexMatch == words.MatchYes, nil
 	}
 	for _, name := range participantFields {
-		if ok, err := c.field(fieldKey{name, key{k.text, -1}}); ok || err != nil {
+		if ok, err := c.field(fieldKey{name: name, key: key{k.text, -1}}); ok || err != nil {
 			return ok, err
 		}
 	}

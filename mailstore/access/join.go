@@ -45,8 +45,12 @@ type MountedMailbox struct {
 	prefetched *prefetched // set by Cache.Mount
 }
 
+// AllFolders returns the folder name with which a joined Mail searches all folders of the mailbox, as "" does for the user's own.
+func (m MountedMailbox) AllFolders() string { return m.Name + "/" }
+
 // Join combines a user's own mailbox and shared mailboxes into one Mail, in which the shared
-// mailboxes appear as folders. A search of all folders covers only the user's own mailbox.
+// mailboxes appear as folders. A search of all folders covers only the user's own mailbox; see
+// MountedMailbox.AllFolders for a shared one.
 //
 // A special-use name such as `\Trash` means that folder in the mailbox that holds the affected
 // messages. If the operation involves no messages, it means the user's own folder.

@@ -23,7 +23,8 @@ const (
 
 // Query selects the messages that meet all of its criteria. The zero Query matches every message.
 // Strings match as substrings, ignoring case and accents; if a field has several strings, all must
-// match.
+// match. In From, To, Cc and Bcc, a value of Fields such as "<anna@example.net>" matches that address
+// exactly. An office that runs an older version finds it only if it has a display name.
 type Query struct {
 	Participants []string  `json:"People"`    // matches names and addresses in From, To, Cc and Bcc
 	Subject      []string  `json:"Subject"`   // matches the Subject field
@@ -74,6 +75,7 @@ type key struct {
 type fieldKey struct {
 	name string
 	key
+	isAddress bool // key is a whole address, without its angle brackets
 }
 
 // queryCompiler counts a query's criteria and collects its terms for the word index.
@@ -112,11 +114,16 @@ func (q *Query) compile(a *queryCompiler) (*query, error) {
 		body: a.keysOf(q.Body, words.KindBody),
 	}
 	for _, s := range q.Subject {
-		c.fields = append(c.fields, fieldKey{"subject", a.key(s, words.KindSubject)})
+		c.fields = append(c.fields, fieldKey{name: "subject", key: a.key(s, words.KindSubject)})
 	}
 	for _, f := range q.Fields {
-		name := strings.ToLower(f.Name)
-		c.fields = append(c.fields, fieldKey{name, a.key(f.Value, indexedFields[name]...)})
+		name, value := strings.ToLower(f.Name), f.Value
+		isAddress := slices.Contains(participantFields[:], name) && strings.HasPrefix(value, "<") && strings.HasSuffix(value, ">") &&
+			strings.Contains(value, "@") && !strings.ContainsAny(value[1:len(value)-1], "<> ")
+		if isAddress {
+			value = value[1 : len(value)-1]
+		}
+		c.fields = append(c.fields, fieldKey{name, a.key(value, indexedFields[name]...), isAddress})
 	}
 	for i := range q.Not {
 		n, err := q.Not[i].compile(a)
