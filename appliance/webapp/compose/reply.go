@@ -122,7 +122,7 @@ func Forward(a Author, o *Original) Draft {
 
 func (a Author) formatDate(t time.Time) string {
 	t = t.In(a.Zone)
-	return a.Language.Date(t, "Monday, 2 January 2006") + t.Format(" 15:04")
+	return a.Language.Date(t, "Monday, 2 January 2006") + " " + a.Language.Time(t)
 }
 
 func quote(text string) string {
@@ -181,6 +181,7 @@ func chooseIdentity(all Identities, o *Original) (from Identity, isOwn bool) {
 }
 
 // replyRecipients returns the recipients of a reply. A reply to the user's own message goes to those who received it.
+// The user and the identity from are recipients only if the reply would otherwise have none.
 func replyRecipients(all Identities, from Identity, o *Original, isOwn, toAll bool) (to, cc, bcc []Recipient) {
 	seen := map[string]bool{}
 	distinct := func(list []Recipient, withoutOwn bool) (out []Recipient) {
@@ -193,22 +194,23 @@ func replyRecipients(all Identities, from Identity, o *Original, isOwn, toAll bo
 		}
 		return out
 	}
-	switch {
-	case isOwn:
-		if to = distinct(o.To, true); len(to) == 0 {
-			to = distinct(o.Cc, true)
-		}
-		if len(to) == 0 {
-			bcc = distinct(o.Bcc, true)
-		}
-		if len(to)+len(bcc) == 0 { // a note to oneself
-			to = distinct(o.To, false)
-		}
-	case slices.ContainsFunc(o.ReplyTo, Recipient.IsValid):
-		to = distinct(o.ReplyTo, false)
-	default:
-		to = distinct(o.From, false)
+	candidates := [][]Recipient{o.ReplyTo, o.From}
+	if isOwn {
+		candidates = [][]Recipient{o.To, o.Cc}
+	} else if toAll {
+		candidates = append(candidates, o.To, o.Cc)
 	}
+	takeFirst := func(withoutOwn bool) {
+		for _, list := range candidates {
+			if len(to)+len(bcc) == 0 {
+				to = distinct(list, withoutOwn)
+			}
+		}
+	}
+	if takeFirst(true); isOwn && len(to) == 0 {
+		bcc = distinct(o.Bcc, true)
+	}
+	takeFirst(false) // a note to oneself
 	if toAll {
 		cc = distinct(slices.Concat(o.To, o.Cc), true)
 	}

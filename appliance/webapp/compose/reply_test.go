@@ -48,6 +48,21 @@ func TestReplyAddresses(t *testing.T) {
 	}
 }
 
+func TestReplyAllNeverAddressesTheUser(t *testing.T) {
+	f := newFixture(t)
+	for _, c := range []struct{ folder, header, to, cc string }{
+		{"INBOX", "From: j@x.test\nReply-To: ANNA@company.test, j@x.test\nTo: anna@company.test, k@x.test", "j@x.test", "k@x.test"},
+		{"INBOX", "From: j@x.test\nReply-To: info@company.test, anna+a@company.test\nTo: anna@company.test", "j@x.test", ""},
+		{"INBOX", "From: j@x.test\nReply-To: boss@company.test, l@x.test\nTo: boss@company.test", "l@x.test", ""},
+		{sharedInbox, "From: j@x.test\nReply-To: support@company.test\nTo: support@company.test\nCc: info@company.test", "j@x.test", ""},
+		{sharedInbox, "From: anna@company.test\nTo: support@company.test\nCc: k@x.test", "k@x.test", ""},
+	} {
+		if d := Reply(testAuthor(), f.original(c.folder, c.header+"\n\n"), true); d.To != c.to || d.Cc != c.cc || d.Bcc != "" {
+			t.Errorf("%q: To %q, Cc %q, Bcc %q", c.header, d.To, d.Cc, d.Bcc)
+		}
+	}
+}
+
 func TestReplyAndForwardDescribeTheOriginal(t *testing.T) {
 	f := newFixture(t)
 	forwarded, old := f.original("INBOX", "old-forwarded.eml"), f.original("INBOX", "old-date.eml")
