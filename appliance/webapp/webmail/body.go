@@ -84,7 +84,13 @@ func newAttachmentLink(ref access.Ref, p *content.Part) attachmentLink {
 }
 
 // loadBody reads the body and lists the attachments of a message, which must come from Mail.Message.
-func loadBody(v *request, m *access.Message) (messageBody, error) {
+func loadBody(v *request, m *access.Message) (messageBody, error) { return loadBodyWith(v, m, nil) }
+
+// paperRenderer converts the text of an HTML part for the print view.
+type paperRenderer func(c *display.Content, p *content.Part, text string) (_ template.HTML, isTruncated bool)
+
+// loadBodyWith is like loadBody. If forPaper is not nil, every section has its Text, and no quote is folded.
+func loadBodyWith(v *request, m *access.Message, forPaper paperRenderer) (messageBody, error) {
 	c, err := content.Load(v.Context(), v.Mail, m)
 	if err != nil {
 		return messageBody{}, err
@@ -99,12 +105,12 @@ func loadBody(v *request, m *access.Message) (messageBody, error) {
 		b.Report = append(b.Report, describeDelivery(v.Lang, d))
 	}
 	displayed := map[*content.Part]bool{}
-	if err := b.addTexts(v, c.Content, displayed); err != nil {
+	if err := b.addTexts(v, c.Content, displayed, forPaper); err != nil {
 		return b, err
 	}
 	for _, inner := range attached {
 		start := len(b.Sections)
-		if err := b.addTexts(v, inner, displayed); err != nil {
+		if err := b.addTexts(v, inner, displayed, forPaper); err != nil {
 			return b, err
 		}
 		if start < len(b.Sections) {
@@ -122,7 +128,7 @@ func loadBody(v *request, m *access.Message) (messageBody, error) {
 }
 
 // addTexts adds the texts of a message, and records the attachments that appear between them.
-func (b *messageBody) addTexts(v *request, c *display.Content, displayed map[*content.Part]bool) error {
+func (b *messageBody) addTexts(v *request, c *display.Content, displayed map[*content.Part]bool, forPaper paperRenderer) error {
 	for _, p := range c.Texts {
 		limit := int64(maxPlainTextBytes)
 		if p.IsHTML() {
@@ -137,8 +143,16 @@ func (b *messageBody) addTexts(v *request, c *display.Content, displayed map[*co
 			page := sanitize.Inspect(text)
 			s.FrameURL, isTruncated = partURL("/webmail/view", b.Ref, p), isTruncated || page.IsTruncated
 			b.HasRemoteImages = b.HasRemoteImages || page.HasRemoteImages
+			if forPaper != nil {
+				s.Text, page.IsTruncated = forPaper(c, p, text)
+				isTruncated = isTruncated || page.IsTruncated
+			}
 		} else {
-			s.Text, s.HasColumns = renderPlainText(text, foldingPolicy(c, p), v.Lang.T("Quoted text")), hasColumns(text)
+			folding := foldingPolicy(c, p)
+			if forPaper != nil {
+				folding = quoting.FoldNothing
+			}
+			s.Text, s.HasColumns = renderPlainText(text, folding, v.Lang.T("Quoted text")), hasColumns(text)
 		}
 		if isTruncated {
 			s.FullTextURL = partURL("/webmail/file", b.Ref, p)
@@ -175,7 +189,7 @@ func newAttachedHeader(v *request, e *mime.Envelope) *attachedHeader {
 	h := &attachedHeader{Subject: e.Subject, From: strings.Join(from, ", ")}
 	if !e.Date.IsZero() {
 		date := e.Date.In(v.Now.Location())
-		h.Date = v.Lang.Date(date, "2 January 2006") + " " + date.Format("15:04")
+		h.Date = v.Lang.Date(date, "2 January 2006") + " " + v.Lang.Time(date)
 	}
 	return h
 }

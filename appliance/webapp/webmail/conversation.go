@@ -140,7 +140,7 @@ func (s *Webmail) loadConversation(v *request, p *readPage, ref access.Ref) erro
 	c := &conversation{Subject: cmp.Or(opened.Envelope.Subject, v.Lang.T("(no subject)")), opened: id,
 		Replying: strings.Join(box.replyingMembers(v, all), ", "), folder: s.folderTraits(v, p, opened.Folder)}
 	if opened.Folder != p.Folder {
-		c.Folder = p.folderTitle(opened.Folder)
+		c.Folder = p.placeTitle(v, opened.Folder)
 	}
 
 	p.Open = opened.Ref().String()

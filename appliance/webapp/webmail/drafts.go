@@ -133,7 +133,7 @@ func (s *Webmail) resultForm(v *request, f *postedForm, result *compose.Result) 
 		form = s.draftForm(v, &f.edit.Draft)
 		form.Draft, form.Revision = f.Get("draft"), f.edit.Base
 	}
-	form.Back, form.Saved, form.Notice = f.Get("back"), v.Now.Format("15:04"), missingFilesMessage(v, result.MissingFiles)
+	form.Back, form.Saved, form.Notice = f.Get("back"), v.Lang.Time(v.Now), missingFilesMessage(v, result.MissingFiles)
 	form.Later = newLaterMenu(v, f.Values)
 	// Without a script, the browser's history has earlier states of the form, so each page is a tab of its own.
 	if form.Tab = newTab(); f.Has("script") && f.Get("tab") != "" {

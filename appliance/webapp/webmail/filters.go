@@ -25,6 +25,9 @@ var filters = []struct{ term, text string }{
 // Filters returns the links above the list.
 func (p *readPage) Filters() (out []filter) {
 	terms := splitTerms(p.Search)
+	if last := len(terms) - 1; last >= 0 {
+		terms[last] = closeTerm(terms[last])
+	}
 	for _, f := range filters {
 		x := filter{Title: p.lang.T(f.text), IsActive: slices.Contains(terms, f.term)}
 		toggled := slices.DeleteFunc(slices.Clone(terms), func(term string) bool { return term == f.term })
@@ -39,7 +42,7 @@ func (p *readPage) Filters() (out []filter) {
 
 // searchURL returns the URL of the same list with another search.
 func (p location) searchURL(terms []string) string {
-	return location{Folder: p.Folder, Search: strings.Join(terms, " "), Sort: p.Sort}.ListURL()
+	return location{Folder: p.Folder, Scope: p.Scope, Search: strings.Join(terms, " "), Sort: p.Sort}.ListURL()
 }
 
 // Senders suggests "from:" for each term that matches the sender of some results but not of all.
@@ -47,7 +50,7 @@ func (p *readPage) Senders() (out []filter) {
 	terms := splitTerms(p.Search)
 	for i, term := range terms {
 		folded := access.Fold(term)
-		if len(folded) < 3 || strings.ContainsAny(term, `:"-`) {
+		if len(folded) < 3 || strings.ContainsAny(term, `:"-({`) {
 			continue
 		}
 		from := 0

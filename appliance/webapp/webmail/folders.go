@@ -101,15 +101,41 @@ func folderTitle(v *request, f access.Folder) string {
 	return v.Lang.FolderName(f.Name, string(f.Use))
 }
 
-// findFolder returns the folder that has the typed name as its path, last element or title, or "".
-func findFolder(v *request, all []access.Folder, name string) string {
-	name = access.Fold(name)
+// findFolder returns the folder that has the typed name as its path, last element, title or special use, or "". It prefers
+// the mailbox with the given inbox. As in Gmail, a hyphen may stand for a space or a slash, and "anywhere" means everywhere.
+func findFolder(v *request, all []access.Folder, typed, mailbox string) (found string) {
+	hyphenate := strings.NewReplacer(" ", "-", "/", "-")
+	typed = access.Fold(typed)
+	use := cmp.Or(map[string]string{"spam": "junk", "bin": "trash", "draft": "drafts"}[typed], typed)
+	best := 0
 	for _, f := range all {
-		if !f.NoSelect && slices.Contains([]string{access.Fold(f.Name), access.Fold(baseName(f.Name)), access.Fold(folderTitle(v, f))}, name) {
-			return f.Name
+		names := []string{f.Name, baseName(f.Name), folderTitle(v, f)}
+		if f.Name == f.Shared && f.Name == mailbox {
+			names = append(names, inbox, v.Lang.T("Inbox"))
+		}
+		score := 0
+		switch {
+		case f.NoSelect:
+			continue
+		case slices.ContainsFunc(names, func(name string) bool { return access.Fold(name) == typed }):
+			score = 2
+		case strings.EqualFold(string(f.Use), `\`+use),
+			slices.ContainsFunc(names, func(name string) bool { return hyphenate.Replace(access.Fold(name)) == typed }):
+			score = 1
+		default:
+			continue
+		}
+		if inboxOf(f.Name) == mailbox {
+			score += 2
+		}
+		if score > best {
+			found, best = f.Name, score
 		}
 	}
-	return ""
+	if found == "" && typed == "anywhere" {
+		return everywhere
+	}
+	return found
 }
 
 func isSubfolder(name, parent string) bool { return strings.HasPrefix(name, parent+"/") }

@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/outbox"
+	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"
@@ -23,11 +24,14 @@ type identity struct {
 }
 
 func (s *Webmail) identity(v *request) identity {
-	id := identity{personal: []string{v.User.Address}, senders: s.d.Senders(v.User)}
-	if s.d.Aliases != nil {
-		id.personal = append(id.personal, s.d.Aliases(v.User)...)
+	return identity{personal: s.personalAddresses(v.User), senders: s.d.Senders(v.User)}
+}
+
+func (s *Webmail) personalAddresses(user portal.User) []string {
+	if s.d.Aliases == nil {
+		return []string{user.Address}
 	}
-	return id
+	return append([]string{user.Address}, s.d.Aliases(user)...)
 }
 
 // owns reports whether address is one of the user's personal addresses.
@@ -230,13 +234,13 @@ func writtenAt(m *access.Message) time.Time {
 // fullDate formats t with its weekday and year, in the user's time zone.
 func fullDate(v *request, t time.Time) string {
 	t = t.In(v.Now.Location())
-	return v.Lang.Date(t, "Monday, 2 January 2006") + t.Format(" 15:04")
+	return v.Lang.Date(t, "Monday, 2 January 2006") + " " + v.Lang.Time(t)
 }
 
 // formatDateTime formats t with its time of day, and with as much of the date as differs from today's.
 func formatDateTime(v *request, t time.Time) string {
 	t = t.In(v.Now.Location())
-	switch clock := t.Format("15:04"); {
+	switch clock := v.Lang.Time(t); {
 	case t.Format(time.DateOnly) == v.Now.Format(time.DateOnly):
 		return v.Lang.T("today %s", clock)
 	case t.Year() == v.Now.Year():

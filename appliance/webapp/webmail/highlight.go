@@ -14,7 +14,7 @@ type highlighter []string
 
 // newHighlighter returns the terms of a query that can appear in a list.
 func newHighlighter(q *access.Query) (out highlighter) {
-	texts := slices.Concat(q.Text, q.Subject)
+	texts := slices.Concat(q.Text, q.Subject, q.Body)
 	for _, f := range q.Fields {
 		texts = append(texts, f.Value)
 	}

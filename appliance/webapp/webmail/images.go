@@ -49,21 +49,24 @@ func (s *Webmail) migrateImageRows(ctx context.Context) {
 }
 
 // applyImageSettings determines whether a message's remote images are shown.
-func (s *Webmail) applyImageSettings(v *request, x *message) error {
-	if !x.Parts.HasRemoteImages {
-		return nil
+func (s *Webmail) applyImageSettings(v *request, x *message) (err error) {
+	if b := &x.Parts; b.HasRemoteImages {
+		b.IsSenderTrusted, b.ShowsRemoteImages, err = s.imageSettings(v, x.Sender, b.Ref)
 	}
-	always, err := s.d.Rows().Get(imagesKey(v.User.Mailbox, x.Sender.Address))
+	return err
+}
+
+// imageSettings reports whether a sender's remote images are always shown, and whether those of a message are.
+func (s *Webmail) imageSettings(v *request, from sender, m access.Ref) (isTrusted, areShown bool, err error) {
+	always, err := s.d.Rows().Get(imagesKey(v.User.Mailbox, from.Address))
 	requested := v.URL.Query().Get("pictures")
 	if requested == "yes" {
 		requested = v.URL.Query().Get("open")
 	}
-	b := &x.Parts
 	ref, parseErr := access.ParseRef(requested)
-	isRequested := parseErr == nil && (ref.ID == b.Ref.ID || !ref.StableID.IsZero() && ref.StableID == b.Ref.StableID)
-	b.IsSenderTrusted = len(always) > 0 && !x.Sender.IsImpostor
-	b.ShowsRemoteImages = b.IsSenderTrusted || isRequested
-	return err
+	isRequested := parseErr == nil && (ref.ID == m.ID || !ref.StableID.IsZero() && ref.StableID == m.StableID)
+	isTrusted = len(always) > 0 && !from.IsImpostor
+	return isTrusted, isTrusted || isRequested, err
 }
 
 // saveImageSetting stores whether a sender's remote images are always shown. It also stores the

@@ -29,7 +29,11 @@ type messageList struct {
 	Rows                   []row
 	PreviousPage, NextPage *adjacentPage // nil at the ends of the list
 	ResultCount            int           // matches of a search; 0 if there are too many to count
+	Hints                  []string      // about the terms of the search
+	Warnings               []string      // why results are missing
 
+	namesScope  bool // the search has a term such as in:sent
+	isCutOff    bool // more results follow, but cannot be listed
 	order       access.Order
 	found       []access.Message
 	highlighter highlighter
@@ -75,38 +79,23 @@ func (r row) OpensEditor() bool { return r.IsDraft || r.IsTemplate }
 // Highlight returns text as HTML in which the search terms are marked.
 func (r row) Highlight(text string) template.HTML { return r.highlighter.html(text) }
 
-// query parses the search of p. If the search names a folder, that folder becomes the listed one.
-func (s *Webmail) query(v *request, p *location) (access.Query, error) {
-	if err := checkSearch(v, p.Search); err != nil {
-		return access.Query{}, err
-	}
-	q := parseQuery(p.Search, v.Now, v.Lang)
-	if q.In == "" {
-		return q.Query, nil
-	}
-	folders, err := v.Mail.Folders(v.Context())
-	if name := findFolder(v, folders, q.In); name != "" {
-		p.Folder = name
-	} else if err == nil {
-		q.Text = append(q.Text, q.In)
-	}
-	return q.Query, err
-}
-
 // loadList reads the page of the folder or search result that p shows.
 func (s *Webmail) loadList(v *request, p *readPage) error {
 	q, err := s.query(v, &p.location)
-	if err != nil {
+	if q.refusal != "" { // the user may still be typing
+		p.warn(q.refusal)
+		return nil
+	} else if err != nil {
 		return err
 	}
-	p.listed = s.folderTraits(v, p, p.Folder)
+	p.listed, p.Hints, p.namesScope = s.listTraits(v, p), q.Hints, q.In != ""
 	p.RetentionDays = s.retentionDays(v, p)
 	q.Order = p.Sort.searchOrder(p.folders[p.Folder].Use)
-	page, err := v.Mail.Search(v.Context(), p.Folder, q, p.Offset, pageSize)
+	page, err := s.search(v, p, q.Query)
 	if err != nil {
 		return err
 	}
-	p.order, p.found, p.highlighter, p.ResultCount = page.Order, page.Messages, newHighlighter(&q), page.Total
+	p.order, p.found, p.highlighter, p.ResultCount = page.Order, page.Messages, newHighlighter(&q.Query), page.Total
 	if !page.HasMore {
 		p.ResultCount = p.Offset + len(page.Messages)
 	}
@@ -132,7 +121,7 @@ func (s *Webmail) loadList(v *request, p *readPage) error {
 		}
 	}
 	labelSnoozed(v, p)
-	if page.HasMore {
+	if page.HasMore && !p.isCutOff {
 		p.NextPage = p.pageAt(p.Offset+pageSize, openFirst)
 	}
 	if p.Offset > 0 {
@@ -200,7 +189,7 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 		if name, _ := s.correspondent(v, p, m, r.Count); !slices.Contains(names, name) {
 			names = append(names, name)
 		}
-		if title := p.folderTitle(m.Folder); p.Folder == "" && !slices.Contains(folders, title) {
+		if title := p.placeTitle(v, m.Folder); p.Folder == "" && !slices.Contains(folders, title) {
 			folders = append(folders, title)
 		}
 	}
@@ -219,7 +208,7 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 // rowTime formats t for a row. Under the headings "Today" and "Yesterday", that is the time of day.
 func rowTime(v *request, order sortOrder, t time.Time) string {
 	if t = t.In(v.Now.Location()); order.IsByDate() && t.Format(time.DateOnly) == v.Now.AddDate(0, 0, -1).Format(time.DateOnly) {
-		return t.Format("15:04")
+		return v.Lang.Time(t)
 	}
 	return v.Lang.ShortDate(t, v.Now)
 }

@@ -1,10 +1,13 @@
 package webmail
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"strconv"
 	"strings"
+
+	"posthouse/mailstore/access"
 )
 
 // Values of the parameter "open" that stand for a row of the list. They lead from one page of a list
@@ -16,7 +19,10 @@ const (
 
 // location is what a mail page shows, as encoded in its URL.
 type location struct {
-	Folder   string // folder name; "" in a search of all folders
+	Folder string // folder name; "" in a search of several folders
+	// Scope says which folders those are: all in the mailbox of this folder, where the search began, or everywhere.
+	// "" is the user's own mailbox.
+	Scope    string
 	Search   string // search query
 	Sort     sortOrder
 	Offset   int    // messages before the first one listed
@@ -25,14 +31,30 @@ type location struct {
 }
 
 func parseLocation(q url.Values) location {
-	p := location{Folder: q.Get("in"), Search: applyFilterForm(q.Get("find"), q), Open: q.Get("open"), Expanded: q.Get("also")}
+	p := location{Search: applyFilterForm(q.Get("find"), q), Open: q.Get("open"), Expanded: q.Get("also")}
+	if folders := q["in"]; len(folders) > 0 { // to end a search, mail.js adds a field after that of the scope
+		p.Folder = folders[len(folders)-1]
+	} else {
+		p.Scope = q.Get("scope")
+	}
 	if p.Folder == "" && p.Search == "" {
-		p.Folder = inbox
+		p.Folder, p.Scope = cmp.Or(strings.TrimPrefix(p.Scope, everywhere), inbox), ""
 	}
 	p.Sort = parseSortOrder(q.Get("sort"))
 	p.Offset, _ = strconv.Atoi(q.Get("skip")) // anything but a number is the first page
 	p.Offset = max(p.Offset, 0)
 	return p
+}
+
+// mailbox returns the inbox of the listed or searched mailbox.
+func (p location) mailbox() string { return inboxOf(cmp.Or(p.Folder, p.Scope)) }
+
+// searchedFolder returns the folder argument of access.Mail.Search, unless the scope is everywhere.
+func (p location) searchedFolder() string {
+	if p.Folder == "" && p.mailbox() != inbox {
+		return access.MountedMailbox{Name: p.mailbox()}.AllFolders()
+	}
+	return p.Folder
 }
 
 // openURL returns the URL of the list with the given message open, or with none for "".
@@ -43,6 +65,9 @@ func (p location) openURL(open string) string {
 	}
 	if p.Search != "" {
 		q.Set("find", p.Search)
+	}
+	if p.Search != "" && p.Scope != "" {
+		q.Set("scope", p.Scope)
 	}
 	if p.Sort != sortNewest {
 		q.Set("sort", string(p.Sort))

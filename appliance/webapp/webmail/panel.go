@@ -19,6 +19,8 @@ func (s *Webmail) showPage(v *request) error {
 		return s.showShortcuts(v)
 	case "unsubscribe":
 		return s.confirmUnsubscribe(v)
+	case "print":
+		return s.showPrintView(v)
 	case "recall":
 		return s.confirmRecall(v)
 	}

@@ -19,7 +19,8 @@ func (s *Webmail) prefetchPage(v *request, p *readPage, withConversation bool) {
 		folders, _ = v.Mail.Folders(v.Context())
 	}
 	q.Order = at.Sort.searchOrder(folders.named(at.Folder).Use)
-	view := access.View{Folder: at.Folder, Query: q, Skip: at.Offset, Limit: pageSize, HasSummaries: p.IsThreaded && !at.IsSearch()}
+	view := access.View{Folder: at.searchedFolder(), Query: q.Query, Skip: at.Offset, Limit: pageSize,
+		HasSummaries: p.IsThreaded && !at.IsSearch()}
 	if ref, err := access.ParseRef(at.Open); err == nil && withConversation {
 		view.Open, view.IsThreaded = ref, p.IsThreaded
 		for text := range strings.FieldsSeq(at.Expanded) {

@@ -1,156 +1,275 @@
 package webmail
 
 import (
-	"net/http"
+	"cmp"
+	"math"
+	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/webapp/snooze"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )
 
-// maxSearchTerms limits a search, because each term is checked for every message.
-const maxSearchTerms = 50
+const (
+	// maxSearchTerms limits a search, because each term is checked for every message.
+	maxSearchTerms = 50
+	maxSearchHints = 3
+	// flaggedSearch is the search behind the Flagged entry in the folder list.
+	flaggedSearch = "is:flagged"
+)
+
+// operatorExamples has a valid value for each operator.
+var operatorExamples = map[string]string{
+	"from": "anna", "to": "me", "cc": "anna", "bcc": "anna", "deliveredto": "info@", "list": "news.example.net", "subject": "offer",
+	"body": "offer", "rfc822msgid": "1234@example.net", "filename": "pdf", "attachment": "pdf", "file": "pdf",
+	"has": "attachment", "hasattachment": "yes", "hasattachments": "yes", "is": "unread", "in": "sent", "folder": "sent", "label": "sent",
+	"larger": "5M", "size": "5M", "smaller": "200k", "older_than": "1y", "newer_than": "7d",
+	"after": exampleDate, "newer": exampleDate, "since": exampleDate, "before": exampleDate, "older": exampleDate, "until": exampleDate,
+	"on": exampleDate, "date": exampleDate, "received": exampleDate, "sent": exampleDate,
+}
+
+const exampleDate = "2026/12/24"
+
+var (
+	sizePattern = regexp.MustCompile(`^(\d{1,13}(?:[.,]\d{1,3})?)([kmg]?)(b?)$`)
+	// operatorPattern matches a term that looks like an operator and its value, unlike 10:30 or a URL.
+	operatorPattern = regexp.MustCompile(`^([A-Za-z_]{2,20}):[^/\\:]`)
+	// ordinaryPrefixes precede a colon in subjects and links.
+	ordinaryPrefixes = []string{"re", "fw", "fwd", "aw", "wg", "odp", "http", "https", "mailto", "tel", "sip", "urn", "cid", "doi"}
+)
+
+func isOperator(name string) bool { return operatorExamples[strings.ToLower(name)] != "" }
 
 // query is a parsed search.
 type query struct {
 	access.Query
-	In string // the value of "in:", as the user typed it
-	// hasFolderAlternative is set if "in:" is an operand of OR, which access.Query cannot express.
-	hasFolderAlternative bool
+	In    string   // the value of "in:", as the user typed it
+	Hints []string // about terms that were searched for as text, although they look like operators
+	// refusal says why the search cannot be run as typed. Ignoring terms would change its results, and with them an action on all results.
+	refusal string
 }
 
-// flaggedSearch is the search behind the Flagged entry in the folder list.
-const flaggedSearch = "is:flagged"
-
-// dateParser interprets the dates in a search.
-type dateParser struct {
+// searchParser parses the searches of a user.
+type searchParser struct {
 	now  time.Time
 	lang *i18n.Language
+	me   []string // the user's addresses
 }
 
-// checkSearch refuses a search that cannot be run as typed. Ignoring terms would change its results, and
-// with them an action on all results.
-func checkSearch(v *request, text string) error {
-	if len(splitTerms(text)) > maxSearchTerms {
-		return &userError{http.StatusUnprocessableEntity, v.Lang.T("A search can have at most %d terms.", maxSearchTerms)}
-	}
-	if parseQuery(text, v.Now, v.Lang).hasFolderAlternative {
-		return &userError{http.StatusUnprocessableEntity,
-			v.Lang.T("OR cannot be used with folders in a search. Search one folder or all folders.")}
-	}
-	return nil
+func (s *Webmail) searchParser(v *request) searchParser {
+	return searchParser{v.Now, v.Lang, s.personalAddresses(v.User)}
 }
 
-// parseQuery parses a search. All terms must match, except that one of the terms joined by OR is
-// enough. A term is a word, a "quoted phrase", or an operator such as from:anna, has:file or
-// before:2026; a leading minus negates it. A year, month or day matches both text and dates. An
-// unknown operator is searched for as text.
-func parseQuery(text string, now time.Time, l *i18n.Language) query {
-	var q query
-	d := dateParser{now, l}
-	for terms := splitTerms(text); len(terms) > 0; {
-		var either query
-		rest := either.addNext(terms, d)
-		if !startsWithOr(rest) {
-			terms = q.addNext(terms, d)
-			continue
-		}
-		for startsWithOr(rest) {
-			var other query
-			rest = other.addNext(rest[1:], d)
-			q.hasFolderAlternative = q.hasFolderAlternative || either.In != "" || other.In != ""
-			either = query{Query: access.Query{Or: [][2]access.Query{{either.Query, other.Query}}}}
-		}
-		q.Or, terms = append(q.Or, either.Or...), rest
+// parse parses a search. All terms must match, except that one of the terms joined by OR is enough.
+// A term is a word, a "quoted phrase", an operator such as from:anna, has:file or before:2026, or a
+// group (see scanTerm); a leading minus negates it. A year, month or day matches both text and dates.
+func (d searchParser) parse(text string) query {
+	b := queryBuilder{searchParser: d}
+	q := query{Query: b.all(splitTerms(text)), Hints: b.hints}
+	if len(b.folders) > 0 {
+		q.In = b.folders[0]
+	}
+	isAnywhere := strings.EqualFold(q.In, "anywhere")
+	switch {
+	case b.terms > maxSearchTerms:
+		q.refusal = d.lang.T("A search can have at most %d terms.", maxSearchTerms)
+	case b.hasFolderCondition || len(slices.Compact(b.folders)) > 1 || b.excludesDiscarded && isAnywhere:
+		q.refusal = d.lang.T("A search can name only one folder, without OR or a minus sign.")
 	}
 	return q
 }
 
-// startsWithOr reports whether terms begin with the operator OR and its operand. In lowercase, "or" is a word.
-func startsWithOr(terms []string) bool { return len(terms) > 1 && terms[0] == "OR" }
-
-// addNext adds the first term, or the first two if they name a month, and returns the rest.
-func (q *query) addNext(terms []string, d dateParser) []string {
-	term := terms[0]
-	if rest, isNegated := strings.CutPrefix(term, "-"); isNegated && rest != "" && !strings.HasPrefix(rest, "-") {
-		var n query
-		if n.add(rest, d); n.In == "" {
-			q.Not = append(q.Not, n.Query)
-		}
-		return terms[1:]
-	}
-	if month := d.month(term); month > 0 && len(terms) > 1 { // "March 2026"
-		if year, err := time.ParseInLocation("2006", terms[1], d.now.Location()); err == nil && d.isPlausible(year) {
-			from := year.AddDate(0, int(month)-1, 0)
-			q.addTextOrDate(term+" "+terms[1], from, from.AddDate(0, 1, 0))
-			return terms[2:]
-		}
-	}
-	q.add(term, d)
-	return terms[1:]
+// queryBuilder collects what the terms of a search mean besides their access.Query.
+type queryBuilder struct {
+	searchParser
+	terms   int
+	folders []string // the values of "in:"
+	hints   []string
+	// hasFolderCondition is set if "in:" is negated or an operand of OR, which access.Query cannot express.
+	hasFolderCondition bool
+	excludesDiscarded  bool // Junk or Trash is excluded, as they are by default
 }
 
-// add adds one term.
-func (q *query) add(term string, d dateParser) {
-	zone := d.now.Location()
-	name, value, _ := strings.Cut(term, ":")
-	value = strings.Trim(value, `"`)
-	lower := strings.ToLower(value)
-	from, until, isDay := parsePeriod(value, zone)
-	ago, isAgo := parseAge(lower, d.now)
-	switch name = strings.ToLower(name); {
-	case value == "":
-		q.addText(term, d)
+// all converts a list of terms.
+func (b *queryBuilder) all(terms []string) (q access.Query) {
+	for isFirst := true; len(terms) > 0; isFirst = false {
+		if !isFirst && startsWith("AND", terms) {
+			terms = terms[1:]
+		}
+		var clause, other access.Query
+		folders := len(b.folders)
+		for clause, terms = b.next(terms); startsWith("OR", terms); {
+			other, terms = b.next(terms[1:])
+			clause, b.hasFolderCondition = anyOf(clause, other), b.hasFolderCondition || len(b.folders) > folders
+		}
+		narrow(&q, clause)
+	}
+	return q
+}
+
+// next converts the first term, or the first two if they name a month, and returns the rest.
+func (b *queryBuilder) next(terms []string) (q access.Query, rest []string) {
+	if b.terms > maxSearchTerms {
+		return q, nil
+	}
+	term, isNegated := strings.CutPrefix(terms[0], "-")
+	switch {
+	case slices.Contains([]string{"-in:trash", "-in:spam", "-in:junk"}, strings.ToLower(terms[0])):
+		b.terms, b.excludesDiscarded = b.terms+1, true
+		return q, terms[1:]
+	case isNegated && term != "" && term[0] != '-':
+		folders := len(b.folders)
+		if excluded := b.term(term); !reflect.ValueOf(excluded).IsZero() {
+			q.Not = []access.Query{excluded}
+		}
+		b.hasFolderCondition = b.hasFolderCondition || len(b.folders) > folders
+		return q, terms[1:]
+	}
+	if month := b.month(terms[0]); month > 0 && len(terms) > 1 { // "March 2026"
+		if year, err := time.ParseInLocation("2006", terms[1], b.now.Location()); err == nil && b.isPlausible(year) {
+			from := year.AddDate(0, int(month)-1, 0)
+			b.terms += 2
+			return textOrDate(terms[0]+" "+terms[1], from, from.AddDate(0, 1, 0)), terms[2:]
+		}
+	}
+	return b.term(terms[0]), terms[1:]
+}
+
+// term converts a term that is not negated.
+func (b *queryBuilder) term(term string) access.Query {
+	b.terms++
+	if terms, isGroup := groupTerms(term); isGroup {
+		return b.all(terms)
+	}
+	name, value, hasColon := strings.Cut(term, ":")
+	name, value = strings.ToLower(name), strings.Trim(value, `"`)
+	if q, ok := b.operator(name, value); ok {
+		return q
+	}
+	switch {
+	case hasColon && isOperator(name):
+		b.hint(b.lang.T("“%s” was searched for as text. To use this operator, write for example %s", term, name+":"+operatorExamples[name]))
+	case term == "AROUND", operatorPattern.MatchString(term) && !slices.Contains(ordinaryPrefixes, name):
+		b.hint(b.lang.T("“%s” is not a search operator, so it was searched for as text.", term[:min(len(term), len(name)+1)]))
+	}
+	return b.text(term)
+}
+
+func (b *queryBuilder) hint(text string) {
+	if len(b.hints) < maxSearchHints && !slices.Contains(b.hints, text) {
+		b.hints = append(b.hints, text)
+	}
+}
+
+// operator converts the term name:value, if it is valid.
+func (b *queryBuilder) operator(name, value string) (q access.Query, ok bool) {
+	if value == "" || !isOperator(name) {
+		return q, false
+	}
+	lower, size := strings.ToLower(value), parseSize(value)
+	from, until, isDate := parseDate(value, b.now.Location())
+	ago, isAgo := parseAge(lower, b.now)
+	isState := name == "is" || name == "label" || name == "in"
+	switch {
 	case name == "from":
-		q.Fields = append(q.Fields, access.Field{Name: "From", Value: value})
+		q = b.participant(value, "From")
 	case name == "to":
-		q.Or = append(q.Or, [2]access.Query{
-			{Fields: []access.Field{{Name: "To", Value: value}}}, {Fields: []access.Field{{Name: "Cc", Value: value}}},
-		})
+		q = b.participant(value, "To", "Cc")
 	case name == "cc", name == "bcc":
-		q.Fields = append(q.Fields, access.Field{Name: name, Value: value})
-	case name == "list":
-		q.Fields = append(q.Fields, access.Field{Name: "List-Id", Value: value})
+		q = b.participant(value, name)
+	case name == "list", name == "deliveredto", name == "rfc822msgid":
+		field := map[string]string{"list": "List-Id", "deliveredto": "Delivered-To", "rfc822msgid": "Message-ID"}[name]
+		q.Fields = []access.Field{{Name: field, Value: value}}
 	case name == "subject":
-		q.Subject = append(q.Subject, value)
+		q.Subject = []string{value}
+	case name == "body":
+		q.Body = []string{value}
 	case name == "has" && meansAttachment(lower), strings.HasPrefix(name, "hasattachment") && (lower == "yes" || lower == "true"):
 		q.HasAttachments = true
 	case name == "filename", name == "attachment", name == "file":
-		q.HasAttachments = true
-		q.Text = append(q.Text, value)
-	case name == "is" && lower == "unread", name == "is" && lower == "new":
-		q.WithoutFlags = append(q.WithoutFlags, mailstore.Seen)
+		q.HasAttachments, q.Text = true, []string{strings.TrimPrefix(value, "*")}
+	case isState && lower == "unread", name == "is" && lower == "new":
+		q.WithoutFlags = []mailstore.Flag{mailstore.Seen}
 	case name == "is" && lower == "read":
-		q.WithFlags = append(q.WithFlags, mailstore.Seen)
-	case name == "is" && lower == "answered", name == "is" && lower == "replied":
-		q.WithFlags = append(q.WithFlags, mailstore.Answered)
-	case (name == "is" || name == "has") && slices.Contains([]string{"flagged", "flag", "starred", "star", "important"}, lower):
-		q.WithFlags = append(q.WithFlags, mailstore.Flagged)
-	case (name == "larger" || name == "size") && parseMegabytes(value) > 0:
-		q.LargerThanBytes = parseMegabytes(value)
-	case name == "smaller" && parseMegabytes(value) > 0:
-		q.SmallerThanBytes = parseMegabytes(value)
-	case (name == "before" || name == "older" || name == "until") && isDay:
+		q.WithFlags = []mailstore.Flag{mailstore.Seen}
+	case name == "is" && (lower == "answered" || lower == "replied"):
+		q.WithFlags = []mailstore.Flag{mailstore.Answered}
+	case (name == "is" || name == "has") && slices.Contains([]string{"flagged", "flag", "starred", "star", "important"}, lower),
+		isState && lower == "starred":
+		q.WithFlags = []mailstore.Flag{mailstore.Flagged}
+	case (name == "larger" || name == "size") && size > 0:
+		q.LargerThanBytes = size
+	case name == "smaller" && size > 0:
+		q.SmallerThanBytes = size
+	case (name == "before" || name == "older" || name == "until") && isDate:
 		q.Before = from
-	case (name == "after" || name == "newer") && isDay:
+	case (name == "after" || name == "newer") && isDate && until.After(from.AddDate(0, 0, 1)): // a month or a year
 		q.Since = until
-	case name == "since" && isDay:
+	case (name == "after" || name == "newer" || name == "since") && isDate: // as in Gmail, after the midnight that starts the day
 		q.Since = from
-	case (name == "on" || name == "date" || name == "received" || name == "sent") && isDay:
+	case (name == "on" || name == "date" || name == "received" || name == "sent") && isDate:
 		q.Since, q.Before = from, until
 	case (name == "older_than" || name == "older" || name == "before") && isAgo:
 		q.Before = ago
 	case (name == "newer_than" || name == "newer" || name == "after" || name == "since") && isAgo:
 		q.Since = ago
-	case name == "in", name == "folder", name == "label":
-		q.In = value
+	case name == "is" && lower == "snoozed":
+		b.folders = append(b.folders, snooze.Folder)
+	case name == "in", name == "folder", name == "label", name == "is" && (lower == "sent" || lower == "draft"):
+		b.folders = append(b.folders, value)
 	default:
-		q.addText(term, d)
+		return q, false
+	}
+	return q, true
+}
+
+// participant matches a name or address in any of the fields. "me" stands for exactly the user's addresses.
+func (d searchParser) participant(value string, fields ...string) access.Query {
+	values := []string{value}
+	if strings.EqualFold(value, "me") && len(d.me) > 0 {
+		values = nil
+		for _, address := range d.me {
+			values = append(values, "<"+address+">")
+		}
+	}
+	var alternatives []access.Query
+	for _, name := range fields {
+		for _, value := range values {
+			alternatives = append(alternatives, access.Query{Fields: []access.Field{{Name: name, Value: value}}})
+		}
+	}
+	return anyOf(alternatives...)
+}
+
+// anyOf matches what at least one of the queries matches. There must be one.
+func anyOf(queries ...access.Query) access.Query {
+	q := queries[0]
+	for _, other := range queries[1:] {
+		q = access.Query{Or: [][2]access.Query{{q, other}}}
+	}
+	return q
+}
+
+// narrow adds the criteria of other to q.
+func narrow(q *access.Query, other access.Query) {
+	q.Subject, q.Text, q.Body = append(q.Subject, other.Subject...), append(q.Text, other.Text...), append(q.Body, other.Body...)
+	q.Fields, q.Not, q.Or = append(q.Fields, other.Fields...), append(q.Not, other.Not...), append(q.Or, other.Or...)
+	q.WithFlags, q.WithoutFlags = append(q.WithFlags, other.WithFlags...), append(q.WithoutFlags, other.WithoutFlags...)
+	q.HasAttachments, q.LargerThanBytes = q.HasAttachments || other.HasAttachments, max(q.LargerThanBytes, other.LargerThanBytes)
+	q.SmallerThanBytes = cmp.Or(min(q.SmallerThanBytes, other.SmallerThanBytes), q.SmallerThanBytes, other.SmallerThanBytes)
+	if other.Since.After(q.Since) {
+		q.Since = other.Since
+	}
+	if !other.Before.IsZero() && (q.Before.IsZero() || other.Before.Before(q.Before)) {
+		q.Before = other.Before
 	}
 }
 
@@ -158,11 +277,14 @@ func meansAttachment(term string) bool {
 	return strings.HasPrefix(term, "file") || strings.HasPrefix(term, "attachment")
 }
 
-// addText adds a term that matches text and, if it can be a date, the date.
-func (q *query) addText(term string, d dateParser) {
+// text converts a term that matches text and, if it can be a date, the date. An asterisk matches everything.
+func (d searchParser) text(term string) access.Query {
+	if r, _ := utf8.DecodeRuneInString(term[1:]); term[0] == '+' && unicode.IsLetter(r) { // Gmail's exact word, not a phone number
+		term = term[1:]
+	}
 	plain := strings.Trim(term, `"`)
-	if plain == "" {
-		return
+	if plain == "" || term == "*" {
+		return access.Query{}
 	}
 	from, until, isDate := parsePeriod(plain, d.now.Location())
 	if month := d.month(plain); month > 0 && month != time.May { // "may" is also a common word
@@ -173,23 +295,22 @@ func (q *query) addText(term string, d dateParser) {
 		until, isDate = from.AddDate(0, 1, 0), true
 	}
 	if isDate && plain == term && d.isPlausible(from) {
-		q.addTextOrDate(plain, from, until)
-	} else {
-		q.Text = append(q.Text, plain)
+		return textOrDate(plain, from, until)
 	}
+	return access.Query{Text: []string{plain}}
 }
 
-func (q *query) addTextOrDate(text string, from, until time.Time) {
-	q.Or = append(q.Or, [2]access.Query{{Text: []string{text}}, {Since: from, Before: until}})
+func textOrDate(text string, from, until time.Time) access.Query {
+	return anyOf(access.Query{Text: []string{text}}, access.Query{Since: from, Before: until})
 }
 
 // isPlausible reports whether mail can date from t. A number such as 7420 is not a year.
-func (d dateParser) isPlausible(t time.Time) bool {
+func (d searchParser) isPlausible(t time.Time) bool {
 	return t.Year() >= 1980 && t.Year() <= d.now.Year()+1
 }
 
 // month parses a month name in English or the page's language. It returns 0 for any other term.
-func (d dateParser) month(term string) time.Month {
+func (d searchParser) month(term string) time.Month {
 	term = access.Fold(term)
 	for m := time.January; m <= time.December; m++ {
 		for _, name := range []string{m.String(), d.lang.T(m.String()), d.lang.T(m.String() + "§alone")} {
@@ -223,24 +344,39 @@ func parseAge(text string, now time.Time) (time.Time, bool) {
 	return now, false
 }
 
-// parseMegabytes parses a size such as 5MB and returns it in bytes, or 0 if it is invalid.
-func parseMegabytes(text string) int64 {
-	n, err := strconv.Atoi(strings.TrimSuffix(strings.TrimSuffix(strings.ToUpper(text), "B"), "M"))
-	if err != nil || n < 0 || n > 1_000_000 {
+// parseSize parses a size such as 5MB, 1.5M or 200k and returns it in bytes, or 0 if it is invalid. A number
+// without a unit is in bytes, as in Gmail, except that one below 1000 is in megabytes.
+func parseSize(text string) int64 {
+	m := sizePattern.FindStringSubmatch(strings.ToLower(text))
+	if m == nil {
 		return 0
 	}
-	return int64(n) * 1_000_000
+	n, _ := strconv.ParseFloat(strings.Replace(m[1], ",", ".", 1), 64)
+	unit := map[string]float64{"": 1, "k": 1e3, "m": 1e6, "g": 1e9}[m[2]]
+	if m[2]+m[3] == "" && n < 1000 {
+		unit = 1e6
+	}
+	return int64(math.Round(min(n*unit, 1e12)))
 }
 
-// splitTerms splits a search at white space outside quotation marks.
-func splitTerms(text string) []string {
-	quoted := false
-	return strings.FieldsFunc(text, func(r rune) bool {
-		if r == '"' {
-			quoted = !quoted
+// parseDate is parsePeriod for the value of an operator, where Gmail's formats cannot be anything else. A date
+// such as 4/5/2026 is refused, because its day and month could be either way around.
+func parseDate(text string, zone *time.Location) (from, until time.Time, ok bool) {
+	for _, layout := range []string{"2006/1/2", "2006-1-2", "1/2/2006", "2/1/2006"} {
+		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+			if ok && !t.Equal(from) {
+				return time.Time{}, time.Time{}, false
+			}
+			from, until, ok = t, t.AddDate(0, 0, 1), true
 		}
-		return unicode.IsSpace(r) && !quoted
-	})
+	}
+	if ok {
+		return from, until, true
+	}
+	if t, err := time.ParseInLocation("2006/1", text, zone); err == nil {
+		return t, t.AddDate(0, 1, 0), true
+	}
+	return parsePeriod(text, zone)
 }
 
 // parsePeriod parses a day, month or year, and returns its start and end.

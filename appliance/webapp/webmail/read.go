@@ -53,6 +53,7 @@ type readPage struct {
 	now     time.Time
 	lang    *i18n.Language
 	user    identity
+	shared  mailboxes
 	folders map[string]access.Folder // by name
 	titles  map[string]string        // translated folder titles, by name
 	places  map[folderKey]string     // folder names
@@ -66,7 +67,7 @@ type readPage struct {
 // has not seen the result, so nothing is marked as read, and no message body is loaded.
 func (s *Webmail) read(v *request) error {
 	query := v.URL.Query()
-	p := &readPage{location: parseLocation(query), now: v.Now, lang: v.Lang, user: s.identity(v)}
+	p := &readPage{location: parseLocation(query), now: v.Now, lang: v.Lang, user: s.identity(v), shared: s.sharedMailboxes(v.User)}
 	p.signatures = sync.OnceValue(func() []string { return s.signatureTexts(v) })
 	if token := query.Get(notifiedParam); token != "" {
 		target, err := s.notifiedURL(v, token)
@@ -121,7 +122,7 @@ func (s *Webmail) read(v *request) error {
 	p.Storage = s.storageUsage(v)
 	p.AutoReplyNotice = s.autoReplyNotice(v)
 	return s.renderCompressed(v, "mail.html", frame{Title: p.title(), User: v.User, SearchQuery: p.Search, Body: p,
-		SearchOptionsURL: p.panelURL("search"), ShortcutsURL: p.panelURL("shortcuts")})
+		SearchScope: p.searchFields(), SearchLabel: p.searchLabel(), SearchOptionsURL: p.panelURL("search"), ShortcutsURL: p.panelURL("shortcuts")})
 }
 
 func isRefresh(v *request) bool { return v.URL.Query().Has("refresh") }
@@ -149,10 +150,15 @@ func (p *readPage) indexFolders(v *request, folders []access.Folder) {
 
 func (p *readPage) folderTitle(name string) string { return cmp.Or(p.titles[name], name) }
 
+// placeTitle is like folderTitle, but also names a shared mailbox.
+func (p *readPage) placeTitle(v *request, name string) string {
+	return p.shared.placeTitle(v, access.Folder{Name: name, Use: p.folders[name].Use})
+}
+
 // arrangeSidebar fills in the three groups of folders and marks the listed one.
 func (s *Webmail) arrangeSidebar(v *request, p *readPage, folders []access.Folder) {
 	p.Folders, p.Own = sortFolders(v, folders)
-	p.Shared = s.sharedFolders(v, folders, p.Folder)
+	p.Shared = s.sharedFolders(v, folders, p.mailbox())
 	p.IsModerated = s.isInMailingList(v.User, p.Folder)
 	for _, group := range [][]folder{p.Folders, p.Own, p.Shared} {
 		for i := range group {
@@ -163,7 +169,7 @@ func (s *Webmail) arrangeSidebar(v *request, p *readPage, folders []access.Folde
 		}
 	}
 	flaggedMail := folder{Title: v.Lang.T("Flagged"), Address: location{Search: flaggedSearch}.ListURL(),
-		IsCurrent: p.Folder == "" && p.Search == flaggedSearch}
+		IsCurrent: p.Folder == "" && p.Search == flaggedSearch && p.mailbox() == inbox && !p.IsEverywhere()}
 	switch {
 	case flaggedMail.IsCurrent:
 		p.Name = flaggedMail.Title

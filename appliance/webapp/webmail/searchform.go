@@ -14,7 +14,7 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// searchForm holds the fields of the search form. They are another way to write a query (see parseQuery).
+// searchForm holds the fields of the search form. They are another way to write a query (see searchParser.parse).
 type searchForm struct {
 	From, To     string // a name or address, or several joined by OR
 	Subject      string
@@ -24,10 +24,14 @@ type searchForm struct {
 	Filters      []string // the checked terms of filters
 }
 
+// scopeOption precedes a location.Scope in the field "in" of the search form. No folder name can contain it.
+const scopeOption = "%"
+
 // searchPage is the data of search.html.
 type searchPage struct {
 	searchForm
 	Checkboxes []searchCheckbox
+	Scopes     []searchCheckbox // the options of "Search in" that cover several folders
 	Folders    []folder
 	Sort       sortOrder
 	Back       string
@@ -43,17 +47,23 @@ type searchCheckbox struct {
 // or to the rule editor.
 func (s *Webmail) showSearchForm(v *request) error {
 	q := v.URL.Query()
-	at := location{Folder: q.Get("in"), Search: q.Get("find"), Sort: parseSortOrder(q.Get("sort"))}
-	page, code := &searchPage{Sort: at.Sort, Back: at.ListURL()}, http.StatusOK
+	at := location{Folder: q.Get("in"), Scope: q.Get("scope"), Search: q.Get("find"), Sort: parseSortOrder(q.Get("sort"))}
+	if scope, ok := strings.CutPrefix(at.Folder, scopeOption); ok {
+		at.Folder, at.Scope = "", scope
+	}
+	page, code, parser := &searchPage{Sort: at.Sort, Back: at.ListURL()}, http.StatusOK, s.searchParser(v)
 	if q.Has("words") {
 		page.searchForm = readSearchForm(q)
 		err := page.checkDates()
-		if at.Search = page.query(); err == nil {
-			err = checkSearch(v, at.Search)
+		if at.Search = page.query(); at.Search == "" && at.Scope != "" {
+			at.Search = "*"
+		}
+		if refusal := parser.parse(at.Search).refusal; err == nil && refusal != "" {
+			err = &userError{http.StatusUnprocessableEntity, refusal}
 		}
 		refusal, isRefused := errors.AsType[*userError](err)
 		if !isRefused && q.Has("rule") {
-			redirectToRuleEditor(v, at)
+			s.redirectToRuleEditor(v, at)
 			return nil
 		} else if !isRefused {
 			http.Redirect(v.ResponseWriter, v.Request, at.ListURL(), http.StatusSeeOther)
@@ -66,11 +76,21 @@ func (s *Webmail) showSearchForm(v *request) error {
 		return err
 	}
 	if page.Error == "" {
-		form, named := parseSearchForm(at.Search, dateParser{v.Now, v.Lang}, func(in string) string { return findFolder(v, folders, in) })
-		page.searchForm, at.Folder = form, cmp.Or(named, at.Folder)
+		form, named := parseSearchForm(at.Search, parser, func(in string) string { return findFolder(v, folders, in, at.mailbox()) })
+		if page.searchForm, at.Folder = form, cmp.Or(named, at.Folder); named == everywhere {
+			at.Folder, at.Scope = "", everywhere
+		}
 	}
+	addScope := func(scope, title string) {
+		isChecked := at.Folder == "" && (scope == at.Scope || scope == at.mailbox())
+		page.Scopes = append(page.Scopes, searchCheckbox{scopeOption + scope, title, isChecked})
+	}
+	for _, box := range s.sharedMailboxes(v.User) {
+		addScope(box.Name, v.Lang.T("All folders of %s", box.Title))
+	}
+	addScope(everywhere, v.Lang.T("Everywhere, including Junk and Trash"))
 	special, own := sortFolders(v, folders)
-	for _, f := range slices.Concat(special, own, s.sharedFolders(v, folders, at.Folder)) {
+	for _, f := range slices.Concat(special, own, s.sharedFolders(v, folders, at.mailbox())) {
 		f.IsCurrent = f.Name != "" && f.Name == at.Folder
 		page.Folders = append(page.Folders, f)
 	}
@@ -112,6 +132,11 @@ func (f searchForm) query() string {
 		}
 	}
 	for _, clause := range splitClauses(f.Subject) {
+		for i, term := range clause {
+			if strings.ContainsAny(term, "({") {
+				clause[i] = quoteValue(term)
+			}
+		}
 		terms = append(terms, "subject:"+strings.Join(clause, " OR subject:"))
 	}
 	for _, clause := range splitClauses(f.Words) {
@@ -119,7 +144,7 @@ func (f searchForm) query() string {
 	}
 	for _, term := range slices.Concat(splitClauses(f.Without)...) {
 		if term = strings.TrimLeft(term, "-"); term != "" {
-			terms = append(terms, "-"+term)
+			terms = append(terms, closeTerm("-"+term))
 		}
 	}
 	if f.Since != "" {
@@ -139,42 +164,20 @@ func (f searchForm) query() string {
 // quoteValue returns text as the value of an operator such as "from:".
 func quoteValue(text string) string {
 	text = strings.TrimSpace(strings.ReplaceAll(text, `"`, ""))
-	if strings.ContainsFunc(text, unicode.IsSpace) {
+	if strings.ContainsFunc(text, unicode.IsSpace) || strings.ContainsAny(text, "({") {
 		return `"` + text + `"`
 	}
 	return text
 }
 
-// splitClauses splits a search into its conditions, each of which is a term or the operands of OR.
-// It closes an open quotation mark, and quotes an OR that is not an operator.
-func splitClauses(text string) (clauses [][]string) {
-	if strings.Count(text, `"`)%2 == 1 {
-		text += `"`
-	}
-	for terms := splitTerms(text); len(terms) > 0; terms = terms[1:] {
-		if len(clauses) > 0 && startsWithOr(terms) {
-			terms = terms[1:]
-		} else {
-			clauses = append(clauses, nil)
-		}
-		term, last := terms[0], len(clauses)-1
-		if term == "OR" {
-			term = `"OR"`
-		}
-		clauses[last] = append(clauses[last], term)
-	}
-	return clauses
-}
-
 // parseSearchForm distributes a search over the fields. folderOf returns the folder that a value of
 // "in:" names, or "".
-func parseSearchForm(text string, d dateParser, folderOf func(string) string) (f searchForm, folder string) {
+func parseSearchForm(text string, d searchParser, folderOf func(string) string) (f searchForm, folder string) {
 	var words, subject, without []string
 	for _, clause := range splitClauses(text) {
 		from, to, subjects := operatorValues(clause, "from"), operatorValues(clause, "to"), operatorValues(clause, "subject")
 		negated, isNegated := strings.CutPrefix(clause[0], "-")
-		var q query
-		q.add(clause[0], d)
+		q := d.parse(clause[0])
 		switch isSingle := len(clause) == 1; {
 		case from != "" && f.From == "":
 			f.From = strings.ReplaceAll(from, `"`, "")
@@ -182,9 +185,9 @@ func parseSearchForm(text string, d dateParser, folderOf func(string) string) (f
 			f.To = strings.ReplaceAll(to, `"`, "")
 		case subjects != "":
 			subject = append(subject, subjects)
-		case isSingle && isNegated && negated != "" && negated != "OR" && negated[0] != '-':
+		case isSingle && isNegated && negated != "" && !isKeyword(negated) && negated[0] != '-' && !strings.ContainsAny(negated, "({"):
 			without = append(without, negated)
-		case isSingle && q.In != "" && folderOf(q.In) != "":
+		case isSingle && q.In != "" && q.refusal == "" && folderOf(q.In) != "":
 			folder = folderOf(q.In)
 		case isSingle && (f.setDates(clause[0], q, d) || f.setFilter(q, d)):
 		default:
@@ -201,7 +204,7 @@ func operatorValues(clause []string, operator string) string {
 	for _, term := range clause {
 		name, value, _ := strings.Cut(term, ":")
 		words := strings.Fields(strings.ReplaceAll(value, `"`, ""))
-		if !strings.EqualFold(name, operator) || len(words) == 0 || slices.Contains(words, "OR") {
+		if !strings.EqualFold(name, operator) || len(words) == 0 || slices.ContainsFunc(words, isKeyword) || scanTerm(term).open >= 0 {
 			return ""
 		}
 		values = append(values, value)
@@ -210,9 +213,12 @@ func operatorValues(clause []string, operator string) string {
 }
 
 // setDates takes over a term that limits the date, which was parsed into q. An age such as 3m is not a date.
-func (f *searchForm) setDates(term string, q query, d dateParser) bool {
+func (f *searchForm) setDates(term string, q query, d searchParser) bool {
 	_, value, _ := strings.Cut(term, ":")
-	if _, _, isDate := parsePeriod(strings.Trim(value, `"`), d.now.Location()); !isDate || q.Since.IsZero() && q.Before.IsZero() {
+	if _, _, isDate := parseDate(strings.Trim(value, `"`), d.now.Location()); !isDate || q.Since.IsZero() && q.Before.IsZero() {
+		return false
+	}
+	if !q.Since.IsZero() && f.Since != "" || !q.Before.IsZero() && f.Until != "" {
 		return false
 	}
 	if !q.Since.IsZero() {
@@ -225,9 +231,9 @@ func (f *searchForm) setDates(term string, q query, d dateParser) bool {
 }
 
 // setFilter checks the box that means the same as q, if there is one.
-func (f *searchForm) setFilter(q query, d dateParser) bool {
+func (f *searchForm) setFilter(q query, d searchParser) bool {
 	for _, filter := range filters {
-		if reflect.DeepEqual(q, parseQuery(filter.term, d.now, d.lang)) {
+		if reflect.DeepEqual(q, d.parse(filter.term)) {
 			f.Filters = append(f.Filters, filter.term)
 			return true
 		}

@@ -9,12 +9,10 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"posthouse/appliance/core/i18n"
 )
 
 func formOf(search string) (searchForm, string) {
-	d := dateParser{time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC), i18n.All[0]}
+	d := testParser("en")
 	return parseSearchForm(search, d, func(name string) string { return map[string]string{"plans": "Plans"}[name] })
 }
 
@@ -46,12 +44,13 @@ func TestSearchFormAndQueryAgree(t *testing.T) {
 // Whatever is typed into the text fields, the other conditions still apply.
 func FuzzSearchForm(f *testing.F) {
 	f.Add(`Ida "Hill`, `a OR`, `OR b OR`, `-c OR "d`)
+	f.Add(`(a`, `-(b {c) d`, `{e AND`, `--{f`)
 	f.Add(` OR `, `"`, `e OR OR`, `- OR`)
 	f.Fuzz(func(t *testing.T, from, subject, words, without string) {
 		search := searchForm{From: from, Subject: subject, Words: words, Without: without, Filters: []string{"has:file"}}.query()
 		form, _ := formOf(search)
 		for _, text := range []string{search, form.query()} {
-			if !parseQuery(text, time.Unix(0, 0), i18n.All[0]).HasAttachments {
+			if q := testParser("en").parse(text); !q.HasAttachments && !strings.Contains(q.refusal, "at most") {
 				t.Errorf("%q does not require an attachment", text)
 			}
 		}

@@ -1,6 +1,7 @@
 package webmail
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"slices"
@@ -21,10 +22,10 @@ type searchRule struct {
 }
 
 // redirectToRuleEditor opens the rule editor with the conditions of a search.
-func redirectToRuleEditor(v *request, at location) {
-	rule := newSearchRule(at.Search, dateParser{v.Now, v.Lang})
-	if at.Folder != "" && at.Folder != inbox {
-		rule.Omitted = append(rule.Omitted, "in:"+quoteValue(at.Folder))
+func (s *Webmail) redirectToRuleEditor(v *request, at location) {
+	rule := newSearchRule(at.Search, s.searchParser(v))
+	if folder := cmp.Or(at.Folder, at.mailbox()); folder != inbox { // rules apply to the user's own incoming mail
+		rule.Omitted = append(rule.Omitted, "in:"+quoteValue(folder))
 	}
 	q := url.Values{"omitted": rule.Omitted}
 	for _, c := range rule.Conditions {
@@ -43,7 +44,7 @@ func redirectToRuleEditor(v *request, at location) {
 
 // newSearchRule converts a search. A rule requires either all of its conditions or any one, so it can
 // have the operands of OR only if it has nothing else.
-func newSearchRule(search string, d dateParser) (rule searchRule) {
+func newSearchRule(search string, d searchParser) (rule searchRule) {
 	clauses := splitClauses(search)
 	var used []int // indexes of clauses
 	for i, clause := range clauses {
@@ -69,7 +70,7 @@ func newSearchRule(search string, d dateParser) (rule searchRule) {
 }
 
 // clauseAlternatives returns conditions of which one is enough for a clause, or nil if a rule cannot express it that way.
-func clauseAlternatives(clause []string, d dateParser) (all []ruleCondition) {
+func clauseAlternatives(clause []string, d searchParser) (all []ruleCondition) {
 	for _, term := range clause {
 		_, alternatives := termConditions(term, d)
 		if all = append(all, alternatives...); alternatives == nil || len(all) > rules.MaxConditions {
@@ -81,17 +82,23 @@ func clauseAlternatives(clause []string, d dateParser) (all []ruleCondition) {
 
 // termConditions converts a term for a rule that requires all conditions, and for one that requires any.
 // A result is nil if that kind of rule cannot express the term.
-func termConditions(term string, d dateParser) (required, alternatives []ruleCondition) {
+func termConditions(term string, d searchParser) (required, alternatives []ruleCondition) {
 	term, isNegated := strings.CutPrefix(term, "-")
-	var q query
-	q.add(term, d)
+	q := d.parse(term)
 	name, value, _ := strings.Cut(term, ":")
 	name, value = strings.ToLower(name), strings.Trim(value, `"`)
-	megabytes := func(bytes int64) string { return strconv.FormatInt(bytes/1_000_000, 10) }
+	megabytes := func(bytes int64) string { // "" if a rule's whole megabytes cannot express the size
+		if bytes%1_000_000 != 0 {
+			return ""
+		}
+		return strconv.FormatInt(bytes/1_000_000, 10)
+	}
 	var c ruleCondition
 	switch {
-	case strings.HasPrefix(term, "-"):
+	case strings.HasPrefix(term, "-"), scanTerm(term).open >= 0:
 		return nil, nil
+	case (name == "from" || name == "to") && strings.EqualFold(value, "me"):
+		return addressConditions(name, d.me, isNegated)
 	case value != "" && slices.Contains([]rules.What{rules.From, rules.To, rules.Subject, rules.List}, rules.What(name)):
 		c = ruleCondition{name, value}
 	case q.HasAttachments && len(q.Text) == 0:
@@ -118,4 +125,22 @@ func termConditions(term string, d dateParser) (required, alternatives []ruleCon
 		c.What = "!" + c.What
 	}
 	return []ruleCondition{c}, []ruleCondition{c}
+}
+
+// addressConditions is termConditions for a term that matches any of several addresses in a field.
+func addressConditions(what string, addresses []string, isNegated bool) (required, alternatives []ruleCondition) {
+	if isNegated {
+		what = "!" + what
+	}
+	var all []ruleCondition
+	for _, address := range addresses {
+		all = append(all, ruleCondition{what, address})
+	}
+	if isNegated || len(all) == 1 {
+		required = all
+	}
+	if !isNegated || len(all) == 1 {
+		alternatives = all
+	}
+	return required, alternatives
 }

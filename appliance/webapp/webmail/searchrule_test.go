@@ -4,14 +4,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
-	"posthouse/appliance/core/i18n"
 	"posthouse/mailstore/rules"
 )
 
 func ruleOf(search string) searchRule {
-	return newSearchRule(search, dateParser{time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC), i18n.All[0]})
+	return newSearchRule(search, testParser("en"))
 }
 
 func TestRuleFromSearch(t *testing.T) {
@@ -28,6 +26,13 @@ func TestRuleFromSearch(t *testing.T) {
 		"from:a OR is:flagged":                  ";from:a OR is:flagged",
 		"from:a OR -b":                          ";from:a OR -b",
 		"from:a cc:b filename:pdf 2026 in:Sent": "from=a;cc:b,filename:pdf,2026,in:Sent",
+		"from:a larger:5k smaller:1.5M":         "from=a;larger:5k,smaller:1.5M",
+		"subject:(order 4711)":                  "subject=order & subject=4711;",
+		"{from:a from:b}":                       "from=a | from=b;",
+		"from:a -(b is:unread)":                 "from=a;-(b is:unread)",
+		"from:me":                               "from=anna@company.test | from=info@company.test;",
+		"to:me subject:a":                       "subject=a;to:me",
+		"-to:me":                                "!to=anna@company.test & !to=info@company.test;",
 		"from:a subject:" + long:                "from=a;subject:" + long,
 	} {
 		rule, separator := ruleOf(search), " & "

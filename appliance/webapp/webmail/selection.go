@@ -80,8 +80,18 @@ func (s *Webmail) selectAll(v *request, sel *selection, back string, rendered ti
 	if (q.Before.IsZero() || q.Before.After(rendered)) && p.Folder != outbox.ScheduledFolder { // which is dated ahead
 		q.Before = rendered
 	}
-	if sel.messages, err = v.Mail.SearchIDs(v.Context(), p.Folder, q, maxSelectAll+1); err != nil {
+	names, err := s.searchedFolders(v, p)
+	if err != nil {
 		return err
+	}
+	for _, name := range names {
+		found, err := v.Mail.SearchIDs(v.Context(), name, q.Query, maxSelectAll+1-len(sel.messages))
+		if err != nil {
+			return err
+		}
+		if sel.messages = append(sel.messages, found...); len(sel.messages) > maxSelectAll {
+			break
+		}
 	}
 	if sel.isTruncated = len(sel.messages) > maxSelectAll; sel.isTruncated {
 		sel.messages = sel.messages[:maxSelectAll]
@@ -197,7 +207,7 @@ type folderQuestionPage struct {
 
 // folderQuestion returns the page to show before all search results are moved out of several
 // folders, because some were filed there on purpose. It returns nil if there is nothing to ask.
-func (sel *selection) folderQuestion(v *request, back, action string) *folderQuestionPage {
+func (sel *selection) folderQuestion(v *request, shared mailboxes, back, action string) *folderQuestionPage {
 	button, ok := map[string]string{"archive": i18n.Text("Archive"), "delete": i18n.Text("Delete"), "junk": i18n.Text("Mark as junk"),
 		"move": i18n.Text("Move"), "erase": i18n.Text("Delete permanently")}[action]
 	if !ok || !v.PostForm.Has("all") || v.PostForm.Has("agreed") {
@@ -220,9 +230,15 @@ func (sel *selection) folderQuestion(v *request, back, action string) *folderQue
 		p.Fields.Set(newFolderField, v.PostForm.Get("to"))
 	}
 	special, own := sortFolders(v, sel.folders)
+	for _, f := range sel.folders {
+		if f.Shared != "" {
+			own = append(own, folder{Folder: f, Title: shared.placeTitle(v, f)})
+		}
+	}
+	searched := parseLocation(mailPage(back).Query()).mailbox()
 	for _, f := range slices.Concat(special, own) {
 		if f.Count = counts[f.Name]; f.Count > 0 {
-			f.IsCurrent = f.Name == inbox
+			f.IsCurrent = f.Name == searched
 			p.Folders = append(p.Folders, f)
 		}
 	}

@@ -65,7 +65,7 @@ func (p *readPage) SortLinks() (links []filter) {
 	for _, o := range sortOrders {
 		order := o.searchOrder(p.folders[p.Folder].Use)
 		links = append(links, filter{Title: p.lang.T(orderTitles[order]), IsActive: order == p.order,
-			Address: location{Folder: p.Folder, Search: p.Search, Sort: o}.ListURL()})
+			Address: location{Folder: p.Folder, Scope: p.Scope, Search: p.Search, Sort: o}.ListURL()})
 	}
 	return links
 }

@@ -3,6 +3,7 @@ package webmail
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/mailstore"
@@ -10,7 +11,7 @@ import (
 )
 
 // groupThreads groups the messages of a page by Message-ID and In-Reply-To (RFC 5322 section 3.6.4),
-// never by subject. It preserves the order of the messages and of each group's first message.
+// never by subject or across mailboxes. It preserves the order of the messages and of each group's first message.
 func groupThreads(messages []access.Message) (groups [][]access.Message) {
 	parent := map[string]string{} // a disjoint-set forest of message IDs
 	root := func(id string) string {
@@ -19,10 +20,13 @@ func groupThreads(messages []access.Message) (groups [][]access.Message) {
 		}
 		return id
 	}
-	key := func(m *access.Message) string { return cmp.Or(m.Envelope.MessageID, "\x00"+m.ID.String()) }
+	inMailbox := func(m *access.Message, id string) string { return strconv.Itoa(int(m.ID.SharedNumber)) + " " + id }
+	key := func(m *access.Message) string {
+		return inMailbox(m, cmp.Or(m.Envelope.MessageID, "\x00"+m.ID.String()))
+	}
 	for i := range messages {
 		for _, id := range messages[i].Envelope.InReplyTo {
-			if a, b := root(key(&messages[i])), root(id); a != b {
+			if a, b := root(key(&messages[i])), root(inMailbox(&messages[i], id)); a != b {
 				parent[a] = b
 			}
 		}

@@ -48,7 +48,7 @@ func newTimePicker(lang *i18n.Language, now time.Time, field, button string) tim
 	p := timePicker{Field: field, Button: button, Time: "08:00", Today: now.Format(time.DateOnly)}
 	add := func(title string, days, hour int) {
 		t := time.Date(now.Year(), now.Month(), now.Day()+days, hour, 0, 0, 0, now.Location())
-		p.Presets = append(p.Presets, timePreset{title, lang.Date(t, "Mon") + t.Format(" 15:04"), t.Format(pickedLayout)})
+		p.Presets = append(p.Presets, timePreset{title, lang.Date(t, "Mon") + " " + lang.Time(t), t.Format(pickedLayout)})
 	}
 	for _, hour := range []int{18, 21} {
 		if now.Hour() < hour-1 { // at least an hour from now
@@ -57,11 +57,11 @@ func newTimePicker(lang *i18n.Language, now time.Time, field, button string) tim
 		}
 	}
 	add(lang.T("Tomorrow"), 1, morningHour)
-	daysToMonday := 7 - (int(now.Weekday())+6)%7
-	if daysToSaturday := daysToMonday - 2; daysToSaturday > 1 {
+	if daysToSaturday := int(time.Saturday - now.Weekday()); daysToSaturday > 1 && now.Weekday() != time.Sunday {
 		add(lang.T("This weekend"), daysToSaturday, morningHour)
 	}
-	if daysToMonday > 1 {
+	// The Monday of the user's next week, which may start on a weekend.
+	if daysToMonday := 7 - lang.DaysIntoWeek(now) + lang.Formats().DaysBeforeMonday; daysToMonday > 1 {
 		add(lang.T("Next week"), daysToMonday, morningHour)
 	}
 	return p
@@ -97,7 +97,7 @@ func futureTime(lang *i18n.Language, now time.Time, form url.Values, field strin
 // formatPickedTime formats a picked time for the user, in the time zone of now.
 func formatPickedTime(lang *i18n.Language, now, t time.Time) string {
 	if t = t.In(now.Location()); t.Year() != now.Year() {
-		return lang.Date(t, "Mon 2 Jan 2006") + t.Format(", 15:04")
+		return lang.Date(t, "Mon 2 Jan 2006") + ", " + lang.Time(t)
 	}
-	return lang.Date(t, "Mon 2 Jan") + t.Format(", 15:04")
+	return lang.Date(t, "Mon 2 Jan") + ", " + lang.Time(t)
 }

@@ -31,6 +31,7 @@ type folderTraits struct {
 
 	name          string
 	sharedAddress string // of that mailbox
+	isShared      bool
 }
 
 func (s *Webmail) folderTraits(v *request, p *readPage, name string) folderTraits {
@@ -42,9 +43,22 @@ func (s *Webmail) folderTraits(v *request, p *readPage, name string) folderTrait
 		if name != box.Name && !isSubfolder(name, box.Name) {
 			continue
 		}
-		if t.IsPartial = box.IsPartial; len(box.Members) > 0 {
+		if t.IsPartial, t.isShared = box.IsPartial, true; len(box.Members) > 0 {
 			t.Members, t.sharedAddress = box.Members, box.Address
 		}
+	}
+	return t
+}
+
+// listTraits returns the traits of the listed folder, or those that the folders of the searched shared mailbox have in common.
+func (s *Webmail) listTraits(v *request, p *readPage) folderTraits {
+	if p.Folder != "" || p.mailbox() == inbox {
+		return s.folderTraits(v, p, p.Folder)
+	}
+	t := s.folderTraits(v, p, p.mailbox())
+	t.name, t.IsReadOnly = "", true
+	for _, f := range p.folders {
+		t.IsReadOnly = t.IsReadOnly && (f.Shared != p.mailbox() || f.ReadOnly || f.NoSelect)
 	}
 	return t
 }
@@ -81,7 +95,7 @@ func (t toolbar) IsInArchive() bool {
 // CanCreateFolder reports whether the Move menu offers a new folder. That folder is the user's own, so
 // it is not offered for messages that colleagues share.
 func (t toolbar) CanCreateFolder() bool {
-	return !t.IsTrash && !t.IsScheduled && t.page.folders[t.name].Shared == ""
+	return !t.IsTrash && !t.IsScheduled && !t.isShared && t.page.folders[t.name].Shared == ""
 }
 
 // AcceptsMessages reports whether the user may move messages to the folder.

@@ -162,7 +162,7 @@ func (s *Webmail) offerCleanup(v *request, u *unsubscription) {
 	if traits := s.folderTraits(v, u.mailbox, folder); traits.IsPartial || traits.IsReadOnly {
 		return
 	}
-	found, err := v.Mail.SearchIDs(v.Context(), folder, parseQuery(search, v.Now, v.Lang).Query, maxSelected+1)
+	found, err := v.Mail.SearchIDs(v.Context(), folder, s.searchParser(v).parse(search).Query, maxSelected+1)
 	if err != nil { // the result must be shown all the same
 		s.d.Log.Warn("cannot find a list's messages", "user", v.User.Address, "err", err)
 	} else if len(found) <= maxSelected {

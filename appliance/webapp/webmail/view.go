@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/webapp/webmail/quoting"
 	"posthouse/appliance/webapp/webmail/sanitize"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/mime/display"
 )
 
 // HTML bodies and previews are displayed in frames, which /webmail/view serves. Two barriers keep
@@ -103,21 +104,7 @@ func (s *Webmail) renderFrame(v *request, m *access.Message, c *content.Content,
 	}
 	var page string
 	if p.IsHTML() {
-		o := sanitize.Options{
-			AllowRemoteImages: allowsRemoteImages, ComposeURL: "/webmail/write?",
-			Folding: foldingPolicy(c.Content, p), FoldLabel: v.Lang.T("Quoted text"),
-			LinkWarning: func(host string) string { return v.Lang.T("(links to %s)", host) },
-			ImageURL: func(contentID string) string {
-				if image := p.FindImage(contentID); image != nil {
-					return partURL("/webmail/view", m.Ref(), image)
-				}
-				return ""
-			},
-		}
-		if !p.IsInAttachedMessage() {
-			o.VerifiedSender = access.VerifiedDomain(m.Header, s.d.OurHost)
-		}
-		result := sanitize.Clean(text, o)
+		result := sanitize.Clean(text, s.sanitizeOptions(v, m, c.Content, p, allowsRemoteImages))
 		page, isTruncated = result.HTML, isTruncated || result.IsTruncated
 	} else {
 		page = textPreviewHead + string(renderPlainText(text, quoting.FoldNothing, ""))
@@ -126,4 +113,24 @@ func (s *Webmail) renderFrame(v *request, m *access.Message, c *content.Content,
 		page += "<hr><p>" + html.EscapeString(v.Lang.T("This attachment is too long to show in full. Download it to read the rest.")) + "</p>"
 	}
 	return page, nil
+}
+
+// sanitizeOptions returns how the HTML part p of m is displayed.
+func (s *Webmail) sanitizeOptions(v *request, m *access.Message, c *display.Content, p *content.Part, allowsRemoteImages bool,
+) sanitize.Options {
+	o := sanitize.Options{
+		AllowRemoteImages: allowsRemoteImages, ComposeURL: "/webmail/write?",
+		Folding: foldingPolicy(c, p), FoldLabel: v.Lang.T("Quoted text"),
+		LinkWarning: func(host string) string { return v.Lang.T("(links to %s)", host) },
+		ImageURL: func(contentID string) string {
+			if image := p.FindImage(contentID); image != nil {
+				return partURL("/webmail/view", m.Ref(), image)
+			}
+			return ""
+		},
+	}
+	if !p.IsInAttachedMessage() {
+		o.VerifiedSender = access.VerifiedDomain(m.Header, s.d.OurHost)
+	}
+	return o
 }

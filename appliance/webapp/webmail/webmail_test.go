@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -80,16 +79,12 @@ func TestWhatPeopleTypeIntoTheSearch(t *testing.T) {
 		"newer_than:2w":           {Since: now.AddDate(0, 0, -14)},
 		`before:yesterday has: "`: {Text: []string{"before:yesterday", "has:"}},
 	} {
-		if got := parseQuery(typed, now, i18n.ByCode("cs")); !reflect.DeepEqual(got.Query, want) {
+		if got := testParser("cs").parse(typed); !reflect.DeepEqual(got.Query, want) {
 			t.Errorf("%s:\n%+v, want\n%+v", typed, got.Query, want)
 		}
 	}
-	if q := parseQuery(`in:"Big room" plan`, now, i18n.All[0]); q.In != "Big room" || !slices.Equal(q.Text, []string{"plan"}) {
+	if q := testParser("en").parse(`in:"Big room" plan`); q.In != "Big room" || !slices.Equal(q.Text, []string{"plan"}) {
 		t.Errorf("%+v", q)
-	}
-	v := &request{Now: now, Lang: i18n.All[0]}
-	if checkSearch(v, "in:Sent OR in:Drafts") == nil || checkSearch(v, "in:Sent a OR b") != nil {
-		t.Error("only a folder that is an operand of OR must be refused")
 	}
 }
 

@@ -132,7 +132,7 @@ func (s *Webmail) showCompose(v *request) error {
 	}
 	form.Back = q.Get("back")
 	if q.Has("saved") {
-		form.Saved = v.Now.Format("15:04")
+		form.Saved = v.Lang.Time(v.Now)
 	}
 	return s.renderCompose(v, http.StatusOK, form)
 }

@@ -14,6 +14,8 @@ type cleaner struct {
 	inlineRules    []inlineRule // by ascending specificity
 	hasElements    bool         // in the output
 
+	isForPaper bool // see ForPaper
+
 	page                 Page
 	htmlAttrs, bodyAttrs []html.Attribute
 	styles, out          strings.Builder

@@ -123,10 +123,10 @@ func (c *cleaner) rules(l *css.Lexer, depth int) string {
 		case end != css.LeftBraceToken: // @import, @charset
 		case len(prelude) > 1 && strings.EqualFold(prelude[0].text, "@media"):
 			query := strings.ToLower(join(trimSpace(prelude[1:])))
-			if depth == maxMediaDepth || !safeMediaQuery.MatchString(query) {
+			if depth == maxMediaDepth || !safeMediaQuery.MatchString(query) || c.isForPaper && isDarkQuery(query) {
 				skipBlock(l)
 			} else if rules := c.rules(l, depth+1); rules != "" {
-				c.hasDarkStyles = c.hasDarkStyles || strings.Contains(query, "prefers-color-scheme") && strings.Contains(query, "dark")
+				c.hasDarkStyles = c.hasDarkStyles || isDarkQuery(query)
 				b.WriteString("@media " + query + "{" + rules + "}\n")
 			}
 		case safeSelectors.MatchString(join(prelude)):
@@ -134,6 +134,8 @@ func (c *cleaner) rules(l *css.Lexer, depth int) string {
 			case declarations == "":
 			case c.isFragment:
 				c.addInlineRules(join(prelude), declarations, depth > 0)
+			case c.isForPaper:
+				b.WriteString(join(paperSelectors(prelude)) + "{" + declarations + "}\n")
 			default:
 				b.WriteString(join(prelude) + "{" + declarations + "}\n")
 			}

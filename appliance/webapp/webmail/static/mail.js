@@ -296,6 +296,9 @@
   const watchRecalls = () => document.querySelector("[data-recall-url]") && import(`./recall.js${version}`).catch(console.warn);
   addEventListener("htmx:after:settle", watchRecalls);
   watchRecalls();
+  const preparePrinting = () => document.querySelector("[data-print-view]") && import(`./print.js${version}`).catch(console.warn);
+  addEventListener("htmx:after:settle", preparePrinting);
+  preparePrinting();
   const loadForTouch = () => { for (const name of ["swipe", "touchselect"]) import(`./${name}.js${version}`).catch(console.warn); };
   if (matchMedia("(pointer: coarse)").matches) loadForTouch();
   const loading = new AbortController();

@@ -91,6 +91,14 @@ addEventListener("click", ({ target }) => {
 }, true);
 addEventListener("popstate", () => dialog.close());
 
+// After the session has expired, htmx would reload the mail page. The form's own URL keeps its values through the sign-in.
+dialog.addEventListener("htmx:before:response", (event) => {
+  const { request, response } = /** @type {CustomEvent} */ (event).detail.ctx;
+  if (request.method !== "GET" || !response.headers.has("HX-Refresh")) return;
+  event.preventDefault();
+  location.assign(request.action);
+});
+
 // A selection that is dragged out of a field also ends in a click on the backdrop.
 let isBackdropPressed = false;
 dialog.addEventListener("pointerdown", ({ target }) => { isBackdropPressed = target === dialog; });

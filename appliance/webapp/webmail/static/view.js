@@ -50,6 +50,11 @@
   const take = (frame) => {
     const inside = frame.contentDocument;
     if (!inside?.body) return;
+    // Not every browser passes a chosen theme on to frames. A message with its own dark styles follows the browser.
+    const theme = getComputedStyle(frame).colorScheme, root = inside.documentElement;
+    if (getComputedStyle(root).colorScheme === "light dark" && !inside.head.textContent.includes("prefers-color-scheme")) {
+      root.style.colorScheme = theme;
+    }
     size.observe(frame);
     size.observe(inside.body);
     inside.addEventListener("load", () => fit(frame), true); // a picture that came later may hang out
