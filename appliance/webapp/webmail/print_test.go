@@ -31,7 +31,8 @@ func (f mailPageFixture) storeFigures(imageHost string) (invoice, hostile, last 
 		"<img src=cid:logo><h2>Invoice 4711</h2><table width=900>"+rows.String()+"</table><p>Total due</p>\n"+
 		"--b\nContent-Type: image/png\nContent-ID: <logo>\nContent-Transfer-Encoding: base64\n\n"+
 		base64.StdEncoding.EncodeToString(drawn(120, 40, 90))+"\n"+
-		"--b\nContent-Type: application/pdf\nContent-Disposition: attachment; filename=november.pdf\n\n%PDF\n--b--\n", 3*time.Hour, mailstore.Seen)
+		"--b\nContent-Type: application/pdf\nContent-Disposition: attachment; filename=november.pdf\n\n%PDF\n--b--\n",
+		3*time.Hour, mailstore.Seen)
 	hostile = f.store(inbox, header+"From: max@example.net\nSubject: Re: Figures for November\nMessage-ID: <2@x>\nIn-Reply-To: <1@x>\n"+
 		"Content-Type: text/html\n\n</template></div></article><style>dl,h1,article,.text{display:none}"+
 		":host{margin:-300px 0 0!important;background:red!important}</style><script>document.title='ran'</script>"+
@@ -113,15 +114,21 @@ func testPrinting(t *testing.T, b mailPageBrowser, _ searchFixture) {
 	b.Wait(`document.querySelectorAll(".clip > * > *")[1].shadowRoot.querySelector("img").naturalWidth > 0`)
 }
 
-// testForcedTheme sets the color scheme on the root element, against the system's.
+// testForcedTheme chooses the theme that the system does not have, and checks a message and the editor.
 func testForcedTheme(_ *testing.T, b mailPageBrowser, _ searchFixture) {
 	b.store(inbox, "From: ida@company.test\nSubject: Plain colors\nContent-Type: text/html\n\n<p>Hello\n", 0)
 	for scheme, color := range map[string]string{"light": "rgb(0, 0, 0)", "dark": "rgb(255, 255, 255)"} {
 		b.Dark(scheme == "light")
 		b.visit("/webmail")
-		browsertest.Eval[string](b.Browser, fmt.Sprintf(`document.documentElement.style.colorScheme = %q`, scheme))
+		browsertest.Eval[string](b.Browser, fmt.Sprintf(`document.documentElement.dataset.theme = %q`, scheme))
 		b.ClickText(".row a", "Plain colors")
 		b.Wait(fmt.Sprintf(`[...document.querySelector("iframe.sent")?.contentDocument.querySelectorAll("p") ?? []]
 			.some((p) => getComputedStyle(p).color === %q)`, color))
+		b.Press("r")
+		b.WaitVisible(".compose-live")
+		b.Wait(fmt.Sprintf(`getComputedStyle(document.querySelector(".compose-editor")).colorScheme === %q`, scheme))
+		b.screenshot("theme-" + scheme)
+		b.Click(".compose-slot [value=discard]")
+		b.Wait(`!document.querySelector(".compose-slot > *") && !document.querySelector(".htmx-request")`)
 	}
 }

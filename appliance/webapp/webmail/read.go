@@ -122,7 +122,8 @@ func (s *Webmail) read(v *request) error {
 	p.Storage = s.storageUsage(v)
 	p.AutoReplyNotice = s.autoReplyNotice(v)
 	return s.renderCompressed(v, "mail.html", frame{Title: p.title(), User: v.User, SearchQuery: p.Search, Body: p,
-		SearchScope: p.searchFields(), SearchLabel: p.searchLabel(), SearchOptionsURL: p.panelURL("search"), ShortcutsURL: p.panelURL("shortcuts")})
+		SearchScope: p.searchFields(), SearchLabel: p.searchLabel(),
+		SearchOptionsURL: p.panelURL("search"), ShortcutsURL: p.panelURL("shortcuts")})
 }
 
 func isRefresh(v *request) bool { return v.URL.Query().Has("refresh") }

@@ -51,8 +51,8 @@
     const inside = frame.contentDocument;
     if (!inside?.body) return;
     // Not every browser passes a chosen theme on to frames. A message with its own dark styles follows the browser.
-    const theme = getComputedStyle(frame).colorScheme, root = inside.documentElement;
-    if (getComputedStyle(root).colorScheme === "light dark" && !inside.head.textContent.includes("prefers-color-scheme")) {
+    const { theme } = document.documentElement.dataset, root = inside.documentElement;
+    if (theme && getComputedStyle(root).colorScheme === "light dark" && !inside.head.textContent.includes("prefers-color-scheme")) {
       root.style.colorScheme = theme;
     }
     size.observe(frame);
