@@ -302,6 +302,7 @@ func TestUserPagesListsEveryPage(t *testing.T) {
 		"apppasswords/", // audited by TestPartAppPasswordIsCreatedScannedAndRevoked
 		"layout/frame",  // part of every page
 		"listpages/",    // audited by TestPartMailingListIsModeratedAndUnsubscribed
+		"webmail/print", // audited by TestPartSearchAndPrint
 		"webmail/view",  // a message's own HTML, in a frame
 		"twofactor/",    // audited by TestPartTwoFactorSignInAtEveryOffice
 	}

@@ -107,6 +107,8 @@ func testPrinting(t *testing.T, b mailPageBrowser, _ searchFixture) {
 	b.Wait(`document.querySelectorAll("article").length === 1`)
 	b.screenshot("print-phone")
 	b.printPDF("message")
+	b.Open(b.line.URL + printURL(last, false))
+	b.Audit()
 
 	b.Desktop()
 	b.visit("/webmail?open=" + hostile.String() + "&pictures=yes")

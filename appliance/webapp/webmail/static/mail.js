@@ -119,6 +119,7 @@
   folder();
   const search = (input) => {
     if (!input.value.trim()) {
+      for (const scope of input.form.querySelectorAll("[type=hidden]")) scope.remove();
       const hidden = Object.assign(document.createElement("input"), { type: "hidden", name: "in", value: before });
       input.form.append(hidden);
     }
