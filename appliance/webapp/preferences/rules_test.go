@@ -40,6 +40,8 @@ type site struct {
 	jobs  *rulejob.Service
 	// gate, while it is set, makes a job receive its error from it each time it opens the mailbox.
 	gate atomic.Pointer[chan error]
+	// isSignedOut makes the server of serve redirect every request to the sign-in page.
+	isSignedOut atomic.Bool
 }
 
 var anna = portal.User{Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Name: "Anna"}

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
@@ -67,16 +66,10 @@ func TestPartWorkingHours(t *testing.T) {
 			return nil
 		}
 	})
-	s.mux.Handle("GET "+layout.Prefix, layout.Static())
-	for path, dir := range map[string]string{"/static/": "../../admin/ui/static", "/plan/": "../scheduling/pages", "/me/": "pages"} {
-		s.mux.Handle("GET "+path, http.StripPrefix(path, http.FileServer(http.Dir(dir))))
-	}
-	server := httptest.NewServer(s.mux)
-	t.Cleanup(server.Close)
-	b := browsertest.Start(t)
+	b, origin := browsertest.Start(t), s.serve()
 	for name, selectDevice := range map[string]func(){"desktop": b.Desktop, "phone": b.Phone} {
 		selectDevice()
-		b.Open(server.URL + hoursPage)
+		b.Open(origin + hoursPage)
 		b.Click(`[name=work-day][value="5"]`)
 		b.Click("[name=work-zone]")
 		b.Type("Tokyo\n")
