@@ -73,7 +73,7 @@ func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structur
 	for f := range mime.Fields(h) {
 		name, value := strings.ToLower(string(f.Name)), strings.ToLower(strings.TrimSpace(string(f.Value)))
 		switch {
-		case strings.HasPrefix(name, "list-"), name == "x-auto-response-suppress" && value != "none",
+		case strings.HasPrefix(name, "list-"), name == "x-auto-response-suppress" && suppressesReply(value),
 			name == "auto-submitted" && !strings.HasPrefix(value, "no"),
 			name == "precedence" && (value == "bulk" || value == "list" || value == "junk"):
 			return false
@@ -84,6 +84,17 @@ func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structur
 			if a.Host != "" && s.d.CanonicalAddress(a.Mailbox+"@"+a.Host) == me {
 				return true
 			}
+		}
+	}
+	return false
+}
+
+// suppressesReply reports whether a lowercase X-Auto-Response-Suppress value concerns automatic replies. Its other values concern
+// only delivery reports and read receipts (MS-OXCMAIL section 2.1.3.2.20).
+func suppressesReply(value string) bool {
+	for kind := range strings.SplitSeq(value, ",") {
+		if kind = strings.TrimSpace(kind); kind == "oof" || kind == "autoreply" || kind == "all" {
+			return true
 		}
 	}
 	return false
