@@ -34,6 +34,7 @@ func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 		me.SetParam("PARTSTAT", partstat(answer))
 		me.SetParam("RSVP", "")
 		me.SetParam(replied, stamped(e))
+		setSentBy(me, "")
 		if single {
 			o.Sub = append(o.Sub, x)
 		}

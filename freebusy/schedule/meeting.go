@@ -28,6 +28,11 @@ type Meeting struct {
 	Organiser Guest
 	Guests    []Guest // the other attendees
 	Sender    Guest   // the respondent, in a REPLY
+	// SentBy is the address of the user who sent the message for the organizer, or in a REPLY for Sender. It may be "".
+	SentBy string
+	// AnsweredBy is the address of the user who has responded for the owner, or "".
+	AnsweredBy string
+	IsOptional bool // the owner's participation is optional
 	// Answer is the owner's PARTSTAT, or "" if the owner is not invited.
 	Answer    string
 	Kept      bool // the owner's calendar has it
@@ -59,6 +64,7 @@ type Guest struct {
 	Answer        string // a PARTSTAT
 	Comment       string // sent with the reply, or ""
 	Room          bool
+	IsOptional    bool
 	// Except has the upcoming dates of a series that a room which has accepted it is not booked for.
 	Except []time.Time
 }
@@ -82,7 +88,9 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 			x.Was = &Meeting{Interval: before, AllDay: days}
 		}
 	}
+	x.SentBy = SentBy(e.Get("ORGANIZER"))
 	if x.Method == "REPLY" {
+		x.SentBy = SentBy(e.Get("ATTENDEE"))
 		if all := e.All("ATTENDEE"); len(all) > 0 {
 			x.Sender = c.guest(all[0])
 			x.Sender.Comment = CommentOf(e)
@@ -106,7 +114,7 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 			x.CanRemove = x.Method == "CANCEL" && isUsable(m) && !strings.EqualFold(own.Value("STATUS"), "CANCELLED")
 		}
 	}
-	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), e.Text("LOCATION"), ruleOf(e)
+	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), c.Place(e), ruleOf(e)
 	x.Interval, x.AllDay = c.Next(in, e)
 	x.Zones = []*time.Location{c.Zone}
 	if start, ok := in.Stamp(e.Get("DTSTART"), c.Zone); ok && start.Zone.String() != "UTC" {
@@ -123,7 +131,10 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 	for _, a := range e.All("ATTENDEE") {
 		switch {
 		case c.Mine(ical.Address(a)):
-			x.Answer = partstat(a)
+			x.Answer, x.IsOptional = partstat(a), IsOptional(a)
+			if in == old && x.Answer != "NEEDS-ACTION" {
+				x.AnsweredBy = SentBy(a)
+			}
 		case ical.Address(a) != organizer:
 			x.Guests = append(x.Guests, c.guest(a))
 		}
@@ -167,7 +178,7 @@ func (c *Calendar) on(o *ical.Component, all dates, m, e *ical.Component, date s
 }
 
 func (c *Calendar) guest(p *ical.Property) Guest {
-	g := Guest{Name: p.Param("CN"), Address: ical.Address(p), Answer: partstat(p), Comment: CommentBy(p)}
+	g := Guest{Name: p.Param("CN"), Address: ical.Address(p), Answer: partstat(p), Comment: CommentBy(p), IsOptional: IsOptional(p)}
 	g.Name, g.Room = cmp.Or(c.room(g.Address), g.Name), c.isBookable(g.Address) || !ical.Person(p)
 	return g
 }

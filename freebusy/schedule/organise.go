@@ -103,7 +103,7 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 		}
 		// Rooms and equipment must check their availability on new dates.
 		if w := c.attendee(before, ical.Address(a)); w != nil && holds && !((more || c.Renamed) && isBookable) {
-			for _, n := range []string{"PARTSTAT", "SCHEDULE-STATUS", replied, commented} {
+			for _, n := range []string{"PARTSTAT", "SCHEDULE-STATUS", replied, commented, sentByParam} {
 				a.SetParam(n, w.Param(n))
 			}
 			continue
@@ -116,6 +116,7 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 		a.SetParam("SCHEDULE-STATUS", "1.0")
 		a.SetParam(replied, "")
 		a.SetParam(commented, "")
+		a.SetParam(sentByParam, "")
 	}
 }
 

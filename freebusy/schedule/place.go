@@ -20,6 +20,28 @@ func (c *Calendar) room(address string) string {
 	return c.Room(address)
 }
 
+// Place returns the location of an event for readers: its LOCATION, or else the rooms that have not declined it.
+func (c *Calendar) Place(e *ical.Component) string {
+	if text := e.Text("LOCATION"); strings.TrimSpace(text) != "" {
+		return text
+	}
+	return strings.Join(c.Rooms(e), ", ")
+}
+
+// Rooms returns the names of the rooms that have not declined an event. Equipment is not included.
+func (c *Calendar) Rooms(e *ical.Component) (names []string) {
+	for _, a := range e.All("ATTENDEE") {
+		name := c.room(ical.Address(a))
+		if name == "" && strings.EqualFold(a.Param("CUTYPE"), "ROOM") {
+			name = cmp.Or(a.Param("CN"), ical.Address(a))
+		}
+		if name != "" && partstat(a) != "DECLINED" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // keepPlace determines whether the LOCATION that a client has written is still the server's, and
 // restores it if the client saved an older copy without it. before may be nil.
 func (c *Calendar) keepPlace(e, before *ical.Component) {

@@ -91,6 +91,7 @@ func (c *Calendar) invitation(old, m *ical.Component, quiet bool) Received {
 			!strings.EqualFold(before.Value("STATUS"), "CANCELLED") {
 			// A response remains valid until the time changes or the event is canceled.
 			me.SetParam("PARTSTAT", w.Param("PARTSTAT"))
+			setSentBy(me, SentBy(w))
 		}
 		if me, w := c.invited(e), c.invited(before); me != nil && w != nil {
 			me.SetParam(replied, w.Param(replied))
@@ -269,6 +270,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 		a.SetParam("RSVP", "")
 		a.SetParam(replied, stamped(e))
 		a.SetParam(commented, comment)
+		setSentBy(a, SentBy(answer))
 		if c.room(address) != "" {
 			c.place(x)
 		}

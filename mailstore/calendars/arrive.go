@@ -29,11 +29,17 @@ func (s *Store) Arrived(
 	if err != nil || data == nil {
 		return false, err
 	}
+	if known && !isAttachment {
+		s.localize(data)
+	}
+	if !from.IsCalendar { // only a calendar server knows that one colleague has acted for another
+		schedule.RemoveSentBy(data, s.d.Ours)
+	}
+	if err := s.copyToDelegates(ctx, m, data, h, from, known); err != nil { // first: a cancellation may remove a private event
+		return false, err
+	}
 	if isAttachment { // not a scheduling message (RFC 6047 section 2.4), but the user may open it in an app
 		return false, s.recordInvitation(ctx, m, data)
-	}
-	if known {
-		s.localize(data)
 	}
 	if method(data) != "REPLY" && !known {
 		if applied, err := s.inviteFromOutside(ctx, m, data, from, h); applied || err != nil {

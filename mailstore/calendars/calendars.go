@@ -171,6 +171,9 @@ type Deps struct {
 	Words func(address string) Words
 	// CannotName returns why this node cannot send invitations on behalf of a colleague, or "".
 	CannotName func(address string) string
+	// Delegate returns the address of the user with the mailbox delegate, or "" if that user cannot get the invitations of
+	// owner now, as after either was offboarded. If it is nil, no invitations are copied.
+	Delegate func(owner, delegate mesh.MailboxID) string
 	// Users identifies the company's users across address changes. If it is nil, addresses never change.
 	Users Users
 	// UpdateAddresses calls Rewrite if addresses in a mailbox have changed since they were stored. The
@@ -272,6 +275,7 @@ func New(d Deps) *Store {
 //	cal/M/l/HASH OF SECRET        Link: the secret grants read access to a calendar
 //	cal/M/i                       when Reindex last recomputed M, in Unix seconds
 //	cal/M/n                       History: when meetings and bookings were last compared
+//	cal/M/j                       the mailboxes of the delegates who get copies of M's invitations
 //	cal/M/d                       how many objects M has deleted
 //	cal/M/d/NUMBER                Deleted: a recently deleted object
 //	cal/M/d/m-HASH OF KEY         Deleted: removed by a Migration, or replaced by an Import
@@ -525,6 +529,9 @@ func (s *Store) changeIn(t *rows.Tx, m mesh.MailboxID, id string, f func(*Collec
 	}
 	if !maps.Equal(before, c.Shares) {
 		put(t, in(m).shared(id), c.Rev)
+		if err := pruneDelegates(t, m, &c, before); err != nil {
+			return err
+		}
 	}
 	return s.save(t, m, &c)
 }
@@ -712,16 +719,8 @@ func (s *Store) Busy(m mesh.MailboxID, w freebusy.Interval) ([]freebusy.Busy, er
 
 // Booked is like Busy for a room, but each title is the organizer's address, or "" for a meeting with any private date.
 func (s *Store) Booked(room mesh.MailboxID, w freebusy.Interval) (all []freebusy.Busy, err error) {
-	prefix, bookings := in(room).box+"b/", map[string][]freebusy.Busy{} // by hash of the UID
+	bookings, err := s.busyByUID(room, w)
 	var bad error
-	err = s.d.Rows.Scan(prefix, func(k string, b []byte) bool {
-		l, err := freebusy.Unpack(b, w)
-		if len(l) > 0 {
-			bookings[k[len(prefix):]] = l
-		}
-		bad = err
-		return err == nil
-	})
 	for uid, l := range bookings {
 		by := ""
 		at, _, err := get[place](s.d.Rows, in(room).box+"u/"+uid)
@@ -737,4 +736,19 @@ func (s *Store) Booked(room mesh.MailboxID, w freebusy.Interval) (all []freebusy
 		}
 	}
 	return freebusy.Merge(all), errors.Join(err, bad)
+}
+
+// busyByUID returns the busy times within w of each object that has any, by the hash of its UID.
+func (s *Store) busyByUID(m mesh.MailboxID, w freebusy.Interval) (map[string][]freebusy.Busy, error) {
+	prefix, all := in(m).box+"b/", map[string][]freebusy.Busy{}
+	var bad error
+	err := s.d.Rows.Scan(prefix, func(k string, b []byte) bool {
+		l, err := freebusy.Unpack(b, w)
+		if len(l) > 0 {
+			all[k[len(prefix):]] = l
+		}
+		bad = err
+		return err == nil
+	})
+	return all, errors.Join(err, bad)
 }

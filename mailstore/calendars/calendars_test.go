@@ -86,7 +86,7 @@ func (w *office) open() {
 		w.Fatal(err)
 	}
 	w.s = calendars.New(calendars.Deps{
-		Rows: w.rows, Now: func() time.Time { return now.Add(w.later) },
+		Rows: w.rows, Now: func() time.Time { return now.Add(w.later) }, Delegate: addressOfDelegate,
 		TrustedNow: func() time.Time { return now.Add(w.later - w.clockError) },
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			for a, b := range people {

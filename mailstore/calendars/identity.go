@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/schedule"
 )
 
 // Users maps between the addresses of the company's users and their IDs, which never change.
@@ -39,16 +40,17 @@ const (
 // identify returns a scheduling message with the IDs of its participants and former organizers.
 func (x *change) identify(m *ical.Component) *ical.Component {
 	out := &ical.Component{Name: m.Name, Props: slices.Clone(m.Props), Sub: m.Sub}
-	seen, hasRoom := map[string]bool{}, false
+	seen, hasRoom := map[string]bool{"": true}, false
 	for _, e := range m.Events() {
 		for _, p := range append(e.All("ORGANIZER"), e.All("ATTENDEE")...) {
-			address := ical.Address(p)
-			if seen[address] {
-				continue
-			}
-			seen[address], hasRoom = true, hasRoom || x.d.IsResource(address)
-			if id := x.d.Users.ID(address); id != "" {
-				out.Add(&ical.Property{Name: userProperty, Value: id + " " + address})
+			for _, address := range []string{ical.Address(p), schedule.SentBy(p)} {
+				if seen[address] {
+					continue
+				}
+				seen[address], hasRoom = true, hasRoom || x.d.IsResource(address)
+				if id := x.d.Users.ID(address); id != "" {
+					out.Add(&ical.Property{Name: userProperty, Value: id + " " + address})
+				}
 			}
 		}
 	}

@@ -91,6 +91,13 @@ func existing(r rows.Reader, m mesh.MailboxID, uid string) (at place, o *Object,
 // the event in the user's calendar, adding it if necessary, which notifies the organizer. It returns the previous response, or
 // ErrNothingToAnswer.
 func (s *Store) Reply(ctx context.Context, m mesh.MailboxID, data []byte, answer, comment string) (before string, err error) {
+	return s.ReplyAs(ctx, m, Delegate{}, data, answer, comment)
+}
+
+// ReplyAs is like Reply for a delegate who responds for the mailbox's owner. It also returns ErrNotDelegated. The zero Delegate
+// is the owner.
+func (s *Store) ReplyAs(ctx context.Context, m mesh.MailboxID, by Delegate, data []byte, answer, comment string) (
+	before string, err error) {
 	p, ok := s.d.Person(m)
 	part, err := ical.Parse(data)
 	if !ok || p.Room != nil || err != nil || len(part.Events()) == 0 {
@@ -102,7 +109,12 @@ func (s *Store) Reply(ctx context.Context, m mesh.MailboxID, data []byte, answer
 	s.localize(part)
 	uid, sends := part.Events()[0].Value("UID"), false
 	err = s.update(ctx, m, func(t *rows.Tx) error {
-		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: comment}
+		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: comment, sender: by.Member}
+		if !by.Mailbox.IsZero() {
+			if err := s.checkDelegated(t, m, by.Mailbox, part); err != nil {
+				return err
+			}
+		}
 		at, o, old, err := existing(t, m, uid)
 		if err != nil {
 			return err

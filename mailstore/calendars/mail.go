@@ -51,6 +51,13 @@ const sentPrefix = "calsent/"
 // tell adds outgoing messages to the transaction. A text for several recipients is stored once.
 func (x *change) tell(ms []schedule.Message, uid string) {
 	ms = slices.DeleteFunc(slices.Clone(ms), func(m schedule.Message) bool { return x.d.Users.IsDeleted(m.To) })
+	who, marked := schedule.Calendar{Mine: x.p.Mine}, map[*ical.Component]bool{}
+	for _, m := range ms {
+		if !m.Answers && !marked[m.Data] { // passing on responses is nobody's action
+			who.SetActingUser(m.Data, x.sentBy())
+			marked[m.Data] = true
+		}
+	}
 	type content struct {
 		data, was              *ical.Component
 		method                 string
@@ -114,6 +121,8 @@ func (x *change) signed(text []byte, auto bool) []byte {
 		x.now.Format("Mon, 02 Jan 2006 15:04:05 -0700"))
 	if x.p.Room != nil || auto {
 		b.WriteString("Auto-Submitted: auto-replied\r\n") // RFC 3834
+	} else if x.sentBy() != "" {
+		fmt.Fprintf(&b, "Sender: %s\r\n", plainmail.NameAddr(x.sender.Name, x.sender.Address)) // RFC 5322 section 3.6.2
 	}
 	b.Write(text)
 	return b.Bytes()
@@ -129,6 +138,9 @@ func addressed(id transport.MessageID, from, to string, text []byte) []byte {
 func (x *change) invitation(m schedule.Message, in Words) []byte {
 	e := m.Data.Events()[0]
 	subject, says := x.summarize(m, in)
+	if x.sentBy() != "" {
+		says += "\r\n" + in.T("Sent by %s on behalf of %s.", x.sender.Name, x.p.Name)
+	}
 	const part = "posthouse-calendar"
 	var b bytes.Buffer
 	b.WriteString("Subject: " + mime.QEncoding.Encode("utf-8", subject) + "\r\n")
@@ -136,7 +148,7 @@ func (x *change) invitation(m schedule.Message, in Words) []byte {
 		b.WriteString(QuietField + ": yes\r\n")
 	}
 	fmt.Fprintf(&b, "Content-Type: multipart/alternative; boundary=%q\r\n\r\n--%s\r\n", part, part)
-	writeText(&b, says+"\r\n\r\n"+x.describe(m.Data, e, in)+x.before(m, in)+comment(m, e, in)+invited(m, e, in)+notes(m, e))
+	writeText(&b, says+"\r\n\r\n"+x.describe(m.Data, e, in)+x.before(m, in)+comment(m, e, in)+x.invited(m, e, in)+notes(m, e))
 	fmt.Fprintf(&b, "\r\n--%s\r\nContent-Type: text/calendar; charset=utf-8; method=%s\r\nContent-Transfer-Encoding: base64\r\n\r\n",
 		part, m.Method)
 	data := m.Data

@@ -10,7 +10,7 @@ import (
 	"posthouse/mesh"
 )
 
-// RestoreSettings adds what Restore leaves out: empty calendars and address books, shares, public
+// RestoreSettings adds what Restore leaves out: empty calendars and address books, shares, delegates, public
 // links, and the location of meetings organized for a colleague. Call it after Restore, and only
 // with rows that are trusted to grant access. Shares that were changed here stay as they are. then
 // is the mailbox that the user had in from.
@@ -36,7 +36,7 @@ func (s *Store) RestoreSettings(ctx context.Context, m mesh.MailboxID, from rows
 				return err
 			}
 		}
-		for _, prefix := range []string{"k/", "l/", "m/"} {
+		for _, prefix := range []string{"j", "k/", "l/", "m/"} {
 			values := map[string][]byte{}
 			if err := from.Scan(in(then).box+prefix, func(key string, value []byte) bool {
 				values[in(m).box+key[len(in(then).box):]] = bytes.Clone(value)

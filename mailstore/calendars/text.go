@@ -108,8 +108,15 @@ func (x *change) describe(o, e *ical.Component, in Words) string {
 	if r := x.repeats(o, e, in); r != "" {
 		lines = append(lines, in.T("Repeats %s.", r))
 	}
-	if l := venue(e); l != "" {
-		lines = append(lines, in.T("Where: %s", l))
+	who := x.owned(x.p, x.now, "")
+	place := who.Place(e)
+	for _, room := range who.Rooms(e) {
+		if !strings.Contains(strings.ToLower(place), strings.ToLower(room)) {
+			place += ", " + room
+		}
+	}
+	if place != "" {
+		lines = append(lines, in.T("Where: %s", oneLine(place)))
 	}
 	return strings.Join(lines, "\r\n")
 }
@@ -120,6 +127,8 @@ func venue(e *ical.Component) string { return oneLine(e.Get("LOCATION").Text()) 
 func formatPeriod(in Words, i freebusy.Interval, zone *time.Location, day bool) string {
 	from, to := i.Start.In(zone), i.End.In(zone)
 	date := func(t time.Time) string { return in.Date(t, "Monday, 2 January 2006") }
+	const clockLayout = "15:04" // the same in all languages
+	clock := func(t time.Time) string { return in.Date(t, clockLayout) }
 	midnight := func(t time.Time) bool { return t.Hour()+t.Minute() == 0 }
 	switch day = day || midnight(from) && midnight(to); {
 	case day:
@@ -128,9 +137,9 @@ func formatPeriod(in Words, i freebusy.Interval, zone *time.Location, day bool) 
 		}
 		return date(from)
 	case date(from) == date(to):
-		return date(from) + ", " + in.T("%s to %s", from.Format("15:04"), to.Format("15:04 (MST)"))
+		return date(from) + ", " + in.T("%s to %s", clock(from), clock(to)+to.Format(" (MST)"))
 	}
-	return in.T("%s to %s", date(from)+from.Format(", 15:04"), date(to)+to.Format(", 15:04 (MST)"))
+	return in.T("%s to %s", date(from)+", "+clock(from), date(to)+", "+clock(to)+to.Format(" (MST)"))
 }
 
 // when formats the time of an event of o, or the next date of a series, in the company's time zone.
@@ -213,21 +222,39 @@ func (x *change) before(m schedule.Message, in Words) string {
 // maxNamedGuests is how many guests a message names.
 const maxNamedGuests = 10
 
-// invited returns a line that names the guests.
-func invited(m schedule.Message, e *ical.Component, in Words) string {
+// invited returns the lines that name the guests and the equipment. Rooms are the place; see describe.
+func (x *change) invited(m schedule.Message, e *ical.Component, in Words) (lines string) {
 	if m.Method != "REQUEST" {
 		return ""
 	}
-	var names []string
+	var guests, equipment []string
 	for _, a := range e.All("ATTENDEE") {
-		if address := ical.Address(a); address != ical.Address(e.Get("ORGANIZER")) {
-			names = append(names, oneLine(cmp.Or(a.Param("CN"), address)))
+		address := ical.Address(a)
+		name := oneLine(cmp.Or(a.Param("CN"), address))
+		switch {
+		case address == ical.Address(e.Get("ORGANIZER")):
+		case strings.EqualFold(a.Param("CUTYPE"), "ROOM") || x.d.Room != nil && x.d.Room(address) != "":
+		case !ical.Person(a):
+			equipment = append(equipment, name)
+		case schedule.IsOptional(a):
+			guests = append(guests, in.T("%s (optional)§guest", name))
+		default:
+			guests = append(guests, name)
 		}
 	}
-	if n := len(names) - maxNamedGuests; n > 0 {
-		names = append(names[:maxNamedGuests], in.Count(n, "%d more|%d more"))
+	list := func(names []string) string {
+		if n := len(names) - maxNamedGuests; n > 0 {
+			names = append(names[:maxNamedGuests], in.Count(n, "%d more|%d more"))
+		}
+		return strings.Join(names, ", ")
 	}
-	return "\r\n" + in.T("Guests: %s", strings.Join(names, ", "))
+	if len(guests) > 0 {
+		lines = "\r\n" + in.T("Guests: %s", list(guests))
+	}
+	if len(equipment) > 0 {
+		lines += "\r\n" + in.T("Equipment: %s", list(equipment))
+	}
+	return lines
 }
 
 // comment returns a line with the comment on a reply or cancellation, or "".

@@ -27,6 +27,8 @@ type Write struct {
 	// Colleague is the user who writes into a calendar that was shared with them. It is zero for the owner and for the members
 	// of a shared mailbox, who may also change private items.
 	Colleague mesh.MailboxID
+	// Sender is the authenticated colleague who acts for the owner. The resulting messages name both.
+	Sender Member
 	// Check is called with the stored object, or nil, before anything is changed. Its error aborts the write.
 	Check func(*Object) error
 	// Organizer is set if a colleague writes a meeting into another user's calendar as its organizer. Replies may then
@@ -61,7 +63,7 @@ func (s *Store) Write(ctx context.Context, w Write) (out Written, err error) {
 	}
 	sends := false
 	err = s.update(ctx, w.Mailbox, func(t *rows.Tx) error {
-		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: w.Comment, commentOn: w.CommentOn}
+		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: w.Comment, commentOn: w.CommentOn, sender: w.Sender}
 		c, err := s.collection(t, w.Mailbox, w.Collection)
 		if err != nil {
 			return err
@@ -122,6 +124,7 @@ type change struct {
 	sends bool
 	// See Write.
 	comment, commentOn string
+	sender             Member
 	// owner matches the addresses of the calendar's owner, if that is not p.
 	owner func(address string) bool
 	// formerOrganizers has the IDs of the users who handed the meeting over; who loads it.
@@ -242,6 +245,8 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 		return out, conflict
 	}
 	var tell []schedule.Message
+	var hasResponded bool
+	actingUser := who.ActingUser(old)
 	switch {
 	case x.p.Room != nil:
 		// An event that is written into a room's own calendar blocks that time.
@@ -263,13 +268,16 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 			}
 		}
 	default:
-		var hasResponded bool
 		if tell, hasResponded, err = x.attend(who, old, data); err != nil {
 			return out, err
 		}
 		// A client that moves an event to another calendar does not reply in the same write.
 		other = other || elsewhere && before == nil && at.Name == arrivedAs(uid) && hasResponded
 	}
+	if len(tell) > 0 || hasResponded { // a change that nobody is notified of, such as an alarm, is not made in the owner's name
+		actingUser = x.sentBy()
+	}
+	who.SetActingUser(data, actingUser)
 	if changed := data.Bytes(); string(changed) == string(first) {
 		out.Kept = asItCame
 	} else {

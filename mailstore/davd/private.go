@@ -36,6 +36,14 @@ func (r *resource) colleague() mesh.MailboxID {
 	return mesh.MailboxID{}
 }
 
+// sender returns the value for calendars.Write.Sender. The members of a shared mailbox act as the mailbox, as in mail.
+func (r *resource) sender() calendars.Member {
+	if r.colleague().IsZero() {
+		return calendars.Member{}
+	}
+	return calendars.Member{Address: r.who.Address, Name: r.who.Name}
+}
+
 // changedObjects is like calendars.Store.Changes. If isOtherView is true, the client's copies of private items are outdated too.
 func (s *Server) changedObjects(t *resource, since uint64, isOtherView bool) (changed []*calendars.Object, gone []string, err error) {
 	changed, gone, err = s.d.Store.Changes(t.owner, t.id, since)

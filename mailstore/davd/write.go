@@ -59,7 +59,7 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 		return err
 	}
 	x := calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Data: data, Check: preconditions(r), Comment: comment(r),
-		CommentOn: r.Header.Get(CommentOnField), Colleague: t.colleague()}
+		CommentOn: r.Header.Get(CommentOnField), Colleague: t.colleague(), Sender: t.sender()}
 	if t.col.Kind == calendars.Contacts {
 		if x.UID, err = contactUID(data); err != nil {
 			return refuse(http.StatusForbidden, "<a:valid-address-data/>")
@@ -138,7 +138,7 @@ func (s *Server) delete(me Principal, t *resource, w http.ResponseWriter, r *htt
 		return nil
 	}
 	_, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Check: preconditions(r),
-		Colleague: t.colleague(), Comment: comment(r), Quiet: strings.EqualFold(r.Header.Get("Schedule-Reply"), "F")})
+		Colleague: t.colleague(), Sender: t.sender(), Comment: comment(r), Quiet: strings.EqualFold(r.Header.Get("Schedule-Reply"), "F")})
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
 	}
@@ -162,7 +162,7 @@ func (s *Server) move(me Principal, t *resource, w http.ResponseWriter, r *http.
 	}
 	// The object is written first and then deleted. Attendees are not notified, because it still exists.
 	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: d.owner, Collection: d.id, Name: d.name, Data: t.obj.Data,
-		UID: t.obj.UID, Colleague: d.colleague()}); err != nil {
+		UID: t.obj.UID, Colleague: d.colleague(), Sender: d.sender()}); err != nil {
 		return err
 	}
 	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name,

@@ -36,7 +36,7 @@ func pageTexts(t *testing.T) []string {
 		"users/onboarding/pages", "users/onboarding/welcome.go", "data/imapimport", "webapp/scheduling", "webapp/portal", "webapp/preferences",
 		"users/passwords/restriction.go", "webapp/eventtext", "webapp/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "admin/ui", "admin/setup",
-		"mailflow/officemail", "webapp/userdata/calendars.go", "webapp/userdata/mail.go",
+		"mailflow/officemail", "webapp/userdata/calendars.go", "webapp/userdata/mail.go", "webapp/userdata/delegates.go",
 		"webapp/autoconfig", "webapp/listpages",
 		"core/charset", "webapp/calendarfiles", "mailflow/recall", "../mailstore/calendars", "../freebusy/recurrence", "security"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {

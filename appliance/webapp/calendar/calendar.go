@@ -60,6 +60,8 @@ type Calendar struct {
 type Reader struct {
 	Somebody
 	Write bool
+	// IsDelegate is true if the colleague gets copies of the owner's invitations, and CanBeDelegate if the owner can choose that.
+	IsDelegate, CanBeDelegate bool
 }
 
 // Access is what a colleague may do with a calendar.
@@ -118,6 +120,8 @@ type Deps struct {
 	Alike   func(room string) []Somebody
 	// Share sets a colleague's access to one of the user's calendars. Its error may be ErrNobody.
 	Share func(ctx context.Context, who portal.User, calendar, address string, may Access) error
+	// SetDelegate starts or stops the copies of the user's invitations to a colleague. Its error may be ErrNobody.
+	SetDelegate func(ctx context.Context, who portal.User, address string, getsCopies bool) error
 	// Publish creates a link with a secret and returns its URL. Unpublish revokes a link by its ID.
 	Publish   func(ctx context.Context, who portal.User, secret string, l Link) (address string, err error)
 	Unpublish func(ctx context.Context, who portal.User, id string) error

@@ -102,7 +102,7 @@ func newOffice(t testing.TB) *office {
 			}
 			out := []Calendar{{ID: "calendar", Name: "Calendar", Owner: me, Mine: true, Write: true, Links: o.links}}
 			if write, ok := mine.Shares[jan.Mailbox.String()]; ok {
-				out[0].Readers = []Reader{{Somebody{Name: jan.Name, Address: jan.Address}, write}}
+				out[0].Readers = []Reader{{Somebody: Somebody{Name: jan.Name, Address: jan.Address}, Write: write}}
 			}
 			its, err := o.store.Collection(eva.Mailbox, "calendar")
 			if write, ok := its.Shares[who.Mailbox.String()]; ok {

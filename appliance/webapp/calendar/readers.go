@@ -42,6 +42,9 @@ func (s *Pages) share(v *visit) error {
 	if !c.Mine || c.Internet {
 		return &refusal{http.StatusForbidden, i18n.Text("Only the owner can share this calendar.")}
 	}
+	if v.Form.Has("copies") {
+		return s.setDelegate(v)
+	}
 	text, may := strings.TrimSpace(v.Form.Get("who")), Access(v.Form.Get("may"))
 	if !slices.Contains([]Access{Hidden, Readable, Writable}, may) {
 		return &refusal{http.StatusBadRequest, i18n.Text("This page is out of date. Reload it and try again.")}
@@ -59,4 +62,16 @@ func (s *Pages) share(v *visit) error {
 	}
 	http.Redirect(v.ResponseWriter, v.Request, Path+"/readers", http.StatusSeeOther)
 	return nil
+}
+
+// setDelegate starts or stops the copies of the user's invitations to a colleague who can edit the calendar.
+func (s *Pages) setDelegate(v *visit) error {
+	err := s.d.SetDelegate(v.Context(), v.Who, v.Form.Get("who"), v.Form.Get("copies") == "yes")
+	if errors.Is(err, ErrNobody) {
+		return &refusal{http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")}
+	}
+	if err == nil {
+		http.Redirect(v.ResponseWriter, v.Request, Path+"/readers", http.StatusSeeOther)
+	}
+	return err
 }

@@ -29,7 +29,7 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 		},
 		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
-		Zone: p.Company.TimeZone, Now: p.Now, Log: p.NewLogger("webcalendar")})
+		Zone: p.Company.TimeZone, Now: p.Now, Log: p.NewLogger("webcalendar"), SetDelegate: p.setDelegate})
 }
 
 // readableCalendars implements calendar.Deps.Calendars, and taskLists Deps.Lists.
@@ -50,6 +50,10 @@ func (p *Service) calendarsOfKind(kind string, who portal.User) (out []calendar.
 	if err != nil {
 		return nil, err
 	}
+	delegates, err := p.calendars.Delegates(who.Mailbox)
+	if err != nil {
+		return nil, err
+	}
 	add := func(c calendars.Collection, id string, owner mesh.MailboxID, write bool) {
 		u, ok := p.state.UserByMailbox(owner)
 		if !ok || c.Kind != calendars.Calendar || len(c.Components) > 0 && !slices.Contains(c.Components, kind) {
@@ -57,7 +61,7 @@ func (p *Service) calendarsOfKind(kind string, who portal.User) (out []calendar.
 		}
 		x := p.principal(u)
 		one := calendar.Calendar{ID: id, Name: c.Name, Owner: calendar.Somebody{Name: x.Name, Address: x.Address, IsTeam: isTeam(u)},
-			Mine: owner == who.Mailbox, Write: write && c.Feed == nil, Readers: p.readers(c), Ink: c.Props[calendar.ColourProperty]}
+			Mine: owner == who.Mailbox, Write: write && c.Feed == nil, Readers: p.readers(c, delegates), Ink: c.Props[calendar.ColourProperty]}
 		one.IsMember = !one.Mine && p.isSharedMailboxMember(owner, who.Mailbox)
 		if c.Feed != nil {
 			one.Internet = true
@@ -84,15 +88,16 @@ func (p *Service) calendarsOfKind(kind string, who portal.User) (out []calendar.
 }
 
 // readers lists the users with whom a local calendar is shared.
-func (p *Service) readers(c calendars.Collection) (out []calendar.Reader) {
+func (p *Service) readers(c calendars.Collection, delegates []string) (out []calendar.Reader) {
 	for box, write := range c.Shares {
 		var m mesh.MailboxID
 		if m.UnmarshalText([]byte(box)) != nil {
 			continue
 		}
 		if u, ok := p.state.UserByMailbox(m); ok && u.Deleted == 0 {
-			x := p.principal(u)
-			out = append(out, calendar.Reader{Somebody: calendar.Somebody{Name: x.Name, Address: x.Address}, Write: write})
+			x, canBeDelegate := p.principal(u), write && c.ID == calendars.DefaultCalendar && isActivePerson(u)
+			out = append(out, calendar.Reader{Somebody: calendar.Somebody{Name: x.Name, Address: x.Address}, Write: write,
+				CanBeDelegate: canBeDelegate, IsDelegate: canBeDelegate && slices.Contains(delegates, box)})
 		}
 	}
 	slices.SortFunc(out, func(a, b calendar.Reader) int { return strings.Compare(a.Name+a.Address, b.Name+b.Address) })

@@ -57,7 +57,8 @@ func (p *Service) CalendarsPart() part.Part {
 		},
 		Calls: []peer.Endpoint{migratedBookingCall.Handle(p.Offices, p.serveMigratedBooking),
 			differencesCall.Handle(p.Offices, p.comparer.serveDifferences), comparisonCall.Handle(p.Offices, p.comparer.serveComparison),
-			transferProbe.Handle(p.Offices, serveTransferProbe)},
+			transferProbe.Handle(p.Offices, serveTransferProbe),
+			copyStateCall.Handle(p.Offices, p.serveCopyState), copyReplyCall.Handle(p.Offices, p.serveCopyReply)},
 		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m), hoursKey(m)} },
 		References:   p.calendarReferences(),
 		RegisterData: p.openCalendars,
@@ -107,7 +108,7 @@ func (p *Service) openCalendars() {
 		Waits: p.explainDelay, Words: func(address string) calendars.Words { return p.languageOf(address) }, Main: p.mainAddress,
 		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
 		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
-		ComparisonDue:  p.comparer.notify,
+		ComparisonDue: p.comparer.notify, Delegate: p.delegateAddress,
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.Addresses.ChangesSince(backup, m)

@@ -17,7 +17,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// share handles api.ShareCalendar at the owner's home. isGranted reports whether the colleague has more access than before.
+// share handles api.ShareCalendar at the owner's home. isGranted reports whether the colleague has more access than before,
+// and was therefore notified.
 func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGranted bool, err error) {
 	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return false, err
@@ -54,6 +55,9 @@ func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGrante
 			shares[with.Mailbox.String()] = r.Access == apitypes.AccessWrite
 		}
 	})
+	if err == nil && isGranted {
+		p.notifyOfShare(ctx, owner, with, cs[i], r.Access == apitypes.AccessWrite)
+	}
 	return isGranted, err
 }
 

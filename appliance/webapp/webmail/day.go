@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
 )
@@ -45,7 +46,7 @@ func dayOf(t time.Time) freebusy.Interval {
 }
 
 // layOutDay places a meeting and the user's other events, from one hour before it to three hours after.
-func layOutDay(m *schedule.Meeting, busy []freebusy.Busy, zone *time.Location) *day {
+func layOutDay(l *i18n.Language, m *schedule.Meeting, busy []freebusy.Busy, zone *time.Location) *day {
 	whole := dayOf(m.Start.In(zone))
 	from := whole.Start.Add(m.Start.Sub(whole.Start).Truncate(time.Hour) - time.Hour)
 	if from.Before(whole.Start) {
@@ -55,7 +56,11 @@ func layOutDay(m *schedule.Meeting, busy []freebusy.Busy, zone *time.Location) *
 	shown := freebusy.Interval{Start: from, End: from.Add(time.Duration(hours) * time.Hour)}
 	d := &day{Height: hours*hourHeight + 1}
 	for i := range hours {
-		d.Hours = append(d.Hours, hour{i * hourHeight, from.Add(time.Duration(i) * time.Hour).In(zone).Format("15:04")})
+		label := l.Time(from.Add(time.Duration(i) * time.Hour).In(zone))
+		if l.Formats().Hour12 { // "10 AM" fits the column
+			label = strings.Replace(label, ":00", "", 1)
+		}
+		d.Hours = append(d.Hours, hour{i * hourHeight, label})
 	}
 	add := func(b freebusy.Busy, this bool) {
 		y := func(t time.Time) int { return int(min(t.Sub(from), shown.End.Sub(from)) * hourHeight / time.Hour) }
@@ -79,7 +84,7 @@ func layOutDay(m *schedule.Meeting, busy []freebusy.Busy, zone *time.Location) *
 		for k := range d.Entries[i:n] {
 			e := &d.Entries[i+k]
 			e.X, e.W = hourWidth+k*width, width-2
-			words = append(words, e.Start.In(zone).Format("15:04 ")+e.Title)
+			words = append(words, l.Time(e.Start.In(zone))+" "+e.Title)
 		}
 		i = n
 	}

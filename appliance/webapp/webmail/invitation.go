@@ -21,16 +21,21 @@ import (
 // invitation is the card above a message that has a calendar part.
 type invitation struct {
 	schedule.Meeting
-	ID          access.Ref // of the message
-	Back        string     // URL of the page with the card
-	When        string
-	Before      string // the previous time, if the message reschedules the event
-	Repeats     string
-	People      string // the guests and their responses
-	SameTime    string // the user's conflicting events
-	Day         *day
-	Call        *eventtext.Call
-	Description template.HTML
+	ID       access.Ref // of the message
+	Back     string     // URL of the page with the card
+	When     string
+	Before   string // the previous time, if the message reschedules the event
+	Repeats  string
+	People   string // the guests and their responses
+	Rooms    string // the rooms and equipment, and their responses
+	SameTime string // the user's conflicting events
+	OnBehalf string // a sentence that names the sender and the user whom they act for
+	// Owner is the name of the invited colleague if the message is a copy for a delegate. The card then concerns the colleague's calendar,
+	// and Problem explains why that is unavailable.
+	Owner, OrganizerName, Problem string
+	Day                           *day
+	Call                          *eventtext.Call
+	Description                   template.HTML
 }
 
 // LinkedPlace returns the location as HTML in which URLs and email addresses are links.
@@ -80,12 +85,38 @@ func (s *Webmail) meeting(v *request, m *access.Message) (*schedule.Meeting, []b
 }
 
 // invitation returns the card for a message, or nil.
-func (s *Webmail) invitation(v *request, m *access.Message, x *message) *invitation {
+func (s *Webmail) invitation(v *request, m *access.Message, x *message) (card *invitation) {
+	if part, owner := findCopy(m); part != nil {
+		card = s.copiedInvitation(v, m, part, owner)
+	} else {
+		card = s.ownInvitation(v, m)
+	}
+	if card != nil {
+		card.Back = x.Link
+	}
+	return card
+}
+
+func (s *Webmail) ownInvitation(v *request, m *access.Message) *invitation {
 	event, _ := s.meeting(v, m)
 	if event == nil {
 		return nil
 	}
-	out := &invitation{Meeting: *event, ID: m.Ref(), Back: x.Link, When: formatMeetingTime(v, event), Repeats: formatRecurrence(v, event)}
+	card := s.newCard(v, m, event, "")
+	if !event.Open && !event.CanAdd || event.AllDay {
+		return card
+	}
+	if busy, err := s.d.Busy(v.User, dayOf(event.Start.In(v.Now.Location()))); err != nil {
+		s.d.Log.Warn("cannot read user's schedule for the day", "user", v.User.Address, "err", err)
+	} else {
+		card.addDay(v, busy)
+	}
+	return card
+}
+
+// newCard returns the card for an event, without the day. owner is as in invitation.
+func (s *Webmail) newCard(v *request, m *access.Message, event *schedule.Meeting, owner string) *invitation {
+	out := &invitation{Meeting: *event, ID: m.Ref(), When: formatMeetingTime(v, event), Repeats: formatRecurrence(v, event), Owner: owner}
 	out.When += zoneSuffix(v, event)
 	if event.Was != nil && !event.Changed {
 		out.Before = formatMeetingTime(v, event.Was)
@@ -93,41 +124,79 @@ func (s *Webmail) invitation(v *request, m *access.Message, x *message) *invitat
 	if event.Event != nil && event.Method != "REPLY" && !event.Cancelled {
 		out.Call, out.Description = eventtext.FindCall(event.Event), eventtext.Description(event.Event).HTML(v.Lang)
 	}
-	var people []string
+	if out.OnBehalf = s.formatOnBehalf(v, m, event); owner != "" {
+		out.OrganizerName = s.identifyGuest(event.Organiser)
+	}
+	var people, guests, rooms []string
+	omitted := 0
 	if event.Method == "REPLY" {
 		people = append(people, s.formatResponse(v, event.Sender))
 	}
 	if w := guestResponses[event.Answer]; w != "" && event.Answer != "NEEDS-ACTION" {
-		people = append(people, v.Lang.T("me")+": "+v.Lang.T(w))
-	}
-	for i, g := range event.Guests {
-		if i == maxGuestsShown {
-			people = append(people, v.Lang.Count(len(event.Guests)-i, "%d other|%d others"))
-			break
+		own := cmp.Or(owner, v.Lang.T("me")) + ": " + v.Lang.T(w)
+		if event.AnsweredBy != "" {
+			own += " (" + v.Lang.T("sent by %s", s.identifyGuest(schedule.Guest{Address: event.AnsweredBy})) + ")"
 		}
-		if event.Method != "REPLY" || g.Address != event.Sender.Address {
-			people = append(people, s.formatResponse(v, g))
-		}
+		people = append(people, own)
 	}
-	out.People = strings.Join(people, " · ")
-	if !event.Open && !event.CanAdd || event.AllDay {
-		return out
-	}
-	busy, err := s.d.Busy(v.User, dayOf(event.Start.In(v.Now.Location())))
-	if err != nil {
-		s.d.Log.Warn("cannot read user's schedule for the day", "user", v.User.Address, "err", err)
-		return out
-	}
-	busy = slices.DeleteFunc(busy, func(b freebusy.Busy) bool { return b.Overlaps(event.Interval) && b.Title == event.Title })
-	var also []string
-	for i := range busy {
-		busy[i].Title = cmp.Or(busy[i].Title, v.Lang.T("Busy"))
-		if busy[i].Overlaps(event.Interval) {
-			also = append(also, busy[i].Title)
+	for _, g := range event.Guests {
+		switch {
+		case event.Method == "REPLY" && g.Address == event.Sender.Address:
+		case g.Room && len(rooms) < maxGuestsShown:
+			rooms = append(rooms, s.formatResponse(v, g))
+		case len(guests) < maxGuestsShown:
+			guests = append(guests, s.formatResponse(v, g))
+		default:
+			omitted++
 		}
 	}
-	out.SameTime, out.Day = strings.Join(also, ", "), layOutDay(event, busy, v.Now.Location())
+	if people = append(people, guests...); omitted > 0 {
+		people = append(people, v.Lang.Count(omitted, "%d other|%d others"))
+	}
+	out.People, out.Rooms = strings.Join(people, " · "), strings.Join(rooms, " · ")
+	if len(rooms) == 1 && strings.HasPrefix(out.Rooms, out.Place+": ") && !event.Cancelled { // the room is named once
+		out.Place, out.Rooms = out.Rooms, ""
+	}
 	return out
+}
+
+// formatOnBehalf returns a sentence that names who sent a message for whom, or "".
+func (s *Webmail) formatOnBehalf(v *request, m *access.Message, event *schedule.Meeting) string {
+	if event.SentBy == "" {
+		return ""
+	}
+	if _, _, isColleague := s.d.Colleague(event.SentBy); isColleague && !access.IsSystemGenerated(m.Header) {
+		return "" // any sender can claim that
+	}
+	principal := event.Organiser
+	if event.Method == "REPLY" {
+		principal = event.Sender
+	}
+	return v.Lang.T("Sent by %s on behalf of %s.", s.identifyGuest(schedule.Guest{Address: event.SentBy}), s.identifyGuest(principal))
+}
+
+// identifyGuest returns a colleague's name. For anyone else it includes the address, because the sender has chosen the name.
+func (s *Webmail) identifyGuest(g schedule.Guest) string {
+	if name, _, ok := s.d.Colleague(g.Address); ok {
+		return name
+	}
+	if g.Name == "" || strings.EqualFold(g.Name, g.Address) {
+		return g.Address
+	}
+	return g.Name + " (" + g.Address + ")"
+}
+
+// addDay adds the other events of the day and the conflicts among them.
+func (i *invitation) addDay(v *request, busy []freebusy.Busy) {
+	busy = slices.DeleteFunc(busy, func(b freebusy.Busy) bool { return b.Overlaps(i.Interval) && b.Title == i.Title })
+	var conflicts []string
+	for n := range busy {
+		busy[n].Title = cmp.Or(busy[n].Title, v.Lang.T("Busy"))
+		if busy[n].Overlaps(i.Interval) {
+			conflicts = append(conflicts, busy[n].Title)
+		}
+	}
+	i.SameTime, i.Day = strings.Join(conflicts, ", "), layOutDay(v.Lang, &i.Meeting, busy, v.Now.Location())
 }
 
 // short summarizes an invitation for the message list, or returns "".
@@ -151,7 +220,7 @@ func (s *Webmail) short(v *request, m *access.Message) string {
 	start := x.Start.In(meetingZone(v, x))
 	at := v.Lang.Date(start, "Mon 2 Jan")
 	if !x.AllDay {
-		at += start.Format(", 15:04")
+		at += ", " + v.Lang.Time(start)
 	}
 	if x.Place != "" {
 		at += ", " + x.Place
@@ -178,7 +247,10 @@ func (s *Webmail) formatResponse(v *request, g schedule.Guest) string {
 	if len(g.Except) > 0 {
 		response = v.Lang.T("booked, except on %s", formatDates(v, g.Except))
 	}
-	out := cmp.Or(name, g.Name, g.Address) + ": " + response
+	if name = cmp.Or(name, g.Name, g.Address); g.IsOptional && !g.Room {
+		name = v.Lang.T("%s (optional)§guest", name)
+	}
+	out := name + ": " + response
 	if g.Comment != "" {
 		out += " “" + g.Comment + "”"
 	}
@@ -241,9 +313,9 @@ func formatMeetingTime(v *request, m *schedule.Meeting) string {
 	case m.AllDay:
 		return first + " – " + last
 	case first == last:
-		return first + from.Format(", 15:04") + to.Format(" – 15:04")
+		return first + ", " + v.Lang.Time(from) + " – " + v.Lang.Time(to)
 	}
-	return first + from.Format(", 15:04") + " – " + last + to.Format(", 15:04")
+	return first + ", " + v.Lang.Time(from) + " – " + last + ", " + v.Lang.Time(to)
 }
 
 // frequencies has the labels of each FREQ, for an INTERVAL of 1 and for a larger one.
@@ -298,6 +370,9 @@ func (s *Webmail) attend(v *request, d *actionResult, id access.ID, says string)
 	m, err := v.Mail.Message(v.Context(), id)
 	if err != nil {
 		return err
+	}
+	if part, owner := findCopy(m); part != nil {
+		return s.answerCopy(v, d, m, part, owner, says)
 	}
 	x, data := s.meeting(v, m)
 	if says == addEvent || says == removeEvent {

@@ -122,7 +122,8 @@ func TestDayViewLayout(t *testing.T) {
 		{Interval: freebusy.Interval{Start: at(12, 9, 0), End: at(12, 9, 30)}, Title: "Stand-up"},
 		{Interval: freebusy.Interval{Start: at(12, 10, 30), End: at(12, 11, 0)}, Title: "Call"},
 	}
-	d := layOutDay(&schedule.Meeting{Title: "Planning", Interval: freebusy.Interval{Start: at(12, 10, 0), End: at(12, 11, 0)}}, busy, time.UTC)
+	d := layOutDay(i18n.All[0],
+		&schedule.Meeting{Title: "Planning", Interval: freebusy.Interval{Start: at(12, 10, 0), End: at(12, 11, 0)}}, busy, time.UTC)
 	if want := "09:00 Stand-up, 10:00 Planning, 10:30 Call"; d.Words != want || len(d.Hours) != 5 || d.Hours[0].Text != "09:00" {
 		t.Errorf("%s, want %s; hours %v", d.Words, want, d.Hours)
 	}
@@ -132,7 +133,7 @@ func TestDayViewLayout(t *testing.T) {
 	}
 	// One without length at midnight, and one that ends on another day.
 	for _, m := range []freebusy.Interval{{Start: at(12, 0, 0), End: at(12, 0, 0)}, {Start: at(12, 23, 30), End: at(20, 1, 0)}} {
-		d := layOutDay(&schedule.Meeting{Interval: m}, nil, time.UTC)
+		d := layOutDay(i18n.All[0], &schedule.Meeting{Interval: m}, nil, time.UTC)
 		if len(d.Entries) != 1 || !d.Entries[0].This || len(d.Hours) == 0 || d.Entries[0].Y+d.Entries[0].H > d.Height {
 			t.Errorf("%v: %+v", m, d)
 		}

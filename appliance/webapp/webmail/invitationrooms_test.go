@@ -30,8 +30,8 @@ func TestCardNamesDatesWithoutARoomAndAnotherTimeZone(t *testing.T) {
 		v := &request{Request: httptest.NewRequest("GET", "/webmail", nil), Mail: calendarMailbox{m: mail}, Lang: i18n.All[0],
 			Now: at(4, 9, 0).In(zone)}
 		card := s.invitation(v, &mail, &message{})
-		if card.When != want || card.People != "Big room: booked, except on 7 January, 14 January, 21 January, 1 more" {
-			t.Errorf("in %s: %q, %q", zone, card.When, card.People)
+		if card.When != want || card.Rooms != "Big room: booked, except on 7 January, 14 January, 21 January, 1 more" {
+			t.Errorf("in %s: %q, %q", zone, card.When, card.Rooms)
 		}
 	}
 }

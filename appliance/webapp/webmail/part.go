@@ -36,6 +36,7 @@ type UserData interface {
 	ShareFolder(context.Context, apitypes.FolderShare) (apitypes.SharedFolder, error)
 	SaveSentCopy(ctx context.Context, who portal.User, text []byte) error
 	ChangeOwnRules(context.Context, portal.User, apitypes.MailRulesChange) error
+	Delegation
 }
 
 // Features holds the other features that the webmail of a node uses.
@@ -106,6 +107,7 @@ func newDeps(h part.Host, f Features) Deps {
 			report, err := f.SentStatus(ctx, apitypes.DeliveryReportRequest{Login: who.Address, Messages: ms})
 			return report.WithDisplayNames(c.state.OfficeDisplayName), err
 		},
+		Delegation: f.Users,
 		Meeting: func(who portal.User, part []byte) (*schedule.Meeting, error) {
 			return calendars().Meeting(who.Mailbox, part)
 		},

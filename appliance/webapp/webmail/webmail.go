@@ -109,6 +109,8 @@ type Deps struct {
 	// Reply answers it with a PARTSTAT and an optional comment, and returns the previous answer.
 	Meeting func(who portal.User, part []byte) (*schedule.Meeting, error)
 	Reply   func(ctx context.Context, who portal.User, part []byte, answer, comment string) (before string, err error)
+	// Delegation serves the copies of colleagues' invitations. Only tests without such messages may leave it nil.
+	Delegation Delegation
 	// ApplyToCalendar adds or removes the events of a calendar part; see calendars.Store.ApplyMessage.
 	ApplyToCalendar func(ctx context.Context, who portal.User, part []byte) (events int, undo func(context.Context) error, err error)
 	// DeleteFromCalendar is the same for calendars.Store.DeleteMessageEvents.

@@ -137,7 +137,8 @@ func (c *Content) visitAlternatives(p *Part) ([]leaf, error) {
 // isOtherTextFormat reports whether p is a form of the body that is never displayed.
 func isOtherTextFormat(p *Part) bool {
 	return !p.hasName && !p.isDeclared &&
-		slices.Contains([]string{"text/enriched", "text/richtext", "text/watch-html", "text/x-amp-html", "text/markdown"}, p.Type)
+		slices.Contains([]string{"text/enriched", "text/richtext", "text/watch-html", "text/x-amp-html", "text/markdown",
+			"application/x-posthouse-invitation"}, p.Type) // the last is calendars.CopyType
 }
 
 // chooseAlternative returns the index of the last alternative with HTML, or else of the last with
