@@ -32,7 +32,8 @@ func hasAlert(page string) bool {
 
 // TestPartThunderbirdShowsWhatTheBrowserPlanned reads back a series that was split after one date had
 // moved, a weekly call in New York time while only New York has daylight saving time, and a series
-// with guests at two offices whose room is taken on one date. Thunderbird also accepts such a series.
+// with guests at two offices whose room is taken on one date. Thunderbird also accepts such a series,
+// and reads a meeting that a delegate has sent.
 func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
@@ -110,6 +111,9 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	b := browsertest.Start(t)
 	standup.planInBrowser(t, b, u, colleague, neighbor)
 	standup.acceptInBrowser(b, colleague)
+	assistant := delegation{series: standup, owner: colleague, delegate: neighbor, guest: u}
+	assistant.answerInBrowser(t, b)
+	assistant.invite(t, b)
 	b.Open("about:blank") // newDesk changes the network
 	review.inviteByCalDAV(t, colleague, u)
 
@@ -125,4 +129,5 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	review.checkInThunderbird(d, map[string]string{u.Address: "NEEDS-ACTION"})
 	review.acceptInThunderbird(d, colleague, u)
 	review.checkInThunderbird(d, map[string]string{u.Address: "ACCEPTED"})
+	assistant.checkInThunderbird(d)
 }
