@@ -270,7 +270,7 @@ func pauseAfterPoll(began time.Time) {
 	<-time.After(min(max(2*time.Since(began), 20*time.Millisecond), time.Second))
 }
 
-// explain logs each office's status and the first messages in its queue.
+// explain logs each office's status, its mailbox moves and the first messages in its queue.
 func (m *Mesh) explain() {
 	m.tb.Helper()
 	for _, n := range m.State().Nodes {
@@ -278,7 +278,11 @@ func (m *Mesh) explain() {
 		m.tb.Logf("%s: master %q, term %d, %+v %+v %v", n.Name, st.Master, st.Term, st.Health, st.Conditions, err)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		queued, _ := api.Queue.Call(ctx, m.API(n.Name)) // an office that is down was reported above
+		moves, _ := api.OfficeMoves.Call(ctx, m.API(n.Name))
 		cancel()
+		for _, x := range moves[:min(len(moves), 5)] {
+			m.tb.Logf("%s: move: %+v", n.Name, x)
+		}
 		for _, e := range queued[:min(len(queued), 5)] {
 			m.tb.Logf("%s: queued: %+v", n.Name, e)
 		}
