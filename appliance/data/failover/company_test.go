@@ -50,6 +50,7 @@ type office struct {
 	verification         replicas.Verification
 	backups              apitypes.BackupVerification
 	published            []byte
+	hasMissedOutage      bool // all offices still seem connected to it
 }
 
 // withCompany runs f in virtual time. An office whose name starts with "shop" is branch-only.
@@ -230,10 +231,15 @@ func (r refusingCompany) Propose(ctx context.Context, b domain.Body) (_ domain.R
 	return r.Company.Propose(ctx, b)
 }
 
-// electingOffices has no master while the company has no quorum.
+// electingOffices has no master while the company has no quorum, and can be slow to notice an outage.
 type electingOffices struct {
 	part.Offices
 	o *office
+}
+
+func (e electingOffices) IsReachable(id mesh.NodeID) (hasMissedOutage bool) {
+	e.o.with(func() { hasMissedOutage = e.o.hasMissedOutage })
+	return hasMissedOutage || e.Offices.IsReachable(id)
 }
 
 func (e electingOffices) Master() mesh.NodeID {

@@ -3,11 +3,13 @@ package failover
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
@@ -129,7 +131,8 @@ func (s *Service) runPlacement(ctx context.Context) error {
 		if s.Offices.Master() != s.Offices.Self() {
 			continue
 		}
-		s.logPlacementError(ctx, s.updateSettings(ctx, s.obsoleteSettings))
+		returned := s.returnedOffices(ctx)
+		s.logPlacementError(ctx, s.updateSettings(ctx, func() map[string]string { return s.obsoleteSettings(returned) }))
 		s.logPlacementError(ctx, s.updateSettings(ctx, s.obsoleteRisks))
 		if len(s.displaced()) == 0 {
 			nextSurvey, wait = time.Time{}, minRetryInterval
@@ -220,9 +223,29 @@ func placementKeys(state *domain.Machine) (keys []string) {
 	return keys
 }
 
+// returnedOffices returns the offices that are marked as lost but respond. A connection is no proof: the office that
+// performed the failover may have noticed the outage before this one.
+func (s *Service) returnedOffices(ctx context.Context) map[mesh.NodeID]bool {
+	state, returned := s.Company.State(), map[mesh.NodeID]bool{}
+	for _, x := range state.Members() {
+		if replicas.IsLost(state, x.ID) && !s.isDown(x) {
+			returned[x.ID] = x.ID == s.Offices.Self() || s.responds(ctx, x)
+		}
+	}
+	return returned
+}
+
+// responds reports whether another office answers a request, even with an error.
+func (s *Service) responds(ctx context.Context, x *domain.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
+	defer cancel()
+	_, err := api.Status.Call(ctx, s.Offices.APIClient(ctx, x))
+	return err == nil || errors.Is(err, api.ErrUnknownPath) || errors.As(err, new(*apitypes.Error))
+}
+
 // obsoleteSettings returns the changes that remove the placements that no longer apply, and the failover marks of
 // offices that have returned or were removed.
-func (s *Service) obsoleteSettings() map[string]string {
+func (s *Service) obsoleteSettings(returned map[mesh.NodeID]bool) map[string]string {
 	state, obsolete := s.Company.State(), map[string]string{}
 	for _, key := range placementKeys(state) {
 		obsolete[key] = ""
@@ -231,7 +254,7 @@ func (s *Service) obsoleteSettings() map[string]string {
 		needed := map[string]bool{}
 		for _, x := range homes(state) {
 			needed[replicas.PlacementKey(x.ID)] = replicas.PlacementOf(state, x.ID).Office != 0
-			needed[replicas.LostKey(x.ID)] = x.Member() && s.isDown(x)
+			needed[replicas.LostKey(x.ID)] = x.Member() && !returned[x.ID]
 		}
 		for _, x := range state.Nodes() { // a replacement inherits an administrator's choice
 			if x.Revoked && state.CurrentOffice(x.ID) == x.ID && replicas.PlacementOf(state, x.ID).IsChosen {

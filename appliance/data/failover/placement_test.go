@@ -79,6 +79,19 @@ func TestPlacementChangesOnlyForAReason(t *testing.T) {
 	}
 }
 
+func TestAnOfficeStaysLostIfTheMasterNoticesTheOutageLate(t *testing.T) {
+	withCompany(t, "hq plzen praha", func(c *company) {
+		c.turnOn()
+		c.with(func() { c.at("hq").hasMissedOutage = true })
+		c.setOff("plzen", true)
+		_, err := c.at("praha").failOver(c.ctx, apitypes.FailoverRequest{Office: "plzen"})
+		c.must(err)
+		if time.Sleep(2 * placementInterval); !replicas.IsLost(c.state, 2) {
+			t.Error("the office counts as having returned")
+		}
+	})
+}
+
 func TestPlacementWaitsForRoom(t *testing.T) {
 	withCompany(t, "hq plzen", func(c *company) {
 		c.with(func() { c.at("hq").mailBytes, c.at("plzen").freeBytes = 100<<20, 346<<20 })
