@@ -7,6 +7,7 @@ import (
 	"context"
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -64,6 +65,8 @@ type tab struct {
 	allowed    []string
 	dialogs    []string
 	fileChoice chan cdp.BackendNodeID
+	mainFrame  cdp.FrameID
+	isLoading  bool // the main frame has begun a navigation and not finished it
 }
 
 // Start starts Chromium with a desktop viewport in the time zone of Prague. It accepts any
@@ -150,6 +153,16 @@ func (t *tab) handleEvent(event any) {
 		t.dialogs = append(t.dialogs, string(e.Type)+": "+e.Message)
 		// A listener must not block. If the call fails, the step that waits for the page fails too.
 		go chromedp.Call(t.ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: true, PromptText: e.DefaultPrompt})
+	case *page.EventFrameNavigated:
+		if e.Frame.ParentID == "" {
+			t.mainFrame = e.Frame.ID
+		}
+	case *page.EventFrameRequestedNavigation:
+		t.isLoading = t.isLoading || e.FrameID == t.mainFrame && e.Disposition == page.ClientNavigationDispositionCurrentTab
+	case *page.EventFrameStartedLoading:
+		t.isLoading = t.isLoading || e.FrameID == t.mainFrame
+	case *page.EventFrameStoppedLoading:
+		t.isLoading = t.isLoading && e.FrameID != t.mainFrame
 	case *page.EventFileChooserOpened:
 		select {
 		case t.fileChoice <- e.BackendNodeID:
@@ -227,12 +240,28 @@ func (b *Browser) Open(url string) {
 		b.webDriver("Navigate", object{"url": url})
 		return
 	}
+	b.awaitNavigation()
 	run(b, "open "+url, chromedp.Navigate(url))
+}
+
+// awaitNavigation lets a navigation that the page has begun, such as a form's, finish. If another one overlaps it, Chromium
+// aborts either, and chromedp can wait for the wrong one. A page that never finishes loading is left after a while.
+func (b *Browser) awaitNavigation() {
+	_, _ = evaluate[bool](b, "true") // the page's earlier events arrive before the result, or before the error if it is unloading
+	_ = poll(timeout/6, func() error {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if b.isLoading {
+			return errors.New("still loading")
+		}
+		return nil
+	})
 }
 
 // Reload reloads the page and waits for the load event.
 func (b *Browser) Reload() {
 	b.t.Helper()
+	b.awaitNavigation()
 	run(b, "reload", chromedp.Reload())
 }
 

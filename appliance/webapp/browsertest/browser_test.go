@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // serve returns the URL of a page with the given body.
@@ -33,6 +35,25 @@ func (r *recorder) Errorf(format string, args ...any) { r.Error(fmt.Sprintf(form
 
 func TestPartBrowser(t *testing.T) {
 	browser := Start(t)
+
+	t.Run("Open lets a form's navigation finish", func(t *testing.T) {
+		var isSaved atomic.Bool
+		slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			select {
+			case <-time.After(300 * time.Millisecond):
+				isSaved.Store(true)
+			case <-r.Context().Done():
+			}
+		}))
+		defer slow.Close()
+		b := browser.For(t)
+		b.Open(serve(t, `<form action="`+slow.URL+`"><button>Save</button></form>`))
+		b.Click("button")
+		b.Open(serve(t, "<h1>Next</h1>"))
+		if b.WaitText("h1", "Next"); !isSaved.Load() {
+			t.Error("the form's request was aborted")
+		}
+	})
 
 	t.Run("input is real", func(t *testing.T) {
 		b := browser.For(t)
