@@ -177,7 +177,7 @@ func (p *pacer) admit(now time.Time, n int) (admitted int, _ time.Duration) {
 		return 0, max(poll, now.Sub(p.flights[0].at)/16)
 	}
 	if p.isDraining {
-		return 0, p.uplink.pausedUntil().Sub(now)
+		return 0, min(poll, p.uplink.pausedUntil().Sub(now))
 	}
 	if p.next.Before(now) || hasDrained {
 		p.next = now
@@ -263,6 +263,11 @@ func (p *pacer) renewBaseline(now time.Time, st quic.ConnectionStats) (hasDraine
 		hasQueue := st.LatestRTT-min(st.MinRTT, p.base) > p.delay/2
 		p.isDraining = p.isDraining || isBusy && hasQueue && p.uplink.joinPause(start, now, pause)
 		isDue = isDue || p.yields && !p.isDraining
+	}
+	// Another loss extends the pause, or its retransmission would be queued when the baseline is measured.
+	if p.isDraining && st.PacketsLost != p.lost && now.Sub(p.periodStart) < period/2 {
+		p.lost = st.PacketsLost
+		p.uplink.joinPause(p.periodStart, now, st.LatestRTT*5/4)
 	}
 	if p.isDraining && isEmpty {
 		late := now.Sub(p.uplink.pausedUntil())

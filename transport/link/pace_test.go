@@ -74,6 +74,21 @@ func TestACopyGrowsWhenItsWholeWindowReturnsAtOnce(t *testing.T) {
 	}
 }
 
+func TestALossDuringThePauseExtendsIt(t *testing.T) {
+	st := quic.ConnectionStats{LatestRTT: 400 * time.Millisecond, MinRTT: 30 * time.Millisecond}
+	p := newPacer(Bulk.priority(), func() quic.ConnectionStats { return st }, new(uplink), st.MinRTT, 0)
+	start := time.Now().Truncate(p.period)
+	p.heldAt, p.sentAt = start, start
+	sendsAt := func(d time.Duration) bool { n, _ := p.admit(start.Add(d), packet); return n > 0 }
+	if sendsAt(0) {
+		t.Fatal("a busy connection with a queue does not pause")
+	}
+	st.PacketsLost++
+	if sendsAt(400*time.Millisecond) || sendsAt(800*time.Millisecond) || !sendsAt(900*time.Millisecond) {
+		t.Error("the pause does not end a little over a round trip after the loss")
+	}
+}
+
 func bulkBeside(t *testing.T, rate float64, size int, share, later float64, most time.Duration) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
