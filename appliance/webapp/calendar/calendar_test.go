@@ -215,9 +215,12 @@ var (
 )
 
 // form returns what a browser sends of the page's form, as it stands there.
-func form(page string) url.Values {
+func form(page string) url.Values { return formAt(page, `id="event"`) }
+
+// formAt is like form for the form whose tag has the given attribute.
+func formAt(page, attribute string) url.Values {
 	f := url.Values{}
-	_, page, _ = strings.Cut(page, `id="event"`)
+	_, page, _ = strings.Cut(page, attribute)
 	page, _, _ = strings.Cut(page, "</form>")
 	for _, m := range choose.FindAllStringSubmatch(page, -1) {
 		for _, x := range field.FindAllStringSubmatch(m[0], -1) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"posthouse/mailstore/calendars"
 )
 
 const (
@@ -20,6 +22,37 @@ func wantTexts(t *testing.T, page string, wanted []string, unwanted ...string) {
 	for _, text := range slices.Concat(wanted, unwanted) {
 		if has := strings.Contains(page, text); has != slices.Contains(wanted, text) {
 			t.Errorf("the page contains %q: %v", text, has)
+		}
+	}
+}
+
+func TestInputSurvivesAChangeElsewhere(t *testing.T) {
+	const task = "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VTODO\r\nUID:a\r\nSUMMARY:Review\r\nEND:VTODO\r\nEND:VCALENDAR\r\n"
+	for _, tc := range []struct{ path, in, form, data string }{
+		{"/event", calendars.DefaultCalendar, `id="event"`, calendarOf("a", weeklyEvent)},
+		{"/task", calendars.DefaultTasks, `action="/calendar/task"`, task},
+	} {
+		o, path, data := newOffice(t), tc.path, tc.data
+		address := Path + path + "?name=a.ics&in=" + tc.in
+		o.putObject("a.ics", data)
+		f := formAt(o.get(address), tc.form)
+		o.putObject("a.ics", strings.Replace(data, "Review", "Theirs", 1))
+		for name, value := range map[string]string{"title": "Mine", "note": "Long text", "scope": "all", "do": "save"} {
+			f.Set(name, value)
+		}
+		code, page, _ := o.send(Path+path, f)
+		again := formAt(page, tc.form)
+		if code != http.StatusConflict || again.Get("title") != "Mine" || again.Get("note") != "Long text" {
+			t.Fatalf("%s: status %d, form %v", path, code, again)
+		}
+		wantTexts(t, page, []string{"was changed while you were editing it"})
+		if title := formAt(o.get(address), tc.form).Get("title"); title != "Theirs" {
+			t.Errorf("%s: before the user has confirmed, the title is %q", path, title)
+		}
+		again.Set("do", "save")
+		o.post(Path+path, again)
+		if saved := formAt(o.get(address), tc.form); saved.Get("title") != "Mine" || saved.Get("note") != "Long text" {
+			t.Errorf("%s: saved as %v", path, saved)
 		}
 	}
 }

@@ -26,14 +26,9 @@ func (s *Pages) save(v *visit) error {
 	p.AtReminders = action == "add-reminder" || action == "remove-reminder"
 	// A guest's reminders do not depend on what the organizer has changed, so they apply to the current version.
 	isPersonal := p.CanRemind && (action == "reminders" || p.AtReminders)
-	if p.Name != "" && v.Form.Get("tag") != p.Tag && !isPersonal {
-		if !p.CanRemind {
-			return &refusal{http.StatusConflict, i18n.Text("This event has changed since you opened it. Open it again.")}
-		}
-		p.Error = v.Lang.T("This event has changed since you opened it. Review the details below and try again.")
-		return s.invitationAgain(v, http.StatusConflict, p)
-	}
 	switch suit(v, action, value); {
+	case p.Name != "" && v.Form.Get("tag") != p.Tag && !isPersonal:
+		return s.reportConflict(v, p, action)
 	case action == "yes" || action == "maybe" || action == "no":
 		d, err = s.answer(v, p, action)
 	case action == "reminders":
@@ -53,6 +48,20 @@ func (s *Pages) save(v *visit) error {
 		s.did(v, d, p.Start.In(v.zone()))
 	}
 	return err
+}
+
+// reportConflict responds to a form that showed an older version of the event. It keeps what the user has entered.
+func (s *Pages) reportConflict(v *visit, p *eventPage, action string) error {
+	switch {
+	case p.CanRemind:
+		p.Error = v.Lang.T("This event has changed since you opened it. Review the details below and try again.")
+		return s.invitationAgain(v, http.StatusConflict, p)
+	case !p.May || !v.Form.Has("title") || action == "delete" || action == "sure":
+		return &refusal{http.StatusConflict, i18n.Text("This event has changed since you opened it. Open it again.")}
+	}
+	s.typed(v, p)
+	p.Error = v.Lang.T("This event was changed while you were editing it. Your version is shown below. Saving it replaces the other change.")
+	return s.form(v, http.StatusConflict, p)
 }
 
 // invitationAgain shows the current version of an invitation with what the guest has entered.

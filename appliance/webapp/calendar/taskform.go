@@ -37,7 +37,10 @@ type taskPage struct {
 	object object
 }
 
-const changedTask = i18n.Text("This task has changed since you opened it. Open it again.")
+const (
+	changedTask = i18n.Text("This task has changed since you opened it. Open it again.")
+	editedTask  = i18n.Text("This task was changed while you were editing it. Your version is shown below. Saving it replaces the other change.")
+)
 
 // priorities are those of the form.
 var priorities = []struct {
@@ -132,7 +135,9 @@ func (s *Pages) changeTask(v *visit) error {
 		default:
 			wrong := ""
 			if d, wrong, err = s.saveTask(v, p); wrong != "" {
-				p.Error = v.Lang.T(wrong)
+				if p.Error = v.Lang.T(wrong); wrong == editedTask {
+					return s.taskForm(v, http.StatusConflict, p)
+				}
 				return s.taskForm(v, http.StatusUnprocessableEntity, p)
 			}
 		}
@@ -221,9 +226,6 @@ func (x *taskLine) Seen() string {
 // saveTask stores the user's changes. wrong tells the user what to correct.
 func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err error) {
 	f := v.Form
-	if f.Get("tag") != p.Tag {
-		return nil, "", &refusal{http.StatusConflict, changedTask}
-	}
 	is := p.todo.task
 	is.Title, is.Note = editedText(f.Get("title"), is.Title), editedText(f.Get("note"), is.Note)
 	if n, err := strconv.Atoi(f.Get("priority")); err == nil && n >= 0 && n <= 9 && n != p.Level {
@@ -243,6 +245,8 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 		is.Due = editedTime(day, at, p.Due)
 	}
 	switch {
+	case f.Get("tag") != p.Tag:
+		wrong = editedTask
 	case wrong != "":
 	case is.Title == "":
 		wrong = i18n.Text("Enter a task name.")

@@ -134,7 +134,7 @@ func TestATaskIsTypedDoneTakenBackChangedAndDeleted(t *testing.T) {
 		if said := save(422, "title", " "); said != "Enter a task name." {
 			t.Error(said)
 		}
-		if said := save(409, "tag", "old"); said != "This task has changed since you opened it. Open it again." {
+		if said := save(409, "tag", "old"); said != editedTask {
 			t.Error(said)
 		}
 		save(303)
