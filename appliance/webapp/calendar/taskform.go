@@ -39,7 +39,8 @@ type taskPage struct {
 
 const (
 	changedTask = i18n.Text("This task has changed since you opened it. Open it again.")
-	editedTask  = i18n.Text("This task was changed while you were editing it. Your version is shown below. Saving it replaces the other change.")
+	editedTask  = i18n.Text("This task was changed while you were editing it. Your version is shown below. " +
+		"Saving it replaces the other change.")
 )
 
 // priorities are those of the form.
