@@ -6,6 +6,7 @@ import (
 	"mime"
 	"mime/multipart"
 	"net/mail"
+	"strings"
 	"testing"
 )
 
@@ -26,6 +27,14 @@ func TestMessagesNeverChange(t *testing.T) {
 		if got := digest(all); got != tc.want {
 			t.Errorf("%d messages of %d bytes have the digest %s, want %s", tc.count, tc.sizeBytes, got, tc.want)
 		}
+	}
+}
+
+func TestProseNeverChanges(t *testing.T) {
+	const want = "c01fa813de68e328336aa811a2b41eef"
+	text := strings.Join(newProse(1).paragraphs, "\n")
+	if got := digest([]byte(text)); got != want {
+		t.Errorf("the backlog's text has the digest %s, want %s", got, want)
 	}
 }
 

@@ -3,18 +3,16 @@ package main
 import (
 	"bytes"
 	"compress/flate"
+	"compress/gzip"
+	_ "embed"
 	"fmt"
 	"html"
-	"io/fs"
+	"io"
 	"mime/quotedprintable"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
-
-	"posthouse/docs"
 )
 
 const (
@@ -22,7 +20,13 @@ const (
 	proseBytes      = 15_000 // on average
 )
 
-// prose makes messages of English text with an HTML alternative. Each is a different choice of paragraphs from the manual, none
+// proseGzip holds paragraphs from the manual of release 1.3, one per line. Other text would change the backlog's size on the wire, and
+// so its figure.
+//
+//go:embed prose.txt.gz
+var proseGzip []byte
+
+// prose makes messages of English text with an HTML alternative. Each is a different choice of paragraphs from proseGzip, none
 // of them twice, so a message compresses no better than a real one. It is not safe for concurrent use.
 type prose struct {
 	*generator
@@ -30,20 +34,9 @@ type prose struct {
 }
 
 func newProse(seed uint64) *prose {
-	p := &prose{generator: newGenerator(seed)}
-	isText, markup := regexp.MustCompile(`^[A-Z][^|]{120,}\.$`), regexp.MustCompile("[`*[]|\\]\\([^)]*\\)")
-	pages, _ := fs.Glob(docs.Files, "*.md")
-	for _, name := range pages {
-		page, _ := docs.Files.ReadFile(name) // embedded files cannot fail
-		for paragraph := range strings.SplitSeq(string(page), "\n\n") {
-			if name != "commands.md" && isText.MatchString(paragraph) { // the generated reference repeats itself
-				p.paragraphs = append(p.paragraphs, strings.Join(strings.Fields(markup.ReplaceAllString(paragraph, "")), " "))
-			}
-		}
-	}
-	slices.Sort(p.paragraphs)
-	p.paragraphs = slices.Compact(p.paragraphs)
-	return p
+	reader, _ := gzip.NewReader(bytes.NewReader(proseGzip)) // neither call can fail: a test checks the embedded file
+	text, _ := io.ReadAll(reader)
+	return &prose{generator: newGenerator(seed), paragraphs: strings.Split(string(text), "\n")}
 }
 
 // message returns a message of a third to five thirds of the size in spec. Lines may start with a dot.
