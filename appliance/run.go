@@ -42,6 +42,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if startErr == nil {
 		startErr = n.switchover.Switchover.Open() // before the former company's sessions are restored
 	}
+	if startErr == nil {
+		startErr = chooseIdentity(n)
+	}
 	if err := n.certs.Open(); err != nil {
 		return err
 	}
@@ -172,8 +175,8 @@ func (n *Node) reportStartFailure(ctx context.Context, err error) error {
 }
 
 // RestartError is returned by Run when the process should run a new Node. This happens when the
-// node is rejoining the mesh after being revoked, was given a new host name, or was restored from a
-// backup. Pass the error to the new Node's Resume method.
+// node is rejoining the mesh after being revoked, needs a new key, was given a new host name, or was
+// restored from a backup. Pass the error to the new Node's Resume method.
 type RestartError struct {
 	intent join.Intent
 	access *setup.Access // lets the setup in the browser continue
@@ -186,6 +189,9 @@ func (*RestartError) Error() string { return "Posthouse is restarting" }
 // that the previous Node's Run returned. Call Resume before Run.
 func (n *Node) Resume(r *RestartError) {
 	n.cluster.Members.Resumed = r.intent
+	if r.intent.Target != "" {
+		n.cluster.Peers.SetPhase(mesh.Joining) // posthouse join would take a fresh node for the end of the join
+	}
 	if r.access != nil {
 		n.setup.Access.Inherit(r.access)
 	}

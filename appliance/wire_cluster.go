@@ -77,9 +77,24 @@ func meshPart(n *Node) Part {
 			n.space.Notices.PeerUp(id)
 		},
 		IsArriving: n.switchover.IsArriving,
-		Restart:    func(in join.Intent) { n.life.Running.Fail(&RestartError{intent: in}) },
+		Restart: func(in join.Intent) {
+			restart := &RestartError{intent: in}
+			if n.record.Get().IsKeyTaken { // the setup page may be following the join
+				restart.access = n.setup.Access
+			}
+			n.life.Running.Fail(restart)
+		},
 	})
 	return n.cluster.Members.Part()
+}
+
+// chooseIdentity keeps a machine that was made from a VM template from using the template's keys.
+func chooseIdentity(n *Node) error {
+	isNew, err := n.cluster.ChooseIdentity()
+	if err != nil || !isNew {
+		return err
+	}
+	return n.certs.DiscardRSAKey()
 }
 
 // firstSettings implements membership.Deps.FirstSettings.
@@ -108,8 +123,7 @@ func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string
 	if err := running.run(n, g, early); err != nil {
 		return err
 	}
-	n.cluster.ResumeJoin()
-	return nil
+	return n.cluster.ResumeJoin()
 }
 
 // arriveInCompany waits until the other company has created this office's users, and then requests a normal start.

@@ -62,6 +62,9 @@ func (c *Manager) ShowWithRSA(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return c.rsa.pair, nil
 }
 
+// DiscardRSAKey deletes the stored RSA certificate and its key, which renewals would keep. Call it before Open.
+func (c *Manager) DiscardRSAKey() error { return c.h.Env.Files.Remove(c.path(rsaFile)) }
+
 // renewRSA loads the RSA certificate, and replaces it if it is missing or due. The key stays the same. If the company
 // CA does not sign, a valid certificate stays, and a self-signed one replaces any other.
 func (c *Manager) renewRSA(ctx context.Context) (err error) {

@@ -40,6 +40,9 @@ func (f *Failure) Error() string {
 // Unwrap returns the underlying error, which may be nil.
 func (f *Failure) Unwrap() error { return f.Cause }
 
+// CodeKeyTaken is the Failure code for a key that belongs to a member with another name.
+const CodeKeyTaken = "join.key-taken"
+
 // failures maps the codes that a Server returns to the next step, and to whether a retry is pointless.
 var failures = map[string]struct {
 	next  string

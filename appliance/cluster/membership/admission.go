@@ -79,6 +79,9 @@ func (ms *Members) newJoinServer() *join.Server {
 		},
 		Admit: func(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID, actor string) join.Verdict {
 			v := ms.admit(ctx, key, q, from, token, actor)
+			if refusal := checkKeyOwner(cl.state, key, q.Name); refusal != nil { // a copy of the node was admitted meanwhile
+				return *refusal
+			}
 			if x, ok := cl.state.Node(v.Node); ok && q.DisplayName != "" && cl.state.OfficeDisplayName(x.Name) == x.Name {
 				if err := ms.setDisplayName(ctx, x.Name, q.DisplayName); err != nil {
 					cl.logger("join").Info("could not set the display name requested by a new office", "name", x.Name, "err", err)
@@ -118,6 +121,9 @@ func (ms *Members) NeedsCandidates() bool { return len(ms.cl.candidates()) < eno
 // admit proposes the admission of a joining node, or a join request if it needs approval.
 func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID,
 	actor string) join.Verdict {
+	if refusal := checkKeyOwner(ms.cl.state, key, q.Name); refusal != nil {
+		return *refusal
+	}
 	addrs := q.Addresses
 	if len(addrs) == 0 {
 		addrs = []string{meshAddress(from)}

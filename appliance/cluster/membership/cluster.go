@@ -27,8 +27,8 @@ import (
 	"posthouse/transport/link/tunnel"
 )
 
-// Cluster is this node's membership in the mesh. The node calls, in this order: New, Connect, Record.Open, LoadKey,
-// OpenLink, NewPublisher, Start and ResumeJoin. From then on it is safe for concurrent use.
+// Cluster is this node's membership in the mesh. The node calls, in this order: New, Connect, Record.Open,
+// ChooseIdentity, LoadKey, OpenLink, NewPublisher, Start and ResumeJoin. From then on it is safe for concurrent use.
 type Cluster struct {
 	part.Host
 	Record *record.File
@@ -47,6 +47,7 @@ type Cluster struct {
 	state   *domain.Machine
 	version string
 	changes changeGate
+	renewal renewal
 }
 
 // New returns a Cluster for a node that runs the given software version. h.Log must not name a feature, because the

@@ -17,15 +17,21 @@ type guardedState struct {
 }
 
 // Prepare implements election.Machine. It dates a command by the trusted time if the wall clock would purge a user sooner.
+// It also refuses a member's key under another name, which an older office may have passed on.
 func (s guardedState) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
+	c, err := domain.Decode(command)
+	if err != nil {
+		return nil, err
+	}
+	if b, ok := c.Body.(*domain.AdmitNode); ok {
+		if refusal := checkKeyOwner(s.Machine, b.Key, b.Name); refusal != nil {
+			return nil, domain.Result{Code: domain.Conflict, Text: refusal.Text}.Err()
+		}
+	}
 	trusted := s.trustedNow()
 	if now.Sub(trusted) < time.Minute ||
 		!slices.ContainsFunc(s.DeletedUsers(domain.TimeOf(trusted)), func(u *domain.User) bool { return !u.Restorable(domain.TimeOf(now)) }) {
 		return s.Machine.Prepare(command, from, now)
-	}
-	c, err := domain.Decode(command)
-	if err != nil {
-		return nil, err
 	}
 	switch c.Body.(type) {
 	case *domain.CreateUser:

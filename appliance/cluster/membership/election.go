@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -45,7 +44,7 @@ func (el *Elections) run(ctx context.Context) error {
 	if !await(ctx, el.admitted) {
 		return nil
 	}
-	storage, err := cl.Env.OpenElection(filepath.Join(cl.Config.DataDir, "election"))
+	storage, err := cl.Env.OpenElection(cl.electionDir())
 	if err != nil {
 		return fmt.Errorf("open election storage: %w", err)
 	}

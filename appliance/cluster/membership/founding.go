@@ -146,6 +146,9 @@ func (ms *Members) checkFounding(found *domain.Found) error {
 // voter and returns the new mesh's lineage, which may be left from an interrupted Init.
 func (ms *Members) BootstrapElection(ctx context.Context) (mesh.ID, error) {
 	cl := ms.cl
+	if err := cl.saveIdentity(); err != nil {
+		return mesh.ID{}, err
+	}
 	ms.clearJoinAlerts("")
 	cl.Elections.becomeMember()
 	if !waitFor(ctx, &cl.Lifecycle.Changes, func() bool { return cl.Elections.Election() != nil }) {

@@ -48,6 +48,9 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 				NextStep: "Ask an administrator to create a new token: posthouse token add."}
 		}
 	}
+	if err := cl.saveIdentity(); err != nil {
+		return err
+	}
 	kept := in
 	kept.Password = ""
 	if in.Admin != "" {
@@ -167,6 +170,9 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	j := ms.NewJoiner(in)
 	j.OnProgress, j.NeedsMerge = ms.ReportProgress, cl.d.IsArriving()
 	j.OnFailure = func(f *join.Failure) {
+		if f.Code == join.CodeKeyTaken && ms.replaceTakenKey(in) {
+			return
+		}
 		cl.Alerts.Set(alerts.Criticalf(f.Code, "join", "This office has not joined yet: %s", f.Text).WithNext("%s", f.NextStep))
 		ms.ReportProgress(f.Error())
 		ms.clearJoinAlerts(f.Code)

@@ -15,6 +15,8 @@ import (
 // KeyFile returns the path of the node's private key.
 func (cl *Cluster) KeyFile() string { return filepath.Join(cl.Config.DataDir, "node.key") }
 
+func (cl *Cluster) electionDir() string { return filepath.Join(cl.Config.DataDir, "election") }
+
 // LoadKey counts this start and loads or creates the node's key. A revoked node that is joining again gets a new key
 // and discards its domain state, but keeps its ID and its mail. Each step that writes to the disk is passed to retry,
 // and can be repeated after an error or a crash.
@@ -35,6 +37,7 @@ func (cl *Cluster) LoadKey(retry func(step func() error) error) error {
 	}); err != nil {
 		return err
 	}
+	cl.Key = cmp.Or(cl.renewal.key, cl.Key)
 	cl.state.SetKeyring(cl.Keyring())
 	if created && cl.Record.Get().Member {
 		return errors.New("this office has already joined a company, but its key is missing: restore node.key from a backup, or have an " +
@@ -60,7 +63,7 @@ func (cl *Cluster) forgetMesh() error {
 
 // ResetElection deletes the stored Raft log and domain state. It must be called before Start.
 func (cl *Cluster) ResetElection() error {
-	storage, err := cl.Env.OpenElection(filepath.Join(cl.Config.DataDir, "election"))
+	storage, err := cl.Env.OpenElection(cl.electionDir())
 	if err != nil {
 		return fmt.Errorf("open election storage: %w", err)
 	}

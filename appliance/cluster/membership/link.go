@@ -102,7 +102,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 
 // ResumeJoin continues the join that was in progress at the last stop, or starts the one in the configuration file.
 // It does nothing at a member. Call it after Start, once the node's services are registered.
-func (cl *Cluster) ResumeJoin() {
+func (cl *Cluster) ResumeJoin() error {
 	rec := cl.Record.Get()
 	in := rec.Intent
 	if in.Target == "" {
@@ -112,8 +112,13 @@ func (cl *Cluster) ResumeJoin() {
 	if cl.Members.Resumed.Target != "" {
 		in = cl.Members.Resumed
 	}
-	if !rec.Member && in.Target != "" {
-		cl.Peers.SetPhase(mesh.Joining)
-		cl.Members.StartJoin(in)
+	if rec.Member || in.Target == "" {
+		return nil
 	}
+	if err := cl.saveIdentity(); err != nil {
+		return err
+	}
+	cl.Peers.SetPhase(mesh.Joining)
+	cl.Members.StartJoin(in)
+	return nil
 }

@@ -72,6 +72,11 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 	cl := ms.cl
 	ms.ClearProgress()
 	j := ms.NewJoiner(join.Intent{BranchOnly: in.BranchOnly})
+	if self, ok := cl.state.Node(cl.id()); ok {
+		q := j.NewRequest()
+		q.Name = self.Name // the configured name may have changed, and the key is refused under any other
+		j.NewRequest = func() join.Request { return q }
+	}
 	j.OnProgress = ms.ReportProgress
 	j.IsKnownKey = func(key mesh.KeyHash) bool {
 		x, ok := cl.state.NodeByKey(key)

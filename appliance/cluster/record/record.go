@@ -25,10 +25,15 @@ import (
 // Record is the content of node.json.
 type Record struct {
 	Version   int         `json:"version"` // format version, currently 1
-	Node      mesh.NodeID `json:"node"`    // this node's ID, chosen at first start
+	Node      mesh.NodeID `json:"node"`    // this node's ID; see IsKeyUsed
 	BootCount uint64      `json:"boots"`   // number of starts so far
 	Member    bool        `json:"member"`  // the node has been admitted to a mesh
 	Intent    join.Intent `json:"intent,omitzero"`
+	// IsKeyUsed is set before the node first requests to join or founds a company. Until then, the stored ID and key may
+	// be those of a VM template, and the node does not use them.
+	IsKeyUsed bool `json:"key_used,omitempty"`
+	// IsKeyTaken is set when the company has refused the key because it belongs to another office.
+	IsKeyTaken bool `json:"key_taken,omitempty"`
 	// Rejoining is set when a revoked node joins again. At its next start, the node creates a new
 	// key and discards its copy of the replicated company configuration.
 	Rejoining bool `json:"rejoins,omitempty"`
@@ -64,7 +69,7 @@ type File struct {
 	files environment.Files
 	name  string
 
-	// NodeID is Record.Node as of Open.
+	// NodeID is Record.Node as of Open, or the result of ChooseNodeID.
 	NodeID mesh.NodeID
 	// Boot is the number of this start, which CountStart sets.
 	Boot uint64
@@ -88,12 +93,8 @@ func (f *File) Open(random io.Reader) error {
 		if _, err := f.files.Read(filepath.Join(filepath.Dir(f.name), "node.key")); err == nil {
 			return fmt.Errorf("%s, which identifies this office, is missing: restore it from a backup", f.name)
 		}
-		var id [8]byte
-		for rec.Node == 0 {
-			if _, err := io.ReadFull(random, id[:]); err != nil {
-				return fmt.Errorf("generate node ID: %w", err)
-			}
-			rec.Node = mesh.NodeID(binary.BigEndian.Uint64(id[:]))
+		if rec.Node, err = newNodeID(random); err != nil {
+			return err
 		}
 		rec.Version = 1
 	case err != nil:
@@ -120,6 +121,24 @@ func (f *File) Open(random io.Reader) error {
 	defer f.mu.Unlock()
 	f.rec, f.NodeID = rec, rec.Node
 	return nil
+}
+
+// ChooseNodeID sets NodeID to a random ID, without storing it. It must be called before NodeID is first read.
+func (f *File) ChooseNodeID(random io.Reader) (err error) {
+	f.NodeID, err = newNodeID(random)
+	return err
+}
+
+func newNodeID(random io.Reader) (mesh.NodeID, error) {
+	var b [8]byte
+	for {
+		if _, err := io.ReadFull(random, b[:]); err != nil {
+			return 0, fmt.Errorf("generate node ID: %w", err)
+		}
+		if id := mesh.NodeID(binary.BigEndian.Uint64(b[:])); id != 0 {
+			return id, nil
+		}
+	}
 }
 
 // CountStart durably increments the number of starts.
