@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/admin/setup"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/kv"
@@ -165,6 +166,7 @@ func (n *Node) reportStartFailure(ctx context.Context, err error) error {
 	if errors.Is(err, kv.ErrLocked) || errors.Is(err, syscall.EWOULDBLOCK) {
 		return err
 	}
+	err = dataowner.AddRemedy(err, n.cfg.DataDir)
 	n.log.Error("the node cannot start", "err", err)
 	n.alerts.Set(alerts.Condition{Name: alerts.CannotStart, Severity: alerts.SeverityCritical,
 		Text:     apitypes.FormatSentence("Posthouse cannot start at this office: " + err.Error()),

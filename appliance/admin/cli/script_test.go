@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -39,6 +40,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 dir,
 		RequireExplicitExec: true,
+		Condition:           checkCondition,
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "configure": configure, "await": await, "capture": capture, "on": on, "send": send, "submit": submit,
 			"accounted": accounted, "until": until, "as": as, "asks": asks, "interact": interact, "press": press, "judge": judge,
@@ -57,6 +59,15 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 			return reserveNetwork(e)
 		},
 	})
+}
+
+// checkCondition implements [root]: the process is root, and can change the capabilities of all its threads.
+func checkCondition(name string) (bool, error) {
+	if name != "root" {
+		return false, fmt.Errorf("unknown condition %q", name)
+	}
+	_, _, errno := syscall.AllThreadsSyscall(syscall.SYS_GETPID, 0, 0, 0)
+	return os.Geteuid() == 0 && errno == 0, nil
 }
 
 // exits CODE posthouse ARGS... runs a command, checks its exit code, and waits until all

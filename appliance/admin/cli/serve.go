@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/offline"
@@ -30,7 +31,8 @@ func (a *app) serveOn(machine func(dnsServer string, logger *slog.Logger) enviro
 		Long: `Runs the server until it receives SIGTERM. The server then refuses new sessions, gives
 active sessions 20 seconds to finish, transfers the master role if this office is the master,
 and exits within 10 more seconds unless its disk is slow.
-Events are logged to standard error as JSON, one per line.`,
+Events are logged to standard error as JSON, one per line. If root starts the server, it
+runs as the owner of the data directory.`,
 		Args: usage(cobra.NoArgs),
 		Example: `  posthouse serve
   posthouse serve --config /etc/posthouse/posthouse.toml
@@ -47,9 +49,6 @@ Events are logged to standard error as JSON, one per line.`,
 			out := newLines(a.Err)
 			defer out.Flush()
 			logger := slog.New(prompt{slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level}), out})
-			if err := os.MkdirAll(filepath.Dir(cfg.ControlSocket), 0o755); err != nil {
-				return &ExitError{exCantCreate, fmt.Errorf("create control socket directory: %w", err)}
-			}
 			// A socket left by a killed node blocks the next start. One that responds belongs to a running node and must stay.
 			if answers(c.Context(), cfg.ControlSocket) {
 				return &ExitError{exConflict,
@@ -62,6 +61,9 @@ Events are logged to standard error as JSON, one per line.`,
 					return &ExitError{exCantCreate, fmt.Errorf("remove stale socket: %w", err)}
 				}
 			}
+			if err := dataowner.Become(cfg.DataDir, filepath.Dir(cfg.ControlSocket)); err != nil {
+				return &ExitError{exCantCreate, err}
+			}
 			ctx, cancel := context.WithCancel(c.Context())
 			var wg sync.WaitGroup
 			wg.Go(func() { tidy(ctx) })
@@ -71,7 +73,7 @@ Events are logged to standard error as JSON, one per line.`,
 			var again *appliance.RestartError
 			for {
 				if err := backup.Install(cfg.DataDir); err != nil {
-					return fmt.Errorf("install restored data: %w", err)
+					return fmt.Errorf("install restored data: %w", dataowner.AddRemedy(err, cfg.DataDir))
 				}
 				env := machine(cfg.Resolver, logger)
 				n, err := appliance.New(appliance.ApplySavedHost(cfg, env), env, a.version)
@@ -82,7 +84,7 @@ Events are logged to standard error as JSON, one per line.`,
 					n.Resume(again)
 				}
 				if err := n.Run(ctx); !errors.As(err, &again) {
-					return startError(err)
+					return startError(dataowner.AddRemedy(err, cfg.DataDir))
 				}
 			}
 		}}
@@ -98,6 +100,8 @@ func startError(err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		next = "another program is using the port (see ss -tulpn); stop that program, or configure a different port"
+	case errors.Is(err, os.ErrPermission) && op.Net == "unix":
+		next = "let the owner of the data directory write to the socket's directory, or configure a different control_socket"
 	case errors.Is(err, os.ErrPermission):
 		next = "ports below 1024 require root or the packaged service; run Posthouse as root or as that service, or configure a different port"
 	}
@@ -126,11 +130,11 @@ func answers(ctx context.Context, socket string) bool {
 
 // storeError gives an error of a store its exit code, unless it has one, such as that of a
 // node that runs.
-func storeError(err error) error {
+func storeError(err error, dataDir string) error {
 	if _, ok := errors.AsType[*apitypes.Error](err); ok {
 		return err
 	}
-	return &ExitError{exIOErr, err}
+	return &ExitError{exIOErr, dataowner.AddRemedy(err, dataDir)}
 }
 
 func (a *app) store() *cobra.Command {
@@ -153,7 +157,7 @@ Before you use these commands, stop Posthouse with systemctl stop posthouse.`,
 		if _, err := os.Stat(filepath.Join(dir, "log")); errors.Is(err, os.ErrNotExist) {
 			return "", &ExitError{exNoInput, fmt.Errorf("no message store found in %s; specify the data directory with --data", dir)}
 		}
-		return dir, nil
+		return dir, dataowner.Become(dir)
 	}
 	flags := func(c *cobra.Command) *cobra.Command {
 		c.Flags().StringVar(&data, "data", "", "data directory (default: from the configuration file)")
@@ -175,7 +179,7 @@ necessary.`, Args: usage(cobra.NoArgs),
 			}
 			r, err := offline.Verify(c.Context(), dir)
 			if err != nil {
-				return err
+				return dataowner.AddRemedy(err, dir)
 			}
 			if a.json {
 				if err := a.print(r, "", nil); err != nil {
@@ -207,7 +211,7 @@ same, and no mail is sent again. The old index is kept as a backup. Stop Posthou
 			})
 			fmt.Fprintln(a.Err)
 			if err != nil {
-				return storeError(err)
+				return storeError(err, dir)
 			}
 			for _, x := range notes {
 				fmt.Fprintln(a.Err, printable(x))
@@ -232,7 +236,7 @@ both copies and for the data that remains in one segment.`, Args: usage(cobra.No
 			}
 			t, err := offline.Compact(c.Context(), dir)
 			if err != nil {
-				return storeError(err)
+				return storeError(err, dir)
 			}
 			return a.report(t, "Rewrote %d segments. Size before: %s, after: %s.\n", t.Segments, mebibytes(t.Before), mebibytes(t.After))
 		}}))
