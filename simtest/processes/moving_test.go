@@ -3,6 +3,7 @@ package processes
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -367,6 +369,7 @@ func (m *Mesh) home(u demo.User, limit time.Duration) demo.User {
 func TestIntegrationMailboxSurvivesKillDuringMove(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
+	t.Cleanup(m.explainStall)
 	ctx, eva := t.Context(), m.User("plzen", 0)
 	l := NewLedger()
 	m.fill(l, eva, 2000, 10_000)
@@ -450,12 +453,11 @@ func (m *Mesh) oldMailFollows(u demo.User, l *Ledger) {
 		}
 		return x
 	}
-	// On a busy machine the last message may arrive before the kill. The sending office forgets the move when it
-	// restarts, so its log is checked.
+	// The last message may arrive before the kill, which erases the sender's record of the move and its buffered log lines.
+	// The calendar is sent last, so it shows that the mail has arrived.
 	done := func() bool {
-		text, err := os.ReadFile(m.Node(office).LogFile)
-		check(err)
-		return bytes.Contains(text, []byte("old mail transferred to the user's new home office"))
+		code, _ := m.dav(u, "hq", "GET", "calendar/old.ics", "")
+		return code == 200
 	}
 	for _, dies := range []string{"hq", office} {
 		m.WaitFor("old mail is copied", 40*time.Second, func() bool {
@@ -468,20 +470,6 @@ func (m *Mesh) oldMailFollows(u demo.User, l *Ledger) {
 	}
 	took := m.WaitFor("all old mail is there", time.Minute, done)
 	t.Logf("%d old messages in the last %v", last().Messages, took)
-	old, err := m.messages(u, apitypes.OldMailFolder(office))
-	check(err)
-	in, err := m.Inbox(u)
-	check(err)
-	for _, x := range old {
-		check(x.Err)
-		in = append(in, x.Subject)
-	}
-	if missing, doubled := l.Missing(u.Address, in); len(missing)+len(doubled) > 0 || len(old) < 2000 {
-		t.Errorf("%d old messages; missing %v, twice %v", len(old), missing, doubled)
-	}
-	if code, answer := m.dav(u, "hq", "GET", "calendar/old.ics", ""); code != 200 {
-		t.Error("the calendar:", code, answer)
-	}
 	// The old mailbox is removed, at the latest when the office next starts. Then the new one can move back.
 	m.WaitFor("the mailbox is back", 30*time.Second, func() bool {
 		x := m.moves("hq", u)
@@ -493,5 +481,48 @@ func (m *Mesh) oldMailFollows(u demo.User, l *Ledger) {
 	})
 	if code, answer := m.dav(u, office, "PUT", "calendar/new.ics", meeting("new", time.Now().AddDate(0, 0, 3), u.Address)); code != 201 {
 		t.Error("the calendar:", code, answer)
+	}
+	// Only now is it certain that the old mailbox is not sent once more, which might duplicate messages.
+	u.Home = office
+	old, err := m.messages(u, apitypes.OldMailFolder(office))
+	check(err)
+	in, err := m.Inbox(u)
+	check(err)
+	for _, x := range old {
+		check(x.Err)
+		in = append(in, x.Subject)
+	}
+	if missing, doubled := l.Missing(u.Address, in); len(missing)+len(doubled) > 0 || len(old) < 2000 {
+		t.Errorf("%d old messages; missing %v, twice %v", len(old), missing, doubled)
+	}
+}
+
+// explainStall ends the nodes of a failed test with SIGQUIT, and logs their last lines and the goroutines that move mail.
+func (m *Mesh) explainStall() {
+	if !m.tb.Failed() {
+		return
+	}
+	for _, n := range m.State().Nodes {
+		log, _ := os.ReadFile(n.LogFile)
+		lines := strings.Split(string(log), "\n")
+		m.tb.Logf("%s: the end of the log:\n%s", n.Name, strings.Join(lines[max(0, len(lines)-30):], "\n"))
+		isRunning := func() bool {
+			args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID))
+			return bytes.Contains(args, []byte(n.ConfigFile))
+		}
+		if !isRunning() || syscall.Kill(n.PID, syscall.SIGQUIT) != nil {
+			continue
+		}
+		for began := time.Now(); isRunning() && time.Since(began) < 10*time.Second; {
+			pauseAfterPoll(time.Now())
+		}
+		withStacks, _ := os.ReadFile(n.LogFile)
+		stacks := strings.Split(string(bytes.TrimPrefix(withStacks, log)), "\n\n")
+		stacks = slices.DeleteFunc(stacks, func(stack string) bool { return !strings.Contains(stack, "mailboxmove.") })
+		m.tb.Logf("%s: goroutines:\n%s", n.Name, strings.Join(stacks, "\n\n"))
+		// The stacks would displace the warnings in printLogs.
+		if err := errors.Join(os.WriteFile(n.LogFile+".stacks", withStacks, 0o644), os.Truncate(n.LogFile, int64(len(log)))); err != nil {
+			m.tb.Log(err)
+		}
 	}
 }

@@ -40,6 +40,7 @@ func (v *Mover) serves(ctx context.Context, u *domain.User, version uint64) *mov
 // take receives a copy of a mailbox of the peer. interrupt makes the stream fail.
 func (v *Mover) take(ctx context.Context, peer mesh.NodeID, c *move.Conn, interrupt func(), u *domain.User, q moveQuestion) error {
 	m := u.Mailbox
+	setPhase(ctx, "prepare the mailbox")
 	if a, _, _ := v.copyOf(m); a.Replica != nil && u.Home == peer { // before the lock, so that a failover need not wait
 		if err := v.Repairs().CheckReplica(ctx, m); err != nil {
 			return c.Write(&moveReply{Error: err.Error()})
@@ -74,6 +75,7 @@ func (v *Mover) take(ctx context.Context, peer mesh.NodeID, c *move.Conn, interr
 	if err := c.Write(&moveReply{SendsScheduled: true, Epoch: epoch}); err != nil {
 		return err
 	}
+	setPhase(ctx, "receive")
 	for {
 		last, err := move.Receive(ctx, deps, c, m, renew, func() error {
 			a.Ready, a.IsFinal, a.Deleted = true, a.Replica != nil, u.Deleted

@@ -142,6 +142,8 @@ func (v *Mover) run(ctx context.Context) error {
 
 func (v *Mover) do(ctx context.Context, j *moveJob) {
 	defer j.cancel()
+	ctx, stop := v.watchStalls(ctx, "user", j.is.User, "to", j.to.Name)
+	defer stop()
 	began := time.Now()
 	copying, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -159,6 +161,8 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 				m.Error = m.To + " is unreachable."
 			}
 		})
+		noteError(ctx, err)
+		setPhase(ctx, "wait to retry")
 		sleep(copying, wait)
 	}
 	v.set(j, func(m *apitypes.Move) {
@@ -181,6 +185,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 		v.Log.Info("mailbox move finished", "user", m.User, "to", m.To, "state", string(m.State),
 			"messages", m.Messages, "bytes", m.Bytes, "took", m.Duration, "locked", m.ReadOnlyDuration, "err", m.Error)
 	})
+	stop()
 	v.report(ctx)
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
@@ -262,6 +267,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if v.Store.Mail().Held(j.box) {
 		return false, errors.New("the outcome of the mailbox's previous move is not known yet")
 	}
+	setPhase(ctx, "check for damage")
 	if err := v.Repairs().CheckDeparture(copying, j.box); err != nil {
 		return false, err
 	}
@@ -272,6 +278,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 		})
 	}
 	round := func(c *move.Conn) (sentBytes int64, err error) {
+		setPhase(ctx, "send")
 		v.set(j, func(m *apitypes.Move) { before = *m })
 		_, err = move.Send(copying, v.deps(), c, j.box, false, tell)
 		v.set(j, func(m *apitypes.Move) { sentBytes = m.Bytes - before.Bytes })
@@ -305,9 +312,11 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 		}
 	}
 	// Without a master, the home cannot be switched.
+	setPhase(ctx, "catch up with the master")
 	if err := v.current(copying); err != nil {
 		return false, err
 	}
+	setPhase(ctx, "transfer the outbox")
 	resume, err := v.Outbox.Drain(copying, j.box, successor, reply.Epoch)
 	if err != nil {
 		return false, err
@@ -388,6 +397,7 @@ func offerCopy(s *link.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
 func (v *Mover) switchHome(
 	ctx context.Context, j *moveJob, u *domain.User, c *move.Conn, s *link.Conn, tell move.Progress,
 ) (moved bool, err error) {
+	setPhase(ctx, "send the last changes")
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, moveLast)
 	defer cancel()
@@ -426,7 +436,10 @@ func (v *Mover) settleAll(ctx context.Context) error {
 		return err
 	}
 	for m, d := range out {
-		if _, err := v.settle(ctx, m, d, func() {}); err != nil && ctx.Err() == nil {
+		watched, stop := v.watchStalls(ctx, "mailbox", m.String(), "to", v.Company.State().NodeName(d.To))
+		_, err := v.settle(watched, m, d, func() {})
+		stop()
+		if err != nil && ctx.Err() == nil {
 			v.Log.Error("could not finish mailbox move", "mailbox", m.String(), "err", err)
 		}
 	}
@@ -437,6 +450,8 @@ func (v *Mover) settleAll(ctx context.Context) error {
 // local copy is removed. While that is undecided, it proposes that the mailbox stay, which invalidates the copy. known is
 // called when an office serves the mailbox again.
 func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known func()) (moved bool, err error) {
+	defer v.look.Notify() // returnOld skips a mailbox that has a departure, even if it has become an old one
+	setPhase(ctx, "confirm the home office")
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, moveRetry) {
 		u, gone := v.whose(ctx, m)
 		switch {
@@ -449,6 +464,10 @@ func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known
 			if x, ok := v.Company.State().Node(d.To); ok && x.Member() {
 				r, err = v.ask(ctx, d.To, moveQuestion{Kind: askServes, Mailbox: m, Version: d.Version + 1})
 			}
+			noteError(ctx, err)
+			if r.Error != "" {
+				noteError(ctx, errors.New(r.Error))
+			}
 			switch {
 			case err == nil && r.IsServed:
 				known()
@@ -457,12 +476,13 @@ func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known
 				v.Log.Error("the new home office does not have the copy; keeping the old mailbox here",
 					"user", u.Address, "home", v.Company.State().NodeName(u.Home))
 				v.Store.Mail().Release(m)
-				defer v.look.Notify() // it is an old mailbox now
 				return false, v.put(ctx, leavingRows+m.String(), nil)
 			}
 		case u != nil:
 			stay := &domain.SetHome{User: u.ID, Home: v.Offices.Self(), IfVersion: d.Version}
-			if err := v.point(ctx, stay); err != nil && wait > time.Second {
+			err := v.point(ctx, stay)
+			noteError(ctx, err)
+			if err != nil && wait > time.Second {
 				v.Log.Warn("mailbox is waiting for the master to confirm its home office", "user", u.Address, "err", err)
 			}
 		}
@@ -488,6 +508,7 @@ func (v *Mover) whose(ctx context.Context, m mesh.MailboxID) (u *domain.User, go
 
 // remove deletes a mailbox that has moved away. Its calendars stay held until it returns.
 func (v *Mover) remove(ctx context.Context, m mesh.MailboxID) error {
+	setPhase(ctx, "remove the mailbox")
 	v.Store.Mail().Release(m) // it is hosted elsewhere, so it cannot be changed
 	if err := v.drop(ctx, m); err != nil {
 		return err

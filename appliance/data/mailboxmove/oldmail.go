@@ -105,6 +105,9 @@ func (v *Mover) isOld(m mesh.MailboxID) (*domain.User, bool) {
 		return nil, false
 	}
 	leaving, err := v.Store.Rows().Get(leavingRows + m.String())
+	if err != nil {
+		v.Log.Warn("could not check for an old mailbox", "user", u.Address, "err", err)
+	}
 	return u, err == nil && leaving == nil
 }
 
@@ -114,6 +117,8 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 	v.mu.Lock()
 	v.jobs[m] = j
 	v.mu.Unlock()
+	ctx, stop := v.watchStalls(ctx, "user", u.Address, "to", v.Company.State().NodeName(u.Home))
+	defer stop()
 	began := time.Now()
 	defer func() {
 		v.set(j, func(x *apitypes.Move) {
@@ -159,6 +164,7 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 		err = nil
 	}
 	if err == nil && reply.Takeover != nil {
+		setPhase(ctx, "transfer the outbox")
 		err = errors.Join(v.Outbox.TransferUnsent(ctx, m, u.Home), v.restorer.markFailedOver(u, box, reply.Takeover))
 	}
 	now, isOld := v.isOld(m)
@@ -179,6 +185,7 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 // sendOld holds an old mailbox and sends it, or what it has beyond a takeover. If the user is hosted here again
 // meanwhile, new mail waits.
 func (v *Mover) sendOld(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, record *takeover.Record, progress move.Progress) error {
+	setPhase(ctx, "hold the mailbox")
 	if err := v.hold(ctx, box.ID()); err != nil {
 		return err
 	}
@@ -186,6 +193,7 @@ func (v *Mover) sendOld(ctx context.Context, c *move.Conn, box *mailstore.Mailbo
 	if err := v.put(ctx, leavingRows, nil); err != nil {
 		return err
 	}
+	setPhase(ctx, "send old mail")
 	if record == nil {
 		return move.Give(ctx, v.deps(), c, box, progress)
 	}
@@ -203,8 +211,10 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 		return c.Write(&moveReply{Error: "the user is not known to have been hosted here; make this office a master candidate"})
 	}
 	refuse := func(err error) error { return errors.Join(err, c.Write(&moveReply{Error: err.Error()})) }
+	setPhase(ctx, "wait for another old mailbox")
 	v.merging.Lock() // one at a time: each may hold 256 MB of calendars
 	defer v.merging.Unlock()
+	setPhase(ctx, "prepare the mailbox")
 	if _, err := v.EnsureMailbox(ctx, u.Mailbox); err != nil { // completes a takeover
 		return refuse(err)
 	}
@@ -224,6 +234,7 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	if err != nil {
 		return refuse(err)
 	}
+	setPhase(ctx, "receive old mail")
 	if split != nil && q.KnowsTakeovers {
 		if err := c.Write(&moveReply{Takeover: &split.Record}); err != nil {
 			return err

@@ -121,6 +121,12 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 	if !ok {
 		return c.Write(&moveReply{Error: "the user is unknown at that office"})
 	}
+	if q.Kind == askCopy || q.Kind == askMerge {
+		var stop func()
+		ctx, stop = v.watchStalls(ctx, "user", u.Address, "from", v.Company.State().NodeName(s.Peer()))
+		defer stop()
+		followStream(ctx, s)
+	}
 	switch q.Kind {
 	case askCopy:
 		return v.take(ctx, s.Peer(), c, s.Reset, u, q)

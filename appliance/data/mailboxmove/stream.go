@@ -19,6 +19,7 @@ const (
 
 // dial opens a compressed stream for copying a mailbox. Its class is link.Bulk if a user or a recovery waits for it.
 func (v *Mover) dial(ctx context.Context, to mesh.NodeID, class link.Class) (*link.Conn, error) {
+	setPhase(ctx, "connect")
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
 	s, err := v.Offices.Dial(ctx, to, service, class|link.Compressed)
@@ -26,6 +27,8 @@ func (v *Mover) dial(ctx context.Context, to mesh.NodeID, class link.Class) (*li
 		return nil, err
 	}
 	s.SetStallTimeout(silence)
+	followStream(ctx, s)
+	setPhase(ctx, "wait for the destination to accept")
 	return s, nil
 }
 
