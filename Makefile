@@ -3,7 +3,7 @@
 # Tests are selected by package and by name prefix:
 #   the packages in STORIES   nodes in virtual time   make stories
 #   TestIntegration…          slow tests              make integration
-#   TestPart…                 third-party programs    make parts
+#   TestPart…                 third-party programs    make parts, make heavy-parts
 #   TestUpgrade               released versions       make upgrade
 #   TestImageFormsAMesh       the VM image            make images
 #   all others                                        make test
@@ -27,12 +27,12 @@ NOT_QUICK = ^TestIntegration|$(EXTERNAL)
 # packages-with lists the packages that have a test whose name starts with $(1).
 packages-with = $$(git grep --untracked -l '^func $(1)' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
-.PHONY: all build demo quick quick-race test integration stress stories parts images upgrade fresh prove sim sim-scenarios posthouse-sim \
+.PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts check-all images upgrade fresh prove sim sim-scenarios posthouse-sim \
 	race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
 
 all: build lint test ## build, lint and test
 
-build quick quick-race test integration stress stories parts images upgrade prove posthouse-sim race fuzz \
+build quick quick-race test integration stress stories parts heavy-parts images upgrade prove posthouse-sim race fuzz \
 	lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
 
 go: # check the Go version, and install Go if it is missing
@@ -77,11 +77,23 @@ stories: ## run whole nodes in virtual time, including a short version of every 
 
 # This test boots three containers, so it runs with the image instead of in CI.
 APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
-PARTS = ./simtest/processes ./packaging ./appliance/webapp/webmail $(call packages-with,TestPart[A-Z])
+# Groups that cost much and rarely find a fault, so that CI leaves them to make check-all.
+PACKAGE = ^TestPartPackageInstallsAndUpgrades$$
+MOZILLA = ^TestPart.*(Thunderbird|Firefox)
+HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)
+PARTS = ./simtest/processes ./appliance/webapp/webmail $(call packages-with,TestPart[A-Z])
 
-parts: ## run tests with third-party programs, real disks and the package (as root; installs the programs)
+parts: ## run tests with Chromium, other third-party programs and real disks (as root; installs the programs)
 	@.ci/tools parts
-	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)|$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+
+heavy-parts: ## run the tests with Thunderbird, Firefox and the package (as root; installs the programs)
+	@.ci/tools parts
+	$(GOTEST) -p 3 -parallel 3 -run '$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+
+check-all: ## run .ci/run, then the groups that it leaves out: heavy-parts and the other upgrades (as root)
+	.ci/run
+	.ci/run rest
 
 images: ## boot the VM image and update offices with apt; run this when packaging/ or updates change (as root)
 	@.ci/tools parts images
