@@ -97,7 +97,7 @@ func New(h part.Host, d Deps) (*Wizard, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := layout.NewTemplates(func(l *i18n.Language) (*template.Template, error) {
+	t, err := layout.NewTemplates(pages, func(l *i18n.Language) (*template.Template, error) {
 		return template.New("").Funcs(l.WithOfficeNames(h.Company.State().OfficeDisplayName).Funcs()).ParseFS(pages, "pages/*.html")
 	})
 	if err != nil {

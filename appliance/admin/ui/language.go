@@ -26,7 +26,7 @@ func speaking(h http.Handler) http.Handler {
 
 // templates reads the pages in each language.
 func templates(zone func() *time.Location, offices func(string) string) (layout.Templates, error) {
-	return layout.NewTemplates(func(l *i18n.Language) (*template.Template, error) {
+	return layout.NewTemplates(pages, func(l *i18n.Language) (*template.Template, error) {
 		x, funcs := speaker{l.WithOfficeNames(offices), zone}, maps.Clone(functions)
 		maps.Copy(funcs, x.Funcs())
 		maps.Copy(funcs, layout.Funcs())

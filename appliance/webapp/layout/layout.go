@@ -73,9 +73,13 @@ type variant struct {
 	hour12   bool
 }
 
-// NewTemplates calls parse for English at once, so that a syntax error prevents startup, and for any
-// other language when it is first used.
-func NewTemplates(parse func(*i18n.Language) (*template.Template, error)) (Templates, error) {
+// validSources is the set of embed.FS values whose templates this process has parsed without an error. Embedded files
+// never change, so the many nodes of a simulation need not each check them.
+var validSources sync.Map
+
+// NewTemplates calls parse, which reads the templates in source, for each language when it is first used. Once per
+// process, it calls parse for English at once, so that a syntax error prevents startup.
+func NewTemplates(source fs.FS, parse func(*i18n.Language) (*template.Template, error)) (Templates, error) {
 	ps := Templates{}
 	for _, l := range i18n.All {
 		for _, hour12 := range []bool{false, true} {
@@ -84,8 +88,16 @@ func NewTemplates(parse func(*i18n.Language) (*template.Template, error)) (Templ
 			})
 		}
 	}
+	embedded, isEmbedded := source.(embed.FS)
+	_, isValid := validSources.Load(embedded)
+	if isEmbedded && isValid {
+		return ps, nil
+	}
 	if _, err := ps[variant{language: i18n.All[0].Code}](); err != nil {
 		return nil, err
+	}
+	if isEmbedded {
+		validSources.Store(embedded, true)
 	}
 	return ps, nil
 }
@@ -117,7 +129,7 @@ func Funcs() template.FuncMap {
 // with "foot". The directory must define two templates for the frame: "files", for style sheets and
 // scripts, and "body", for the opening body tag.
 func New(fsys fs.FS, funcs template.FuncMap) (Templates, error) {
-	return NewTemplates(func(l *i18n.Language) (*template.Template, error) {
+	return NewTemplates(fsys, func(l *i18n.Language) (*template.Template, error) {
 		t, err := newTemplate(l).Funcs(funcs).ParseFS(pages, "pages/frame.html")
 		if err != nil {
 			return nil, err

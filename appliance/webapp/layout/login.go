@@ -51,7 +51,7 @@ type LoginRenderer struct{ pages Templates }
 
 // NewLoginRenderer parses the sign-in templates.
 func NewLoginRenderer() (LoginRenderer, error) {
-	ps, err := NewTemplates(func(l *i18n.Language) (*template.Template, error) {
+	ps, err := NewTemplates(pages, func(l *i18n.Language) (*template.Template, error) {
 		return newTemplate(l).ParseFS(pages, "pages/frame.html", "pages/login.html", "pages/unlock.html")
 	})
 	return LoginRenderer{ps}, err

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"errors"
 	"html/template"
 	"slices"
 	"strings"
@@ -12,7 +13,7 @@ import (
 
 func TestEachLanguageIsParsedOnceWhenNeeded(t *testing.T) {
 	var parsed []string
-	ps, err := NewTemplates(func(l *i18n.Language) (*template.Template, error) {
+	ps, err := NewTemplates(fstest.MapFS{}, func(l *i18n.Language) (*template.Template, error) {
 		parsed = append(parsed, l.Code)
 		return template.New("page").Parse(l.Code)
 	})
@@ -28,6 +29,37 @@ func TestEachLanguageIsParsedOnceWhenNeeded(t *testing.T) {
 	}
 	if want := []string{first.Code, last.Code}; !slices.Equal(parsed, want) {
 		t.Errorf("parsed %q, want %q", parsed, want)
+	}
+}
+
+func TestEmbeddedTemplatesAreCheckedOncePerProcess(t *testing.T) {
+	validSources.Delete(static)
+	parses := 0
+	parse := func(*i18n.Language) (*template.Template, error) {
+		parses++
+		if parses == 1 {
+			return nil, errors.New("syntax error")
+		}
+		return template.New("page").Parse("text")
+	}
+	if _, err := NewTemplates(static, parse); err == nil {
+		t.Fatal("a broken template was accepted")
+	}
+	var last Templates
+	for range 3 {
+		var err error
+		last, err = NewTemplates(static, parse)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if parses != 2 {
+		t.Errorf("parsed %d times, want one failure and one success", parses)
+	}
+	var page strings.Builder
+	err := last.Execute(&page, i18n.All[0], "page", nil)
+	if err != nil || page.String() != "text" {
+		t.Errorf("the page is %q, %v", page.String(), err)
 	}
 }
 
