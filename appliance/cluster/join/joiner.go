@@ -135,6 +135,7 @@ type Joiner struct {
 
 	// pendingAt is the server that holds this node's join request. The comparison code depends on its key.
 	pendingAt string
+	codes     CodeCache
 	// https belongs to the addresses that were resolved last.
 	https HTTPS
 }
@@ -399,7 +400,7 @@ func (j *Joiner) requestAdmission(ctx context.Context, addr string, in Intent, t
 	if a.Code != "admitted" {
 		if a.Code == "join.pending" {
 			// Compute the code locally, because the one in the response could come from a man in the middle.
-			a.Text = "This office is waiting for an administrator's approval; its code is " + identity.ComparisonCode(own, s.PeerKey) + "."
+			a.Text = "This office is waiting for an administrator's approval; its code is " + j.codes.Get(own, s.PeerKey) + "."
 			if secret != nil {
 				a.Text = "The company uses two-factor authentication, so a password alone cannot add an office. " + a.Text
 			}

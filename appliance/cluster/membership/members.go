@@ -22,6 +22,7 @@ type Members struct {
 	Resumed     join.Intent                 // the join that was in progress before an in-process restart
 	fetched     atomic.Pointer[[]join.Peer] // see fetchedMembers
 	lastRefusal atomic.Pointer[refusal]
+	codes       join.CodeCache
 
 	mu        sync.Mutex // guards what follows
 	progress  []string   // the steps of the current join

@@ -27,7 +27,7 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	if x, ok := cl.state.NodeByKey(key); ok {
 		return join.Verdict{Code: "admitted", Node: x.ID}
 	}
-	code := identity.ComparisonCode(key, cl.Key.Hash())
+	code := ms.codes.Get(key, cl.Key.Hash())
 	waits := join.Verdict{Code: "join.pending", Text: "The office is waiting for an administrator's approval."}
 	for _, p := range cl.state.JoinRequests() { // newest first
 		if p.Key != key {

@@ -1,0 +1,37 @@
+package join
+
+import (
+	"sync"
+
+	"posthouse/mesh"
+	"posthouse/mesh/identity"
+)
+
+// maxCachedCodes exceeds the number of offices that wait for approval at once. Anyone can send requests with new keys.
+const maxCachedCodes = 256
+
+// CodeCache stores comparison codes, which are slow to compute by design, because a waiting office repeats its request
+// every few seconds. The zero value is empty. It is safe for concurrent use.
+type CodeCache struct {
+	mu    sync.Mutex
+	codes map[[2]mesh.KeyHash]string
+}
+
+// Get returns identity.ComparisonCode(a, b).
+func (c *CodeCache) Get(a, b mesh.KeyHash) string {
+	keys := [2]mesh.KeyHash{a, b}
+	c.mu.Lock()
+	code, isCached := c.codes[keys]
+	c.mu.Unlock()
+	if isCached {
+		return code
+	}
+	code = identity.ComparisonCode(a, b)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.codes == nil || len(c.codes) >= maxCachedCodes {
+		c.codes = map[[2]mesh.KeyHash]string{}
+	}
+	c.codes[keys] = code
+	return code
+}
