@@ -9,7 +9,7 @@
 #   all others                                        make test
 SHELL := /bin/bash
 GO    ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
+VERSION ?= $(shell packaging/version 2>/dev/null)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # The same settings for every build and test, so that each package is compiled once.
 export GOFLAGS += -trimpath
@@ -99,7 +99,7 @@ images: ## boot the VM image and update offices with apt; run this when packagin
 	@.ci/tools parts images
 	$(GOTEST) -count=1 -parallel 1 -run '^TestImageFormsAMesh$$|$(APT_UPDATES)' -timeout 60m -- ./packaging
 
-upgrade: ## test a rolling update from each release (or RELEASES='a86ac42|2219652'), and a rollback of one office
+upgrade: ## test a rolling update from each release (or RELEASES='1.0|a489c6a0'), and a rollback of one office
 	$(GOTEST) -count=1 -parallel 6 -run '^TestUpgrade$$/($(RELEASES))' -timeout 30m -- ./simtest/processes
 
 fresh: ## test make demo, make test and the package on a bare Debian 12 and a bare Debian 13 (as root)

@@ -1,8 +1,10 @@
 package appliance
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -18,13 +20,20 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/cluster/publication"
 	noderecord "posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/backup/s3/s3test"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/data/offline"
+	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/monitor/history"
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal"
@@ -32,6 +41,8 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 	"posthouse/mesh/publish"
 	"posthouse/transport"
 	"posthouse/transport/archive"
@@ -43,7 +54,7 @@ import (
 //	office.tar.gz  the folder, without the index
 //	backup.key     opens the backups of the other offices in it
 //
-// To create the fixture of a new release, run the upgrade test:
+// To create the fixture of a new release, install rclone with .ci/tools parts, and run the upgrade test:
 //
 //	go test ./simtest/processes -run 'TestUpgrade$/COMMIT/.*updated' -write-release ../../appliance/testdata/released
 type released struct {
@@ -58,6 +69,8 @@ type released struct {
 	jan     mesh.MailboxID             // a user with every kind of data
 
 	arrivals map[mesh.MailboxID]mailboxmove.Arrival
+	// hasBucket means that praha copies the backups to a bucket, and therefore stores its own too.
+	hasBucket bool
 }
 
 func (r *released) isReplica(m mesh.MailboxID) bool {
@@ -138,22 +151,31 @@ func openReleased(t *testing.T, fixture string) *released {
 // TestReleasedDataIsReadable reads each stored format with the current code.
 func TestReleasedDataIsReadable(t *testing.T) {
 	list, err := os.ReadFile("../packaging/released")
-	commits := regexp.MustCompile(`(?m)^[0-9a-f]+$`).FindAllString(string(list), -1)
-	if err != nil || len(commits) == 0 {
+	lines := regexp.MustCompile(`(?m)^([0-9a-f]+) (\S+)$`).FindAllStringSubmatch(string(list), -1)
+	if err != nil || len(lines) == 0 {
 		t.Fatal("no releases:", err)
 	}
-	for i, commit := range commits {
-		t.Run(commit, func(t *testing.T) {
+	var numbers []string // up to the release under test
+	for _, line := range lines {
+		commit, number := line[1], line[2]
+		numbers = append(numbers, number)
+		t.Run(number, func(t *testing.T) {
 			r := openReleased(t, filepath.Join("testdata", "released", commit))
+			r.hasBucket = slices.Contains(numbers, "1.3")
 			t.Run("mail", r.mail)
 			t.Run("calendars", r.calendars)
 			t.Run("rules", r.rules)
-			if i >= slices.Index(commits, "035ac45") {
+			if slices.Contains(numbers, "1.1") {
 				t.Run("filter rules and drafts", r.filterRulesAndDrafts)
 			}
-			if i >= slices.Index(commits, "2219652") {
+			if slices.Contains(numbers, "1.2") {
 				t.Run("replicas", r.replicas)
 				t.Run("restore points", r.restorePoints)
+			}
+			if slices.Contains(numbers, "1.3") {
+				t.Run("bucket and routes", r.bucketAndRoutes)
+				t.Run("audit log", r.auditLog)
+				t.Run("timeline", r.timeline)
 			}
 			t.Run("moves", r.moves)
 			t.Run("history", r.history)
@@ -342,13 +364,19 @@ func (r *released) history(t *testing.T) {
 	}
 }
 
-func (r *released) publications(t *testing.T) {
+func (r *released) publisher(t *testing.T) *publish.Publisher {
+	t.Helper()
 	self := r.node.Get().Node
 	p, err := publish.New(publish.Deps{Self: self, Rows: publication.Rows{Store: r.Rows}, Kinds: publication.Kinds,
 		Now: func() time.Time { return r.now }, Name: mesh.NodeID.String, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return p
+}
+
+func (r *released) publications(t *testing.T) {
+	p := r.publisher(t)
 	for _, peer := range r.node.Get().Peers {
 		n := 0
 		err := p.Scan(peer.ID, userdata.BusyKind+"/", func(string, publish.Piece) error { n++; return nil })
@@ -386,7 +414,11 @@ func (r *released) archive(t *testing.T) {
 func (r *released) backups(t *testing.T) {
 	s := &backup.Store{FS: log.Disk{}, Dir: filepath.Join(r.dir, "backups")}
 	all := s.All()
-	if len(all) != 2 {
+	want := 2
+	if r.hasBucket {
+		want = 3
+	}
+	if len(all) != want {
 		t.Error(all)
 	}
 	for of, x := range all {
@@ -432,6 +464,80 @@ func (r *released) checkBackup(t *testing.T, of mesh.NodeID, dial backup.Dial) {
 	v, err := log.Verify(t.Context(), log.Disk{}, dir, func(d log.Damage) { t.Error(d) })
 	if err != nil || v.Records < 50 {
 		t.Errorf("%+v %v", v, err)
+	}
+}
+
+// state returns the domain state in praha's backup, with praha's key.
+func (r *released) state(t *testing.T) *domain.Machine {
+	t.Helper()
+	self := r.node.Get().Node
+	key, err := identity.Load(filepath.Join(r.dir, "node.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := &backup.Store{FS: log.Disk{}, Dir: filepath.Join(r.dir, "backups")}
+	office, err := backup.FetchOffice(t.Context(), self, r.key, dialBackups(store))
+	if err != nil || office == nil {
+		t.Fatal("no backup of praha:", err)
+	}
+	state := domain.NewMachine()
+	state.SetKeyring(identity.Keyring{Key: key, Node: self})
+	if err := state.Restore(bytes.NewReader(office.State)); err != nil {
+		t.Fatal(err)
+	}
+	return state
+}
+
+func (r *released) bucketAndRoutes(t *testing.T) {
+	state := r.state(t)
+	if got := backup.BucketURL(state); got != "s3://offsite/mail" {
+		t.Errorf("bucket: %q", got)
+	}
+	var access apitypes.BucketAccess
+	secret, err := state.Secret("backup.credentials")
+	if err != nil || json.Unmarshal(secret, &access) != nil || access.SecretKey != s3test.SecretKey {
+		t.Errorf("the bucket's credentials: %s, %v", secret, err)
+	}
+	if got := outbound.SignInHosts(state); !slices.Equal(got, []string{"relay.partner.test:587"}) {
+		t.Errorf("routes: %q", got)
+	}
+}
+
+// auditLog reads the rows in another company, so that no entry can come from the journal of the domain state.
+func (r *released) auditLog(t *testing.T) {
+	o := parttest.NewOffice(t)
+	o.Rows = r.Rows
+	o.Publisher = r.publisher(t)
+	o.Serve(audit.New(o.Host(), audit.Deps{Describe: func(*domain.Machine, domain.Entry) string { return "" }}).Part())
+	self, _ := o.State.Node(o.ID)
+	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
+	list, err := api.SearchAudit.Call(ctx, o.Host().Offices.APIClient(ctx, self), apitypes.AuditSearch{Words: "second.test"})
+	if err != nil || len(list.Entries) == 0 || list.Entries[0].By == "" {
+		t.Errorf("%+v, %v", list, err)
+	}
+}
+
+// timeline reads the history of the mesh, in which all offices have been online.
+func (r *released) timeline(t *testing.T) {
+	o := parttest.NewOffice(t)
+	o.State = r.state(t)
+	o.ID = r.node.Get().Node
+	o.Rows = r.Rows
+	o.Env.Now = func() time.Time { return r.now }
+	s := history.New(o.Host(), history.Deps{Starts: func() uint64 { return 0 }, UserCounts: func() map[mesh.NodeID]int { return nil }})
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	if err := s.Part().Run[0](stopped); err != nil { // loads the rows, and records nothing
+		t.Fatal(err)
+	}
+	timeline, err := s.Events(t.Context(), apitypes.HistoryRequest{})
+	if err != nil || len(timeline.Offices) != 3 {
+		t.Fatalf("%+v, %v", timeline, err)
+	}
+	for _, office := range timeline.Offices {
+		if !slices.ContainsFunc(office.Spans, func(s apitypes.Span) bool { return s.State == apitypes.AvailabilityOnline }) {
+			t.Errorf("%+v", office)
+		}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -40,28 +39,16 @@ func (r *repository) publish(version string) {
 	r.run(nil, "./apt")
 }
 
-// publishReleased adds a package of a released commit, built by that commit's scripts. It reuses
-// the program that make upgrade has cached, if there is one.
-func (r *repository) publishReleased(commit, version string) {
-	t := r.t
-	t.Helper()
-	source := t.TempDir()
-	run(t, "sh", "-ec", `git -C .. archive "$1" | tar -x -C "$2"`, "sh", commit, source)
-	history, err := filepath.Abs(strings.TrimSpace(run(t, "git", "rev-parse", "--git-common-dir")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	env := []string{"VERSION=" + version, "GIT_DIR=" + history}
-	cached := filepath.Join(cacheDir(t), "released", commit, "posthouse")
-	if _, err := os.Stat(cached); err == nil {
-		compiler := filepath.Join(t.TempDir(), "go") // called as: go build -trimpath -ldflags FLAGS -o FILE PACKAGE
-		if err := os.WriteFile(compiler, []byte("#!/bin/sh\ncp "+cached+" \"$6\"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		env = append(env, "GO="+compiler)
-	}
-	r.run(env, filepath.Join(source, "packaging/deb"))
+// publishReleased adds the package of a released commit, as that commit's scripts build it, and returns its version.
+func (r *repository) publishReleased(commit string) string {
+	r.t.Helper()
+	source := r.t.TempDir()
+	r.run(nil, "git", "clone", "--shared", "--no-checkout", "--no-tags", "..", source)
+	r.run(nil, "git", "-C", source, "checkout", "--detach", commit)
+	version := versionOf(r.t, source)
+	r.run([]string{"VERSION=" + version, "SIMULATOR=no"}, filepath.Join(source, "packaging/deb"))
 	r.run(nil, "./apt")
+	return version
 }
 
 // publishModified adds a copy of a published package under a new version, after running a shell
@@ -74,13 +61,4 @@ func (r *repository) publishModified(from, version, command string) {
 	r.run(nil, "sh", "-ec", "cd "+dir+"; "+command)
 	r.run(nil, "dpkg-deb", "--root-owner-group", "--build", dir, filepath.Join(r.dist, "posthouse_"+version+"_amd64.deb"))
 	r.run(nil, "./apt")
-}
-
-func cacheDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return filepath.Join(dir, "posthouse")
 }

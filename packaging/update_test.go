@@ -13,9 +13,6 @@ import (
 	"time"
 )
 
-// released is the version from which the offices are updated.
-const released = "a86ac42"
-
 // serveRepository serves an APT repository over HTTP on port 8000 of a machine.
 func serveRepository(t *testing.T, m *machine, folder string) {
 	t.Helper()
@@ -51,9 +48,9 @@ const workloadScript = `
 	done &
 	wait`
 
-// TestPartOfficesAreUpdatedInARow installs a released package at three offices and updates them one at a time while
+// TestPartOfficesAreUpdatedInARow installs the latest release at three offices and updates them one at a time while
 // users send mail: first with apt to the current version, then with posthouse update to a later one. A final update,
-// to a version that does not start, must be rolled back.
+// to a version that does not start, must be rolled back. With -short, only the update with apt is made.
 func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "python3"} {
@@ -70,7 +67,8 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	}
 	repo := newRepository(t, "http://hq.company.test:8000")
 	dist := repo.dist
-	repo.publishReleased(released, "0.1~1")
+	commit, number := latestRelease(t)
+	released := repo.publishReleased(commit)
 	tar := debian(t, "bookworm", "systemd-sysv,dbus,iproute2,adduser,ca-certificates,curl")
 	names := []string{"hq", "plzen", "praha"}
 	hosts := "127.0.0.1 localhost\n"
@@ -110,7 +108,6 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 			hq.run("posthouse", "user", "add", user, "--home", name, "--password", "correct horse")
 		}
 	}
-	step("a company runs version %s", released)
 
 	for i, m := range all {
 		to := "to" + names[(i+1)%3] + " to" + names[(i+2)%3]
@@ -123,34 +120,44 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		m.waitForOutput("(serving)", "posthouse", "status")
 	}
 
-	repo.publish("0.1~2")
+	for _, m := range all {
+		version(m, released)
+	}
+	step("a company runs release %s, version %s", number, released)
+
+	current := versionOf(t, "..")
+	repo.publish(current)
 	for _, name := range []string{"praha", "plzen", "hq"} {
 		m := offices[name]
 		m.shell("apt-get update && apt-get install -y --no-install-recommends posthouse")
-		version(m, "0.1~2")
-		step("%s is updated by apt; longest outage: %s", name, longestOutage(t, m))
+		version(m, current)
+		step("%s is updated to %s by apt; longest outage: %s", name, current, longestOutage(t, m))
 	}
 
-	repo.publishModified("0.1~2", "0.1~3", "sed -i s/0.1~2/0.1~3/g usr/bin/posthouse")
-	hq.run("posthouse", "update", "look")
-	hq.waitForOutput("0.1~3", "posthouse", "update", "status")
-	step("%s", hq.run("posthouse", "update", "now", "praha"))
-	version(offices["praha"], "0.1~3")
-	step("praha is updated by one click; longest outage: %s", longestOutage(t, offices["praha"]))
-	hq.run("posthouse", "update", "all")
-	for _, name := range []string{"plzen", "hq"} {
-		version(offices[name], "0.1~3")
-		step("%s is updated next; longest outage: %s", name, longestOutage(t, offices[name]))
-	}
+	if !testing.Short() {
+		later := "8" + current[1:] // of the same length, because it is replaced in the binary
+		repo.publishModified(current, later, "sed -i s/"+current+"/"+later+"/g usr/bin/posthouse")
+		hq.run("posthouse", "update", "look")
+		hq.waitForOutput(later, "posthouse", "update", "status")
+		step("%s", hq.run("posthouse", "update", "now", "praha"))
+		version(offices["praha"], later)
+		step("praha is updated by one click; longest outage: %s", longestOutage(t, offices["praha"]))
+		hq.run("posthouse", "update", "all")
+		for _, name := range []string{"plzen", "hq"} {
+			version(offices[name], later)
+			step("%s is updated next; longest outage: %s", name, longestOutage(t, offices[name]))
+		}
 
-	repo.publishModified("0.1~2", "0.1~4", "printf '#!/bin/sh\necho this version is broken\nexit 1\n' >usr/bin/posthouse")
-	hq.run("posthouse", "update", "look")
-	hq.waitForOutput("0.1~4", "posthouse", "update", "status")
-	hq.run("posthouse", "update", "all")
-	status := hq.waitForOutput("failed to start. The previous version is running again.", "posthouse", "update", "status")
-	step("a version that does not start:\n%s", status)
-	for _, m := range all {
-		version(m, "0.1~3")
+		broken := "9" + current[1:]
+		repo.publishModified(current, broken, "printf '#!/bin/sh\necho this version is broken\nexit 1\n' >usr/bin/posthouse")
+		hq.run("posthouse", "update", "look")
+		hq.waitForOutput(broken, "posthouse", "update", "status")
+		hq.run("posthouse", "update", "all")
+		status := hq.waitForOutput("failed to start. The previous version is running again.", "posthouse", "update", "status")
+		step("a version that does not start:\n%s", status)
+		for _, m := range all {
+			version(m, later)
+		}
 	}
 
 	// Every accepted message is delivered once; only a retried one may have a duplicate.

@@ -11,31 +11,46 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/data/backup/s3/s3test"
 	"posthouse/appliance/demo"
 )
 
-// released returns the commits from which offices may be updated.
-func released(t *testing.T) (commits []string) {
+// release is a line of packaging/released.
+type release struct{ commit, number string }
+
+// released returns the releases from which offices may be updated.
+func released(t *testing.T) (releases []release) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "packaging", "released"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		if commit := strings.TrimSpace(line); commit != "" && commit[0] != '#' {
-			commits = append(commits, commit)
+		words := strings.Fields(line)
+		if len(words) == 0 || line[0] == '#' {
+			continue
 		}
+		if len(words) != 2 {
+			t.Fatalf("packaging/released: %q is not a commit and a number", line)
+		}
+		releases = append(releases, release{words[0], words[1]})
 	}
-	if len(commits) == 0 {
+	if len(releases) == 0 {
 		t.Fatal("packaging/released names no commit")
 	}
-	return commits
+	return releases
 }
 
-// program returns the path of a released commit's program. It is built once on a machine, and kept
+// program returns the path of the program of a release, such as "1.2". It is built once on a machine, and kept
 // in the user's cache folder.
-func program(t *testing.T, commit string) string {
+func program(t *testing.T, number string) string {
 	t.Helper()
+	releases := released(t)
+	i := slices.IndexFunc(releases, func(r release) bool { return r.number == number })
+	if i < 0 {
+		t.Fatalf("packaging/released has no release %s", number)
+	}
+	commit := releases[i].commit
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
@@ -110,19 +125,33 @@ func (m *Mesh) replace(office, program string) {
 	m.Start(office)
 }
 
-// keep writes an office's data directory, without the view, and its backup key to dir. appliance/released_test.go
-// opens them with the current code.
+// backUpToBucket has praha copy the backups of all offices to a bucket. Only fixtures include this, because it needs rclone.
+func (m *Mesh) backUpToBucket(t *testing.T) {
+	t.Helper()
+	endpoint, _ := s3test.Start(t)
+	credentials := s3test.AccessKey + "\n" + s3test.SecretKey + "\n"
+	m.typed("hq", credentials, "backup", "on", "s3://"+s3test.Bucket+"/mail", "--endpoint", endpoint, "--via", "praha", "--keep", "--yes")
+	m.typed("praha", "", "backup", "now", "--all")
+}
+
+// keep stops an office, and writes its data directory, without the view, and its backup key to dir.
+// appliance/released_test.go opens them with the current code.
 func (m *Mesh) keep(t *testing.T, office, dir, key string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	data := m.Node(office).DataDir
-	isEmpty := func(name string) bool { info, err := os.Stat(name); return err != nil || info.Size() == 0 }
 	for _, copies := range []string{"archive-copies/*/*.arc", "backups/*/backup.json"} {
-		m.WaitFor(office+" keeps "+copies+" of both others", time.Minute, func() bool {
-			found, err := filepath.Glob(filepath.Join(data, copies))
-			return err == nil && len(found) == 2 && !slices.ContainsFunc(found, isEmpty)
+		m.WaitFor(office+" keeps "+copies+" of both others", 2*time.Minute, func() bool {
+			found, _ := filepath.Glob(filepath.Join(data, copies)) // the pattern is valid
+			offices := map[string]bool{}
+			for _, name := range found {
+				if info, err := os.Stat(name); err == nil && info.Size() > 100 { // more than the header of an archive file
+					offices[filepath.Dir(name)] = true
+				}
+			}
+			return len(offices) >= 2
 		})
 	}
 	m.stop(office)
@@ -131,6 +160,4 @@ func (m *Mesh) keep(t *testing.T, office, dir, key string) {
 	if err := os.WriteFile(filepath.Join(dir, "backup.key"), []byte(key+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	m.Start(office)
-	m.agree(30*time.Second, three...)
 }

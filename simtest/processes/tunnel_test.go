@@ -19,7 +19,7 @@ func TestPartOfficeWithoutUDP(t *testing.T) {
 			t.Skip("needs root and nftables; make parts installs it")
 		}
 	}
-	older := program(t, "2219652")
+	older := program(t, "1.2")
 	if !namespaced(t) {
 		return
 	}

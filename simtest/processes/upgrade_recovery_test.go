@@ -55,8 +55,9 @@ func restoreWithRelease(t *testing.T, old string) {
 }
 
 // recoverBesideRelease damages a message at praha and makes a room and an organizer there due for a comparison, while the
-// replica and the other halves of the bookings are at offices that run a release.
-func recoverBesideRelease(t *testing.T, old, current string) {
+// replica and the other halves of the bookings are at offices that run a release. If that cannot return its copy, the repair
+// waits for its update.
+func recoverBesideRelease(t *testing.T, old, current string, has features) {
 	t.Parallel()
 	m := upRelease(t, old)
 	s := &sharedBodies{workload: &workload{Mesh: m, t: t}, bodies: map[string]string{}}
@@ -107,22 +108,26 @@ func recoverBesideRelease(t *testing.T, old, current string) {
 		}
 		return nil
 	}
-	s.eventually("the alert names the offices to update", func() error {
-		if read() == nil {
-			t.Fatal("the damaged message is readable")
-		}
-		status, err := m.Status("praha")
-		if !slices.ContainsFunc(status.Conditions, func(c alerts.Condition) bool {
-			return c.Name == alerts.MailDamaged && strings.Contains(c.NextStep, "plzen")
-		}) {
-			return fmt.Errorf("alerts: %+v, %v", status.Conditions, err)
-		}
-		return nil
-	})
-	m.WaitFor("praha has asked a release for the message", 2*time.Minute, func() bool {
-		log, err := os.ReadFile(m.Node("praha").LogFile)
-		return err == nil && regexp.MustCompile(`cannot repair from a copy.*plzen`).Match(log)
-	})
+	if has.repairs {
+		m.WaitFor("the message is repaired from the release", 2*time.Minute, func() bool { return read() == nil })
+	} else {
+		s.eventually("the alert names the offices to update", func() error {
+			if read() == nil {
+				t.Fatal("the damaged message is readable")
+			}
+			status, err := m.Status("praha")
+			if !slices.ContainsFunc(status.Conditions, func(c alerts.Condition) bool {
+				return c.Name == alerts.MailDamaged && strings.Contains(c.NextStep, "plzen")
+			}) {
+				return fmt.Errorf("alerts: %+v, %v", status.Conditions, err)
+			}
+			return nil
+		})
+		m.WaitFor("praha has asked a release for the message", 2*time.Minute, func() bool {
+			log, err := os.ReadFile(m.Node("praha").LogFile)
+			return err == nil && regexp.MustCompile(`cannot repair from a copy.*plzen`).Match(log)
+		})
+	}
 	checkBookings("before")
 
 	m.replace("plzen", current)

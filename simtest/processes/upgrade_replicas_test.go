@@ -21,7 +21,7 @@ import (
 	"posthouse/appliance/monitor/alerts"
 )
 
-// replication follows replicas, maintenance and restore points, which the early releases lack. The office that
+// replication follows replicas, maintenance and restore points, which releases before 1.2 lack. The office that
 // rolls back, plzen, stores the replicas of both others.
 type replication struct {
 	*workload

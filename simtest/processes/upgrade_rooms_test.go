@@ -23,7 +23,7 @@ const (
 	weekly    = "RRULE:FREQ=WEEKLY\r\n"
 )
 
-// roomBookings follows weekly series without an end, which rooms of the early releases decline.
+// roomBookings follows weekly series without an end, which rooms of releases before 1.2 decline.
 type roomBookings struct {
 	*workload
 	series []hallSeries

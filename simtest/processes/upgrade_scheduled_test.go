@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// scheduledMail is a message that a user has scheduled for next week, which the early releases cannot send.
+// scheduledMail is a message that a user has scheduled for next week, which releases before 1.2 cannot send.
 type scheduledMail struct {
 	*workload
 	author  demo.User

@@ -19,7 +19,7 @@ import (
 )
 
 // signInSecurity follows two-factor authentication, app passwords, access rules and the ban on external
-// forwarding, which the early releases lack.
+// forwarding, which releases before 1.2 lack.
 type signInSecurity struct {
 	*workload
 	old, current string

@@ -9,23 +9,24 @@ import (
 	"time"
 )
 
-var writeRelease = flag.String("write-release", "", "keep praha's data folder, as a released version has filled it, here")
+var writeRelease = flag.String("write-release", "", "store praha's data folder here once a release has filled it, and skip the update")
 
 // TestUpgrade creates a company with each released version, and updates its offices one by one while mail flows. Then
 // one office is rolled back and updated again. The workload covers shares, rooms, the web pages and rules, as far as
 // featuresOf says that the release has them. Replicas and restore points are on during the rollback, and sign-in
 // security during a second one. If the release has them, they are on from the start.
 func TestUpgrade(t *testing.T) {
-	for _, commit := range released(t) {
-		t.Run(commit, func(t *testing.T) {
+	for _, r := range released(t) {
+		t.Run(r.commit+"-"+r.number, func(t *testing.T) {
 			t.Parallel()
-			has, old := featuresOf(t, commit), program(t, commit)
+			has := featuresOf(t, r.number)
+			old := program(t, r.number)
 			t.Run("its command lines are understood", func(t *testing.T) { commandLines(t, old, Binary(t)) })
 			t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t), has) })
 			if has.replicas {
 				t.Run("it keeps shared bodies", func(t *testing.T) { rollBackSharedBodies(t, old, Binary(t)) })
 				t.Run("it restores a backup with the archive", func(t *testing.T) { restoreWithRelease(t, old) })
-				t.Run("repairs and comparisons wait for it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t)) })
+				t.Run("repairs and comparisons work beside it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t), has) })
 			}
 		})
 	}
@@ -51,7 +52,11 @@ func upgrade(t *testing.T, old, current string, has features) {
 	}
 	step("filled")
 	if *writeRelease != "" {
+		if has.buckets {
+			m.backUpToBucket(t)
+		}
 		m.keep(t, "praha", filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old))), key)
+		return
 	}
 
 	// The users whose mailboxes are compared get no mail meanwhile.

@@ -35,21 +35,41 @@ type features struct {
 	replicas       bool // also maintenance and restore points
 	signInSecurity bool // two-factor authentication, app passwords, access rules, POP3
 	mailingLists   bool // posthouse mailing-list
+	routes         bool // posthouse route
+	buckets        bool // backups to S3
+	repairs        bool // an office returns its copy of a damaged message
 }
 
-// featuresOf returns the features of a commit in packaging/released.
-func featuresOf(t *testing.T, commit string) features {
+// featuresOf returns the features of a release in packaging/released.
+func featuresOf(t *testing.T, number string) (has features) {
 	t.Helper()
-	has, ok := map[string]features{
-		"85a8aa5": {},
-		"a86ac42": {sameAuditText: true},
-		"035ac45": {webmail: true, filterRules: true, sharing: true, calendarPages: true, signedSessions: true, sameAuditText: true},
-		"2219652": {webmail: true, filterRules: true, sharing: true, calendarPages: true, signedSessions: true, sameAuditText: true,
-			imapExtensions: true, calendarFiles: true, endlessSeries: true, sendLater: true, replicas: true, signInSecurity: true,
-			mailingLists: true},
-	}[commit]
-	if !ok {
-		t.Fatalf("the features of release %s are unknown: add it to the table in featuresOf", commit)
+	switch number {
+	case "1.3":
+		has.routes = true
+		has.buckets = true
+		has.repairs = true
+		fallthrough
+	case "1.2":
+		has.imapExtensions = true
+		has.calendarFiles = true
+		has.endlessSeries = true
+		has.sendLater = true
+		has.replicas = true
+		has.signInSecurity = true
+		has.mailingLists = true
+		fallthrough
+	case "1.1":
+		has.webmail = true
+		has.filterRules = true
+		has.sharing = true
+		has.calendarPages = true
+		has.signedSessions = true
+		fallthrough
+	case "1.0":
+		has.sameAuditText = true
+	case "0.9":
+	default:
+		t.Fatalf("the features of release %s are unknown: add it to featuresOf", number)
 	}
 	return has
 }
@@ -130,6 +150,10 @@ func newWorkload(t *testing.T, m *Mesh, has features, mover *demo.User) *workloa
 			m.commands("mailing-list add "+officeList(office)+" --policy=anyone --home="+office,
 				"mailing-list members add "+officeList(office)+" "+Friend)
 		}
+	}
+	if has.routes { // no mail is sent to this domain
+		m.typed("hq", "relay password\n", "route", "add", "partner.test", "--host", "relay.partner.test:587", "--user", "company")
+		w.listings["route list"] = w.listing("hq", "route list")
 	}
 	w.deliver("hq")
 	w.checkMailboxes("hq")
@@ -231,7 +255,7 @@ func (w *workload) listing(office, line string) any {
 }
 
 // beforeReplacing starts a round. The office's resident sends messages that are normally still in the
-// webmail's undo period when the office stops. Release 035ac45 leaves them to the next version, one of
+// webmail's undo period when the office stops. Release 1.1 leaves them to the next version, one of
 // them as a draft at another office. Later versions must send them before they stop.
 func (w *workload) beforeReplacing(office string) {
 	w.t.Helper()

@@ -65,11 +65,11 @@ type Streams struct {
 	Out, Err io.Writer
 }
 
-// Main runs the command given by args and returns its exit code. If version is empty, the commit
-// that the program was built from is used instead.
+// Main runs the command given by args and returns its exit code. If version is empty, it is derived
+// from the commit that the program was built from.
 func Main(ctx context.Context, version string, args []string, s Streams) int {
 	if build, ok := debug.ReadBuildInfo(); ok && version == "" {
-		version = commit(build)
+		version = buildVersion(build)
 	}
 	root := newRoot(version, s)
 	root.SetArgs(args)

@@ -42,7 +42,7 @@ func TestReleasedNamesStillResolve(t *testing.T) {
 			}
 		}
 	}
-	if commands < 266 {
+	if commands < 357 {
 		t.Errorf("only %d commands are listed", commands)
 	}
 }

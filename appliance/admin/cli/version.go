@@ -7,6 +7,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// nextRelease is the release of which this source is a prerelease. packaging/version reads this line.
+const nextRelease = "1.4"
+
 func (a *app) printVersion() *cobra.Command {
 	return &cobra.Command{Use: "version", Short: "Print the version", Args: usage(cobra.NoArgs), Run: func(*cobra.Command, []string) {
 		fmt.Fprintln(a.Out, a.version)
@@ -16,21 +19,19 @@ posthouse office list.`,
 		Example: `  posthouse version`}
 }
 
-// commit returns what the program was built from, as Go noted it: 1e2968b, and
-// 1e2968b-dirty if files had been changed since. It is "unknown" if Go noted nothing,
-// because the source was no git checkout or git was not installed.
-func commit(build *debug.BuildInfo) string {
-	revision, changed := "", ""
+// buildVersion returns the version of a program that was built without packaging/version, such as 1.4~0.g1e2968b0.
+// Go records the commit but does not count the commits, so the count is 0. It records no commit if the source
+// was not a git checkout, or if git was not installed.
+func buildVersion(build *debug.BuildInfo) string {
+	commit := "unknown"
+	suffix := ""
 	for _, s := range build.Settings {
 		switch {
 		case s.Key == "vcs.revision":
-			revision = s.Value[:min(7, len(s.Value))] // as git describe shortens it
+			commit = "g" + s.Value[:min(8, len(s.Value))]
 		case s.Key == "vcs.modified" && s.Value == "true":
-			changed = "-dirty"
+			suffix = "+dirty"
 		}
 	}
-	if revision == "" {
-		return "unknown"
-	}
-	return revision + changed
+	return nextRelease + "~0." + commit + suffix
 }

@@ -116,13 +116,13 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 			order[o.Office] = 2
 		}
 		for _, v := range []string{o.Newest, out.Offices[i].Version} {
-			if compareVersions(newest, v) < 0 {
+			if isOlder(newest, v) {
 				newest = v
 			}
 		}
 	}
 	for i := range out.Offices { // a version that other offices run or see is available to this one too
-		if o := &out.Offices[i]; o.State == apitypes.UpdateManual && o.Newest == "" && compareVersions(o.Version, newest) < 0 {
+		if o := &out.Offices[i]; o.State == apitypes.UpdateManual && o.Newest == "" && isOlder(o.Version, newest) {
 			o.Newest = newest
 		}
 	}

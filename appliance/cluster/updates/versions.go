@@ -5,6 +5,16 @@ import (
 	"strings"
 )
 
+// isOlder reports whether b is known to be a later version than a. Up to release 1.3, a program that was not built
+// as a package has only a commit as its version, which counts as older than any version with a number.
+func isOlder(a, b string) bool {
+	hasNumber := func(version string) bool { return strings.Contains(version, ".") }
+	if !hasNumber(a) || !hasNumber(b) {
+		return hasNumber(b)
+	}
+	return compareVersions(a, b) < 0
+}
+
 // compareVersions orders versions as Debian does (deb-version(7)): numbers by value,
 // and ~ before the end.
 func compareVersions(a, b string) int {
