@@ -398,7 +398,7 @@ func (d *decision) answer() Answer {
 	for _, e := range d.replies {
 		d.invited(e).SetParam(replied, d.ledger.Replied)
 	}
-	// Releases before 035ac45 may apply the answer to the series first, copy it to a date, and then ignore
+	// Releases before 1.1 may apply the answer to the series first, copy it to a date, and then ignore
 	// an answer to that date that is not later.
 	if series := d.replies[""]; series != nil {
 		stamp := d.answerStamp(d.invited(series))

@@ -15,7 +15,7 @@ const storedPackedList = `{"version":1,"rules":[{"if":[{"what":"packed","text":"
 	`{\"what\":\"body\",\"text\":\"offer\"},{\"what\":\"list\",\"text\":\"talk\"},{\"what\":\"anylist\",\"not\":true}]"}],` +
 	`"then":{"trash":true}}]}`
 
-// releasedList has the fields that release 035ac45 reads and writes back.
+// releasedList has the fields that release 1.1 reads and writes back.
 type releasedList struct {
 	Version int `json:"version"`
 	Rules   []struct {

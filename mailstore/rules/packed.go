@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Release 035ac45 keeps and ignores a rule with a condition that it does not know. That alone is not
+// Release 1.1 keeps and ignores a rule with a condition that it does not know. That alone is not
 // safe, for two reasons:
 //
 //   - Its editor drops the unknown condition and saves the others, so the rule matches more mail.
@@ -17,7 +17,7 @@ import (
 // packed is the kind of a stored condition whose Text is the JSON array of the rule's conditions.
 const packed What = "packed"
 
-// isReleased reports whether release 035ac45 knows the condition.
+// isReleased reports whether release 1.1 knows the condition.
 func (c Condition) isReleased() bool {
 	return slices.Contains([]What{From, To, Subject, Larger, Files, Outside}, c.What)
 }

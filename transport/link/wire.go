@@ -161,10 +161,10 @@ const (
 	kindVia     kind = 2 // forward the rest of this stream to node
 	kindSpliced kind = 3 // forwarded from node; TLS follows, with another header inside
 	kindPeers   kind = 4 // request for the receiver's connected peers
-	// kindCallBack asks the receiver to dial the sender for class, which is not Control. The first release refuses it.
+	// kindCallBack asks the receiver to dial the sender for class, which is not Control. Releases before 1.1 refuse it.
 	kindCallBack kind = 5
 	// kindIntroduce asks the receiver to send kindSeenAt to both the sender and node. kindSeenAt asks the receiver to
-	// dial node now at the address in name. The first release refuses both.
+	// dial node now at the address in name. Releases before 1.1 refuse both.
 	kindIntroduce kind = 6
 	kindSeenAt    kind = 7
 	// kindEcho asks the receiver to send back the echoBytes that follow. It needs featureTunnel.

@@ -348,7 +348,7 @@ func (c *Manager) isFromFormerCompany(leaf *x509.Certificate) bool {
 }
 
 // Sign issues a certificate for a member's request. Only candidates can do so. A branch-only office, which may be stolen,
-// does not get the shared host name, although the first release requests it.
+// does not get the shared host name, although releases before 1.1 request it.
 func (c *Manager) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	secret, err := c.state.AuthoritySecret()
 	if err != nil {

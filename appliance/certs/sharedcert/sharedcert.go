@@ -163,7 +163,7 @@ func (c *Manager) HasPublicCertificate() bool {
 }
 
 // IsShared reports whether a master of this mesh has distributed a shared certificate. A master
-// running the first release of Posthouse distributes none, so each office obtains its own
+// running a release before 1.1 distributes none, so each office obtains its own
 // certificate for the shared host name.
 func (c *Manager) IsShared() bool {
 	_, ok := c.state.Settings().Secrets[ownSecret]

@@ -93,8 +93,8 @@ func isName(at string) bool {
 	return err != nil
 }
 
-// dialAddresses returns a node's advertised addresses, plus its host name if they include no name. The first release
-// did not advertise the host name.
+// dialAddresses returns a node's advertised addresses, plus its host name if they include no name. Releases before 1.1
+// do not advertise the host name.
 func dialAddresses(x *domain.Node) []string {
 	if x.Host == "" || slices.ContainsFunc(x.Addresses, isName) {
 		return x.Addresses

@@ -119,7 +119,7 @@ func keyed(name, public string) string { return name + "." + public[len(public)-
 
 const markLength = 8
 
-// unkeyed undoes keyed. The first release (85a8aa5) did not mark names with the key, so only reading such a file shows
+// unkeyed undoes keyed. Release 0.9 did not mark names with the key, so only reading such a file shows
 // whether a key opens it.
 func unkeyed(file string) (name, mark string) {
 	name = strings.TrimSuffix(file, ending)

@@ -211,7 +211,7 @@ func (p *eventPage) ReminderTexts() (texts []string) {
 // submittedReminders returns the keys of the reminders in the submitted form, after its "Add reminder" or "Remove" button.
 func (p *eventPage) submittedReminders(v *visit) (keys []string) {
 	submitted := v.Form["reminder"]
-	// The form of release 035ac45 has a single field. It holds "custom" or the only alarm's trigger if the user left it alone.
+	// The form of release 1.1 has a single field. It holds "custom" or the only alarm's trigger if the user left it alone.
 	if !v.Form.Has("reminder-list") && (len(submitted) != 1 || submitted[0] == custom || p.hasOnlyTrigger(submitted[0])) {
 		return p.Reminders
 	}

@@ -239,7 +239,7 @@ func (p *eventPage) readEnd(form url.Values, d *details) (problem string) {
 	switch {
 	case d.Repeats == "" || f.IsEndFixed && d.Repeats == custom && d.Pattern == "":
 		return ""
-	case f.End == "" && p.Ends != "": // the form of release 035ac45 has only the date
+	case f.End == "" && p.Ends != "": // the form of release 1.1 has only the date
 		f.End = "date"
 	case f.End == "never" && p.Ends != "" && p.Ends != storedDate: // without JavaScript, the date field is always visible
 		f.End = "date"

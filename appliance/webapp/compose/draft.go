@@ -72,7 +72,7 @@ type Draft struct {
 type File struct {
 	// Key identifies an attachment for as long as the draft has it. It has the form "MESSAGE/PART",
 	// after the message and MIME part in which the file was first seen. Compose forms served by an
-	// older version of Posthouse (commit 035ac45) post the same value.
+	// older version of Posthouse (release 1.1) post the same value.
 	Key string `cbor:"1,keyasint,omitempty"`
 	// Name is the file name.
 	Name string `cbor:"2,keyasint,omitempty"`

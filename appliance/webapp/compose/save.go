@@ -24,7 +24,7 @@ type Edit struct {
 	SharedNumber uint32
 	// Base is the version of the draft that this edit is based on, from Saved.Version. It is used to
 	// detect conflicting changes, and is empty for a new draft. Compose forms served by an older
-	// version of Posthouse (commit 035ac45) leave it empty; the Message field is then used instead.
+	// version of Posthouse (release 1.1) leave it empty; the Message field is then used instead.
 	Base string
 	// Tab is a random ID for the browser tab in which the draft is being edited. Saves from the same
 	// tab never count as conflicting with each other.

@@ -26,7 +26,7 @@ func (p *editPage) PostalFields() (all []postalFields) {
 	return all
 }
 
-// readPostal returns the postal addresses in a form. ok is false for a form of release 035ac45, which has none.
+// readPostal returns the postal addresses in a form. ok is false for a form of release 1.1, which has none.
 func readPostal(f url.Values) (all []card.Postal, ok bool) {
 	for i := range f["postal-was"] {
 		field := func(name string) string {

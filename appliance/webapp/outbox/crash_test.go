@@ -156,7 +156,7 @@ func TestCrashDuringRefusal(t *testing.T) {
 	})
 }
 
-// releasedRow is the row that release 035ac45 writes under webmail/send/.
+// releasedRow is the row that release 1.1 writes under webmail/send/.
 type releasedRow struct {
 	User    mesh.ID        `cbor:"1,keyasint"`
 	Mailbox mesh.MailboxID `cbor:"2,keyasint"`

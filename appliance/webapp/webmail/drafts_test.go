@@ -222,8 +222,8 @@ func TestRefusalAtAnotherOfficeAsksOnlyForFilesThatAreLost(t *testing.T) {
 		isLost  bool
 	}{
 		{"without a script", []string{"do", "send"}, true},
-		{"of the previous release, sending", []string{"do", "send", "script", "yes"}, true},
-		{"of the previous release, saving", []string{"do", "save", "script", "yes"}, false},
+		{"of release 1.1, sending", []string{"do", "send", "script", "yes"}, true},
+		{"of release 1.1, saving", []string{"do", "save", "script", "yes"}, false},
 		{"with the script, sending", []string{"do", "send", "script", "yes", "seq", "1"}, false},
 	} {
 		body := f.post(f.get("/webmail/write?to=bor").fields, []formUpload{planUpload}, test.changes...).Body.String()

@@ -99,7 +99,7 @@ func (s *Webmail) parseForm(v *request, f *postedForm) error {
 	message, _ := access.ParseRef(f.Get("draft"))
 	e.Message, e.Base, e.Tab = message.ID, f.Get("rev"), f.Get("tab")
 	e.Sequence, _ = strconv.ParseUint(f.Get("seq"), 10, 64)
-	if !compose.IsValidID(e.Tab) { // a form of release 035ac45
+	if !compose.IsValidID(e.Tab) { // a form of release 1.1
 		if e.Tab = newTab(); e.Message.UID == 0 {
 			e.Tab = "first" // only the page that chose the ID can post it without a message
 		}

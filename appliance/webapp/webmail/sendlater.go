@@ -7,7 +7,7 @@ import (
 )
 
 // A compose form asks for scheduling with one of these fields, and never with do=send or do=sure: an
-// office of release 035ac45 ignores the fields and would send the message at once.
+// office of release 1.1 ignores the fields and would send the message at once.
 const (
 	// laterField is the field of the timePicker for the sending time.
 	laterField = "later"
