@@ -80,18 +80,19 @@ APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
 # Groups that cost much and rarely find a fault, so that CI leaves them to make check-all.
 PACKAGE = ^TestPartPackageInstallsAndUpgrades$$
 MOZILLA = ^TestPart.*(Thunderbird|Firefox)
-HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)
+ROUTERS = ^TestPart(OfficesBehindRouters|RelayServerForOfficesWithoutOpenPorts|OfficeWithoutUDP)$$
+HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)|$(ROUTERS)
 PARTS = ./simtest/processes ./appliance/webapp/webmail $(call packages-with,TestPart[A-Z])
 
 parts: ## run tests with Chromium, other third-party programs and real disks (as root; installs the programs)
 	@.ci/tools parts
 	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)|$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
-heavy-parts: ## run the tests with Thunderbird, Firefox and the package (as root; installs the programs)
+heavy-parts: ## run the tests with Thunderbird, Firefox, NAT routers and the package (as root; installs the programs)
 	@.ci/tools parts
 	$(GOTEST) -p 3 -parallel 3 -run '$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
-check-all: ## run .ci/run, then the groups that it leaves out: heavy-parts and the other upgrades (as root)
+check-all: ## run .ci/run, then the groups that it leaves out: heavy-parts, quick-race and the other upgrades (as root)
 	.ci/run
 	.ci/run rest
 
