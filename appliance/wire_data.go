@@ -110,6 +110,7 @@ func newMailboxes(n *Node) *mailboxes {
 		},
 		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
+		NewerBackup: n.backups.Newer, ReleaseNewerBackup: n.backups.ReleaseNewer,
 		BackupDialer: n.backups.Dialer, BackupMayExist: n.backups.MayExist, RetryDeferred: n.space.RetryDeferred,
 		NotifyUser: n.mailer.NotifyOnce, HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
@@ -139,7 +140,7 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 
 func newBackups(n *Node) *backup.Backups {
 	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
-		Archives: n.archives})
+		Archives: n.archives, Record: n.record})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {
@@ -174,7 +175,7 @@ func newFailover(n *Node) *failover.Service {
 func recoveryPart(n *Node) Part {
 	return recovery.New(n.host("recovery"),
 		recovery.Deps{API: n.API, Failover: n.failover, CanElect: n.failover.CanElect, Usage: n.mailboxes.Usage,
-			HasMailbox: n.mailboxes.Moves.HasMailbox, IsArchiving: n.archives.IsOn}).Part()
+			HasMailbox: n.mailboxes.Moves.HasMailbox, IsArchiving: n.archives.IsOn, NewerBackup: n.backups.Newer}).Part()
 }
 
 // replicaChecks gives access to n.failover, which documents the methods, to the components that are created before it.

@@ -197,6 +197,9 @@ Alternatively, reassign the lost office's users to another office (posthouse off
 any new mail and without duplicates. Until then, mail for these users, lists and rooms is
 queued. With --decline, it is delivered without a restore, and no key is needed.
 
+An office that starts from an older disk image makes no backups until its newer backup is
+restored, or given up with --decline.
+
 Users who moved to the office after its backup get their mailboxes from the newest backup
 of another office that contains them. If there is none, the command names those users and
 fails. To try again, for example with another backup disk, add --missing.
@@ -233,7 +236,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 	c.Flags().StringVar(&r.Message, "message", "", "with --user, restore only messages with these words in the subject or sender")
 	c.Flags().BoolVar(&r.Missing, "missing", false,
 		"restore the mailboxes that the office's backup lacked from the backups of other offices")
-	c.Flags().BoolVar(&declines, "decline", false, "restore nothing, and deliver the mail that is queued until the restore")
+	c.Flags().BoolVar(&declines, "decline", false, "restore nothing: deliver the mail that waits for the restore, or give up a newer backup")
 	c.Flags().StringVar(&r.AsOf, "as-of", "", "use the newest restore point on or before this day, such as 2026-12-18")
 	c.Flags().StringVar(&r.To, "to", "", "with --user, restore into this user's mailbox instead, for example after a deletion")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) (err error) {

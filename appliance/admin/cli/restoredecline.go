@@ -20,6 +20,8 @@ func (a *app) declineRestore(c *cobra.Command, n *api.Client, r apitypes.Restore
 	case err != nil:
 	case a.json:
 		err = a.print(list, "", nil)
+	case !list.NewerBackup.IsZero():
+		fmt.Fprintf(a.Out, "Backups of %s resume. The next one replaces the newer backup.\n", printable(r.Office))
 	case len(list.Mailboxes) == 0:
 		fmt.Fprintln(a.Out, "No such mailbox is waiting for a restore.")
 	default:

@@ -135,6 +135,8 @@ type Deps struct {
 	IsInternetDown func() bool
 	// HoldOutbound puts the queued external mail on hold.
 	HoldOutbound func(context.Context) error
+	// ProtectBackup keeps this node from replacing a backup that is newer than its rolled-back disk.
+	ProtectBackup func() error
 	// DescribeChange rewords the text of a command, which the given office made, for administrators.
 	DescribeChange func(text, office string) string
 	// RevokedCondition is the alert of an office that was removed from the mesh.

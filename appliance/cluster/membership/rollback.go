@@ -173,6 +173,9 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
 		r.alertRollback()
+		if err := cl.d.ProtectBackup(); err != nil {
+			log.Warn("could not record the rollback for the backups", "err", err)
+		}
 	}
 	err := cl.Store.Mail().RenewAt(ctx, uint32(a.Incarnation)+1)
 	if err == nil {
@@ -234,8 +237,8 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 // alertRollback sets the alert, which mentions held mail only if there is any.
 func (r *Recovery) alertRollback() {
 	c := alerts.Condition{Name: alerts.RolledBack, Severity: alerts.SeverityCritical,
-		Text: "This office is running on an older copy of " +
-			"its disk. Mail clients will download their mailboxes again. Data stored at this office after the copy was made is lost."}
+		Text: "This office is running on an older copy of its disk. Mail clients will download their mailboxes again. " +
+			"Data stored at this office after the copy was made is missing, but a replica or a newer backup may still have it."}
 	if queues, err := r.cl.Store.Queue().List(); err != nil || slices.ContainsFunc(queues, func(q queue.DestRow) bool { return q.Held > 0 }) {
 		c.NextStep = "Outgoing external mail that may already have been sent is on hold. Review it with posthouse queue list, then release " +
 			"or delete it."

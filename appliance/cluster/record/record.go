@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/rollback"
@@ -56,6 +57,10 @@ type Record struct {
 	OwnerlessNights map[mesh.MailboxID]int `json:"ownerless,omitempty"`
 	// Restored is set if the node was restored from a backup and has not yet resumed service.
 	Restored bool `json:"returns,omitempty"`
+	// KnownBackup is the time up to which this node's backups may be replaced, and NewerBackup is that of the latest one found
+	// beyond it; see package backup. A version that does not maintain these fields drops them when it starts.
+	KnownBackup time.Time `json:"known_backup,omitzero"`
+	NewerBackup time.Time `json:"newer_backup,omitzero"`
 }
 
 // checksum returns the last line of node.json: the first 8 bytes of the SHA-256 of the preceding text, in hexadecimal.

@@ -24,7 +24,8 @@ var (
 	// AwaitedRestores lists the mailboxes whose mail is queued until they are restored from a backup.
 	AwaitedRestores = newRead[apitypes.AwaitedRestores]("backup/awaited", companyAdmin)
 	// DeclineRestore delivers the mail of mailboxes that await a restore, and returns those that were waiting. Their backup
-	// can still be restored later.
+	// can still be restored later. If none is waiting and the office's backup is newer than its disk, it lets the office
+	// replace that backup.
 	DeclineRestore = newOp[apitypes.RestoreRefusal, apitypes.AwaitedRestores]("backup/decline", companyAdmin, destructive)
 	// RestoreReports returns the reports on office restores that no administrator has acknowledged yet.
 	RestoreReports = newRead[apitypes.RestoreReportList]("backup/reports", companyAdmin)

@@ -41,7 +41,7 @@ type Recovery struct {
 	// IsRehearsal is true for a plan that assumes the loss of an office that is running.
 	IsRehearsal bool `json:"rehearsal,omitempty"`
 	// IsBack is true if the office is running again, after a cut line or a restore, and only needs its users or the newer mail
-	// in its replicas back. The cause in the request then makes no difference, unless it is a theft.
+	// in its replicas or its backup back. The cause in the request then makes no difference, unless it is a theft.
 	IsBack bool `json:"back,omitempty"`
 	// Mailboxes lists the office's users, shared mailboxes and rooms, sorted by address.
 	Mailboxes []MailboxRecovery `json:"mailboxes"`

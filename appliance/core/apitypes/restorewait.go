@@ -1,5 +1,7 @@
 package apitypes
 
+import "time"
+
 // AwaitingMailbox is an empty mailbox that has replaced a lost one. Its mail is queued until it is restored from a
 // backup, or until an administrator declines the restore.
 type AwaitingMailbox struct {
@@ -17,6 +19,8 @@ type AwaitedRestores struct {
 	Mailboxes []AwaitingMailbox `json:"mailboxes"`
 	// Unreachable names the offices that did not respond and may have more such mailboxes.
 	Unreachable []string `json:"unreachable,omitempty"`
+	// NewerBackup is the time of the backup that was declined for an office that runs on an older copy of its disk.
+	NewerBackup time.Time `json:"newer_backup,omitzero"`
 }
 
 // DescribeUsers returns the mailboxes' addresses as a short list.

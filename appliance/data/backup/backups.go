@@ -11,13 +11,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/copyrate"
@@ -60,6 +63,8 @@ type Deps struct {
 	SaturatedLimit func(mesh.NodeID) int64
 	// Archives may be nil.
 	Archives Archives
+	// Record stores the times that reveal a newer backup; see newer.go.
+	Record *record.File
 }
 
 // Backups runs this office's nightly backup and stores the backups of other offices.
@@ -82,6 +87,12 @@ type Backups struct {
 	offsite  offsiteState
 
 	bucketWake task.Signal
+
+	newerWake       task.Signal
+	newerChecked    string      // the destination that checkNewer has searched; only that task uses it
+	isNewerCheckDue atomic.Bool // checkNewer must search it again
+	// isKnownAssumed is true if the disk had no Record.KnownBackup at this start, and no backup has begun since.
+	isKnownAssumed atomic.Bool
 }
 
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
@@ -125,11 +136,14 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 			api.BackUpNow.Handle(api.NoResult(b.begin)), api.PruneBackups.HandleWithConfirmation(b.confirmPruning, b.pruneNow),
 		},
 		Services:   []part.Service{{Name: Service, Serve: func(_ context.Context, c *link.Conn) error { return b.kept.Serve(c.Peer(), c) }}},
+		Calls:      []peer.Endpoint{newerCall.Handle(b.Offices, b.serveNewer)},
+		OnPeerUp:   func(mesh.NodeID) { b.newerWake.Notify() },
 		Conditions: b.conditions,
 		Inherit:    inherit,
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Nodes|domain.Secrets) != 0 {
 				b.bucketWake.Notify()
+				b.newerWake.Notify()
 			}
 		},
 		Run: []func(context.Context) error{b.run},
@@ -138,6 +152,7 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 			{Name: "backup expiry", Delay: time.Hour, Step: task.Every(6*time.Hour, b.expire)},
 			{Name: "restore point pruning", Step: task.Every(6*time.Hour, b.maintain)},
 			{Name: "bucket update", Wake: &b.bucketWake, Step: b.updateBucket},
+			{Name: "search for a newer backup", Wake: &b.newerWake, Step: b.checkNewer},
 		},
 	}
 }
@@ -359,6 +374,9 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 
 // send adds this office's data to s and calls Push. The data is not compacted meanwhile.
 func (b *Backups) send(ctx context.Context, x Summary, dial Dial, s Source) (sent int64, err error) {
+	if err := b.claimDestination(ctx, x.At, dial); err != nil {
+		return 0, err
+	}
 	s.FS, s.Dir, s.Node = b.Env.Disk, filepath.Join(b.Config.DataDir, "log"), b.Offices.Self()
 	if s.Office, err = b.EncodeOffice(); err != nil {
 		return 0, err
@@ -412,6 +430,9 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		}
 	}
 	out.Office = b.Offices.Name()
+	if err := b.checkNotHeld(); err != nil {
+		out.Error = err.Error()
+	}
 	if DestinationOf(b.state).IsLost {
 		out.Error = "No other office is available to store the backup."
 	}

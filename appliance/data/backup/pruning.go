@@ -212,6 +212,9 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 // conditions warns while this office's backups go to an office that deletes restore points, or the bucket is behind.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
 	b.bucketConditions(add)
+	if newer := b.heldFor(); !newer.IsZero() {
+		add(b.heldCondition(newer))
+	}
 	if x, ok := b.keeper(); ok && x.Level < requiredLevel && !b.retention().IsOff() {
 		add(alerts.Warningf(alerts.RestorePointsUnsupported, "", "%s runs a version that cannot keep restore points.", x.Name).
 			WithNext("Update Posthouse at that office."))

@@ -82,6 +82,9 @@ type Deps struct {
 	BackupDialer func(storageNode mesh.NodeID) backup.Dial
 	// BackupMayExist reports whether a lost machine may have a backup.
 	BackupMayExist func(ctx context.Context, lost mesh.NodeID) bool
+	// NewerBackup and ReleaseNewerBackup are backup.Backups.Newer and ReleaseNewer.
+	NewerBackup        func(ctx context.Context, office mesh.NodeID) (time.Time, error)
+	ReleaseNewerBackup func(ctx context.Context, office mesh.NodeID, at time.Time) error
 	// RetryDeferred makes all offices retry the mail that this office has deferred. It does not block.
 	RetryDeferred func()
 	// OpenBackup opens the backup that was downloaded into dir on disk.

@@ -435,6 +435,9 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 	}
 	if s := rs.job.get(); isComplete && (s.Users > 0 || len(elsewhere) == 0) && len(s.Skipped) == skipped {
 		rs.markRestored(ctx, src.of)
+		if r.AsOf == "" && !r.IsRecovery && len(elsewhere) == 0 {
+			rs.releaseNewer(ctx, src)
+		}
 	}
 	if then == nil && r.User+r.AsOf == "" {
 		rs.releaseNewcomers(ctx, src.of, old)

@@ -120,24 +120,55 @@ func (rs *restorer) findAwaited(ctx context.Context, r apitypes.RestoreRefusal, 
 	if out = rs.askHomes(ctx, users, q); len(out.Unreachable) > 0 && len(out.Mailboxes) == 0 {
 		return out, away(out.Unreachable[0])
 	}
-	return out, nil
+	if r.User != "" || len(out.Mailboxes) > 0 { // one request never both delivers mail and gives up a backup
+		return out, nil
+	}
+	out.NewerBackup, err = rs.findNewer(ctx, q.Machines, releases)
+	return out, err
+}
+
+// findNewer returns the time of the newer backup of the member among machines, or zero, and releases it if releases is set.
+func (rs *restorer) findNewer(ctx context.Context, machines []mesh.NodeID, releases bool) (time.Time, error) {
+	for _, x := range rs.Company.State().Members() {
+		if !slices.Contains(machines, x.ID) {
+			continue
+		}
+		at, err := rs.NewerBackup(ctx, x.ID)
+		if err == nil && releases && !at.IsZero() {
+			err = rs.ReleaseNewerBackup(ctx, x.ID, at)
+		}
+		if errors.Is(err, peer.ErrOffline) {
+			err = away(x.Name)
+		}
+		return at, err
+	}
+	return time.Time{}, nil
 }
 
 // decline implements api.DeclineRestore.
 func (rs *restorer) decline(ctx context.Context, r apitypes.RestoreRefusal) (apitypes.AwaitedRestores, error) {
 	out, err := rs.findAwaited(ctx, r, true)
-	if err != nil || len(out.Mailboxes) == 0 {
+	if err != nil || len(out.Mailboxes) == 0 && out.NewerBackup.IsZero() {
 		return out, err
 	}
+	text := "Declined the restore of the mailboxes of " + out.DescribeUsers()
+	if !out.NewerBackup.IsZero() {
+		text = "Declined the restore of the newer backup of " + r.Office
+	}
 	rs.Log.Warn("restore declined", "office", r.Office, "user", r.User, "mailboxes", len(out.Mailboxes))
-	if err := rs.Company.RecordAudit(ctx, "Declined the restore of the mailboxes of "+out.DescribeUsers()); err != nil {
-		rs.Log.Warn("could not add a declined restore to the audit log", "err", err) // the mail is being delivered already
+	if err := rs.Company.RecordAudit(ctx, text); err != nil {
+		rs.Log.Warn("could not add a declined restore to the audit log", "err", err) // it has taken effect already
 	}
 	return out, nil
 }
 
 func (rs *restorer) confirmDecline(ctx context.Context, r apitypes.RestoreRefusal) (apitypes.Confirmation, error) {
 	list, err := rs.findAwaited(ctx, r, false)
+	if err == nil && !list.NewerBackup.IsZero() {
+		return apitypes.Confirmf("The next backup of %s will replace the newer one (backup time: %s). "+
+			"Mail that only this backup has may be lost permanently.", r.Office, apitypes.FormatTime(list.NewerBackup, rs.Company.Now())).
+			WithAction("Resume backups"), nil
+	}
 	if err != nil || len(list.Mailboxes) == 0 {
 		return apitypes.Confirmation{}, err
 	}

@@ -131,6 +131,17 @@ func (rs *restorer) markRestored(ctx context.Context, lost mesh.NodeID) {
 	}
 }
 
+// releaseNewer lets a rolled-back office replace a backup that has been restored completely. A failure is only logged,
+// because the office's alert remains.
+func (rs *restorer) releaseNewer(ctx context.Context, src keptBackup) {
+	if x, ok := rs.Company.State().Node(src.of); !ok || !x.Member() {
+		return
+	}
+	if err := rs.ReleaseNewerBackup(ctx, src.of, src.kept.At); err != nil {
+		rs.Log.Warn("could not tell an office that its backup was restored", "peer", src.kept.Office, "err", err)
+	}
+}
+
 // selector returns the argument of the restore command that selects a backup.
 func (rs *restorer) selector(src keptBackup) string {
 	return cmp.Or(backup.MachineOf(rs.Company.State(), src.of), src.kept.Office)

@@ -32,6 +32,7 @@ type plan struct {
 	host      *domain.Node   // hosts the mailboxes without a replica if there is no successor
 	users     []*domain.User // in the order of Mailboxes
 	diverged  []string       // the mailboxes of an office that is back whose replicas may have newer mail
+	newer     time.Time      // of the backup that is newer than the disk of an office that is back; zero if there is none
 	backups   map[mesh.NodeID]time.Time
 	work      []func(context.Context) error // in the order of Steps
 
@@ -98,7 +99,9 @@ func (p *plan) findMachines(ctx context.Context) error {
 		if i := slices.IndexFunc(list.Offices, func(o apitypes.ReplicaStatus) bool { return o.Office == member.Name && o.CanFailOver }); i >= 0 {
 			p.diverged = list.Offices[i].Diverged
 		}
-		if p.IsBack = len(p.diverged) > 0 || p.hasUsersAway(member, member.ID); p.IsBack || err != nil {
+		p.newer, _ = p.NewerBackup(ctx, member.ID) // an office that has only just failed still counts as running
+		p.IsBack = len(p.diverged) > 0 || !p.newer.IsZero() || p.hasUsersAway(member, member.ID)
+		if p.IsBack || err != nil {
 			p.successor, p.machines, p.request.Cause = member.Name, nil, apitypes.LineCut
 			return err
 		}
@@ -153,6 +156,9 @@ func (p *plan) findHosts() (err error) {
 		if err := placement.CheckSuccessor(state, p.lost, x); err != nil {
 			return err
 		}
+	}
+	if !p.newer.IsZero() { // no mailbox needs a host, and there may be no other office
+		return nil
 	}
 	if r.To == "" && state.IsRelay(p.Offices.Self()) {
 		return p.findHostForRelay()
@@ -401,6 +407,13 @@ func (p *plan) addSteps(ctx context.Context) error {
 		return state.OfficeOf(u) == office && !isStranded(u) && (!hasJoined || u.Home != successor.ID || len(p.diverged) > 0)
 	}) {
 		add(phrase.New("Move the users who work at other offices to %s.", p.successor), p.moveBack)
+	}
+	if !p.newer.IsZero() { // after the moves, which bring all of its users to one office
+		p.NeedsKey = true
+		at := apitypes.FormatTime(p.newer, p.Company.Now())
+		add(phrase.New("Restore the backup of %s (backup time: %s), which is newer than the office's disk.", name, at), p.restoreNewer)
+		p.warn(phrase.New("The restore only adds what is missing, so mail that has arrived since is kept. " +
+			"It does not repeat deletions or changes to existing items."))
 	}
 	p.addWarnings(len(replicated) > 0)
 	return nil

@@ -40,6 +40,8 @@ type Deps struct {
 	HasMailbox func(context.Context, *domain.User) (bool, error)
 	// IsArchiving reports whether new mail is archived.
 	IsArchiving func() bool
+	// NewerBackup returns the time of the backup that is newer than a running office's disk, or zero if there is none.
+	NewerBackup func(context.Context, mesh.NodeID) (time.Time, error)
 }
 
 // Service runs one recovery at a time. It is safe for concurrent use.

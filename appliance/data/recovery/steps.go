@@ -197,6 +197,32 @@ func (p *plan) restore(ctx context.Context) error {
 	return nil
 }
 
+// restoreNewer adds the backup that is newer than an office's disk to its mailboxes.
+func (p *plan) restoreNewer(ctx context.Context) error {
+	if p.request.Key == "" {
+		err := apitypes.Errorf(apitypes.Usage, "backup.key", "The backup key is needed to continue. Until then, %s makes no backups.", p.Office).
+			WithNext("Start the recovery again with the key. If it is lost, give up the backup: posthouse restore %s --decline.", p.Office)
+		if len(p.Steps) == 1 {
+			return err
+		}
+		p.advise(err.Error()) // scripts that merge replicas or move users back pass no key
+		return nil
+	}
+	at := p.lost
+	if !at.Candidate() { // it must never get the key
+		at, _ = p.Company.State().Node(p.Offices.Self())
+	}
+	if err := p.restoreAt(ctx, at, p.lost.ID); err != nil {
+		return err
+	}
+	newer, err := p.NewerBackup(ctx, p.lost.ID)
+	if err == nil && !newer.IsZero() {
+		text := phrase.New("%s still makes no backups. When you have restored the rest, run: posthouse restore %s --decline.", p.Office, p.Office)
+		p.update(func() { p.Skipped = append(p.Skipped, text.String()) })
+	}
+	return err
+}
+
 // restoringOffices returns the offices that need a machine's backup. This office acts for the branch-only ones, which must
 // never get the key.
 func (p *plan) restoringOffices(lost mesh.NodeID, awaited map[string]string) []*domain.Node {
@@ -223,7 +249,7 @@ func (p *plan) restoreAt(ctx context.Context, at *domain.Node, lost mesh.NodeID)
 	if at.ID != p.Offices.Self() {
 		client = p.Offices.APIClient(ctx, at)
 	}
-	r := apitypes.RestoreRequest{Office: lost.String(), Key: p.request.Key, IsRecovery: true}
+	r := apitypes.RestoreRequest{Office: lost.String(), Key: p.request.Key, IsRecovery: p.newer.IsZero()}
 	if lost == p.lost.ID {
 		r.From = p.request.From
 	}

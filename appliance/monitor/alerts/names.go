@@ -278,6 +278,8 @@ const (
 	// BackupOverdue reports that this office's last backup attempt failed and that it has no recent
 	// backup.
 	BackupOverdue = "backup.old"
+	// BackupHeld reports that this office makes no backups, because its latest one is newer than its disk.
+	BackupHeld = "backup.held"
 	// BucketBehind reports that backups cannot be copied to the S3 bucket, or that it lacks a recent one.
 	BucketBehind = "backup.bucket"
 	// BackupDamaged reports that a backup that this office stores contains damaged files.
