@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/data/imapimport"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/callout"
 	"posthouse/appliance/mailflow/dnscheck"
@@ -244,7 +245,8 @@ func newSending(n *Node) *sending {
 			n.cluster.Peers.NotifyChanged()
 		}})
 	s.Checker = dnscheck.New(n.host("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
-		Peers: func() []link.PeerInfo { return n.cluster.Link.Peers() },
+		Peers:      func() []link.PeerInfo { return n.cluster.Link.Peers() },
+		OldServers: func() []string { return imapimport.ServerHosts(n.state) },
 		Describe: func(x *domain.Node, d *dnsrecords.Server) {
 			tested, _ := n.reachability.Of(x.ID)
 			d.SendsOutbound, d.ForceMX = s.Gateway(x), n.reachability.KeepsMX(x)

@@ -160,12 +160,15 @@ at your DNS provider. The first run also creates the DKIM keys that sign outgoin
 The records are printed in three groups:
 
   now     required now; these do not affect your current mail delivery
-  change  for the day of the cutover; these direct incoming mail to your offices
-  later   optional, for convenience
+  change  for the day of the cutover; these direct incoming mail to your offices, or
+          replace records that point to your current server
+  later   optional
+
+The current DNS records are looked up to choose the group, and so that the SPF record keeps
+its existing entries. If a lookup fails, a record for now or later is commented out.
 
 With --zone, prints a file for BIND ($INCLUDE) or for import at a DNS provider. Use
---zone=now, --zone=change or --zone=later for a single group. The current DNS records are
-looked up so that the SPF record keeps its existing entries.
+--zone=now, --zone=change or --zone=later for a single group.
 
 With --check, reports whether each record is published and how to fix it if not, and
 exits with 1 if any record needs attention. New DKIM keys are used as soon as a check
@@ -179,7 +182,7 @@ finds their records. The master also checks for them every ten minutes.`,
 				return &ExitError{exUsage, fmt.Errorf("--zone=%s: use one of %s, or --zone without a value for all records", file,
 					strings.Join(when[1:4], ", "))}
 			}
-			r := apitypes.DNSRequest{Domain: strings.Join(args, ""), Check: check || file != ""} // an SPF record joins what is there
+			r := apitypes.DNSRequest{Domain: strings.Join(args, ""), Check: true} // the groups depend on what is published
 			records, err := api.DomainDNS.Call(c.Context(), n, r)
 			groups := apitypes.GroupDNSRecords(records)
 			switch {

@@ -44,7 +44,7 @@ var stepTexts = map[string]firstStep{
 	apitypes.StepCertificate: {Title: "Get a certificate that browsers and mail clients trust",
 		Text:   "Without a trusted certificate, browsers and mail clients show a security warning for this server.",
 		Button: "Set up certificate", Link: certificatePath},
-	apitypes.StepDNS: {Title: "Publish the initial DNS records", Text: "These records do not affect your current mail delivery.",
+	apitypes.StepDNS: {Title: "Publish the initial DNS records", Text: "The DNS page checks which records can be published now.",
 		Button: "View records",
 		Link:   "/domain/dns#now"},
 	apitypes.StepMailImport: {Title: "Import mail from the old server",

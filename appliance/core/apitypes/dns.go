@@ -3,6 +3,7 @@ package apitypes
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -22,7 +23,8 @@ type DNSRecord struct {
 	Purpose string `json:"why"`
 	// Phase is when to publish the record: "now" (before the cutover, which routes incoming mail to
 	// Posthouse), "change" (at the cutover) or "later" (optional). Older versions omit it, which
-	// means "now".
+	// means "now". A check moves the records that would affect the current mail server to "change".
+	// Unless State is "ok", "missing" or "wrong", the record may not be safe to publish before the cutover.
 	Phase string `json:"when,omitempty"`
 	// State is the result of the check: "ok", "missing", "wrong" or "unknown" (no DNS server
 	// responded). It is omitted if no check was requested.
@@ -68,8 +70,8 @@ func (r DNSRecord) FormValue() string {
 
 // The values of DNSRecord.Phase.
 const (
-	DNSNow      = "now"    // records to publish right away; they do not affect the current mail flow
-	DNSCutover  = "change" // records to publish at the cutover; they route incoming mail to Posthouse
+	DNSNow      = "now"    // records to publish right away; once checked, they do not affect the current mail flow
+	DNSCutover  = "change" // records to publish at the cutover; they route incoming mail and mail clients to Posthouse
 	DNSOptional = "later"  // useful but not required
 )
 
@@ -113,6 +115,11 @@ func GroupDNSRecords(records []DNSRecord) (out []DNSGroup) {
 				g.Records = append(g.Records, r)
 			}
 		}
+		isUnverified := slices.ContainsFunc(g.Records, func(r DNSRecord) bool { return r.State == "" || r.State == RecordUnknown })
+		if isUnverified && g.Phase != DNSCutover {
+			g.Text = "Some of these records could not be compared with the DNS, and may redirect mail or mail clients. " +
+				"Check again before you publish them."
+		}
 		if len(g.Records) > 0 {
 			out = append(out, g)
 		}
@@ -121,7 +128,7 @@ func GroupDNSRecords(records []DNSRecord) (out []DNSGroup) {
 }
 
 // ZoneFile formats the records as a zone file that BIND can read with $INCLUDE and that most DNS
-// providers can import.
+// providers can import. A record whose lookup failed is commented out, unless it is for the cutover.
 func ZoneFile(groups []DNSGroup) string {
 	var b strings.Builder
 	comment := func(text string) { fmt.Fprintf(&b, "; %s\n", strings.Join(strings.Fields(text), " ")) }
@@ -136,13 +143,18 @@ func ZoneFile(groups []DNSGroup) string {
 				why = r.Purpose
 				comment(why)
 			}
-			if r.State == RecordWrong { // what stands there may have to go
+			isPostponed := g.Phase == DNSCutover && r.Type != "MX"
+			if r.State == RecordWrong || isPostponed && r.Advice != "" { // the published records may have to be removed
 				comment(r.Advice)
 				for _, was := range r.Found {
 					comment("  " + was)
 				}
 			}
-			fmt.Fprintln(&b, r.ZoneLine())
+			line := r.ZoneLine()
+			if r.State == RecordUnknown && g.Phase != DNSCutover {
+				line = "; " + strings.TrimPrefix(line, "; ")
+			}
+			fmt.Fprintln(&b, line)
 		}
 	}
 	return b.String()

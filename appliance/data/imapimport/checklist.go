@@ -80,14 +80,15 @@ func (o *Importer) checklist(ctx context.Context) ([]apitypes.CutoverItem, error
 	state := o.d.Company.State()
 	manual := applyAccepted(state, manualItems(state, imports))
 	devices := len(manual) - 1 // the last step
-	return append(append(importItems(imports, users, o.d.Now()), manual[:devices]...),
+	return append(slices.Concat(importItems(imports, users, o.d.Now()), oldNameItems(state, records), manual[:devices]),
 		newItem(apitypes.CutoverItem{Name: "passwords", Text: "Every user has a password.",
 			NextStep: "Send invitations to the users who have no password."}, withoutPassword, true),
 		certificate,
 		dnsItem(apitypes.CutoverItem{Name: "dns", Text: "The DNS records for sending mail are published.",
 			NextStep: "Publish the records that the DNS page lists as needed now."}, records, apitypes.DNSNow),
 		dnsItem(apitypes.CutoverItem{Name: "mx", Text: "The MX and other cutover records point to Posthouse.",
-			NextStep: "Publish the cutover records on the DNS page, and wait until the old records have expired."}, records, apitypes.DNSCutover),
+			NextStep: "Replace the old records with the cutover records on the DNS page, and wait until the old ones have expired."},
+			records, apitypes.DNSCutover),
 		newItem(apitypes.CutoverItem{Name: "forwarding", Text: "No mail is relayed to the old server.",
 			NextStep: "Stop relaying mail for unknown addresses, and stop using the old server as the smart host."}, forwarding, true),
 		manual[devices],
@@ -161,6 +162,25 @@ func roomItems(state *domain.Machine) []apitypes.CutoverItem {
 		}
 	}
 	return nil
+}
+
+// oldNameItems returns an item if the import connects to a name that Posthouse takes over.
+func oldNameItems(state *domain.Machine, records []apitypes.DNSRecord) []apitypes.CutoverItem {
+	var taken []string
+	for _, host := range ServerHosts(state) {
+		redirects := func(r apitypes.DNSRecord) bool {
+			return strings.EqualFold(r.Name, host) && slices.Contains([]string{"A", "AAAA", "CNAME"}, r.Type)
+		}
+		if slices.ContainsFunc(records, redirects) {
+			taken = append(taken, host)
+		}
+	}
+	if len(taken) == 0 {
+		return nil
+	}
+	item := apitypes.CutoverItem{Name: "old-name", Text: "The final import can reach the old server after the DNS change.",
+		NextStep: "Posthouse takes over this name. Save the old server under another name or its IP address, and start the imports again."}
+	return []apitypes.CutoverItem{newItem(item, taken, true)}
 }
 
 // dnsItem completes an item about the DNS records of one phase.

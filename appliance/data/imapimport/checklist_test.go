@@ -147,3 +147,24 @@ func TestSkippedCalendarFoldersCountUnlessTheyAreExcluded(t *testing.T) {
 		})
 	}
 }
+
+func TestTheFinalImportNeedsANameThatStaysWithTheOldServer(t *testing.T) {
+	inCompany(t, func(t *testing.T, c *company) {
+		call(c, api.ChangeOldServer, withMaster)
+		host := hostOf(withMaster.From)
+		for recordType, want := range map[string]bool{"A": true, "CNAME": true, "MX": false} {
+			c.hq.importer.d.Checks = Checks{HasTrustedCertificate: func() bool { return true },
+				Users:   func(context.Context) ([]apitypes.User, error) { return nil, nil },
+				Domains: func(context.Context) ([]apitypes.Domain, error) { return nil, nil },
+				DNS: func(context.Context) ([]apitypes.DNSRecord, error) {
+					return []apitypes.DNSRecord{{Name: host, Type: recordType}}, nil
+				}}
+			isOpen := slices.ContainsFunc(read(c, api.CutoverChecklist), func(x apitypes.CutoverItem) bool {
+				return x.Name == "old-name" && x.State == apitypes.StepOpen && slices.Equal(x.Subjects, []string{host})
+			})
+			if isOpen != want {
+				t.Errorf("with a record %s %s, the item is open: %v", host, recordType, isOpen)
+			}
+		}
+	})
+}

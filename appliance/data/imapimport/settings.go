@@ -220,3 +220,17 @@ func (d *dependencies) findUser(address string) (*domain.User, error) {
 func HasNightlyImport(state *domain.Machine, u *domain.User) bool {
 	return u.Attributes[enrollmentAttribute] != "" && readSettings(state).isNightly(u)
 }
+
+// ServerHosts returns the host names that imports connect to, in lowercase. It returns none after the cutover.
+func ServerHosts(state *domain.Machine) (hosts []string) {
+	s := readSettings(state)
+	if s.cutover.State == apitypes.CutoverDone {
+		return nil
+	}
+	for _, address := range []string{s.From, s.DAVURL} {
+		if host := mesh.DomainKey(hostOf(address)); host != "" {
+			hosts = append(hosts, host)
+		}
+	}
+	return slices.Compact(hosts)
+}

@@ -44,6 +44,8 @@ type Deps struct {
 	FetchPolicy func(ctx context.Context, domain string) (*mtasts.Policy, error)
 	// Describe sets the fields of s that tell whether an office sends mail, and whether its ports can be reached.
 	Describe func(x *domain.Node, s *dnsrecords.Server)
+	// OldServers returns the host names that the import from the old server connects to. Optional.
+	OldServers func() []string
 	// Peers returns the state of the connections to other offices.
 	Peers func() []link.PeerInfo
 	// Responds reports whether an office's mesh port responds at an address.
@@ -160,6 +162,9 @@ func (c *Checker) config(ctx context.Context, isCheck bool) dnsrecords.Config {
 		c.d.Describe(x, &server)
 		cfg.Servers = append(cfg.Servers, server)
 		cfg.FormerLocations = append(cfg.FormerLocations, dnsrecords.FormerLocation{Office: x.Name, Addresses: at.former})
+	}
+	if c.d.OldServers != nil {
+		cfg.OldServers = c.d.OldServers()
 	}
 	if isCheck {
 		cfg.FormerLocations = append(cfg.FormerLocations, c.formerOffices(ctx, members)...)

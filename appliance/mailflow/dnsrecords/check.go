@@ -51,8 +51,8 @@ type joiner interface {
 // atOnce bounds the number of concurrent checks.
 const atOnce = 16
 
-// Check looks up each record and fills in its State, Found and Advice fields. The context limits
-// the total time.
+// Check looks up each record and fills in its State, Found and Advice fields. It moves the records that would affect the
+// old server to the cutover. The context limits the total time.
 func Check(ctx context.Context, r Resolver, records []Record) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, atOnce)
@@ -91,6 +91,7 @@ func Check(ctx context.Context, r Resolver, records []Record) {
 		})
 	}
 	wg.Wait()
+	postpone(records)
 }
 
 // address requires the name to resolve, to want if that is known.

@@ -85,6 +85,8 @@ type Config struct {
 	HTTPSPort                int    // HTTPS port, announced in the SRV records for CalDAV, CardDAV and Autodiscover
 	DAVPath                  string // URL path for CalDAV and CardDAV
 	MeshPort                 int    // UDP port that nodes use to join the mesh
+	// OldServers lists the host names that the import from the old server connects to, in lowercase.
+	OldServers []string
 	// Smarthost is the smart host that relays outgoing mail, or "" for direct delivery.
 	Smarthost string
 	// MTASTSPolicy asks senders to use only verified TLS. It is nil if the domain has no MTA-STS
@@ -111,13 +113,17 @@ func PublicAddresses(all []netip.Addr) []netip.Addr {
 // Record is a DNS record that a domain needs, together with the check that verifies it.
 type Record struct {
 	apitypes.DNSRecord
-	check check
+	check  check
+	config *Config
 }
+
+// joinService is the SRV name through which new offices find the mesh.
+const joinService = "_posthouse._udp"
 
 // Records returns the DNS records that the domain needs.
 func Records(f Config) (out []Record) {
 	add := func(name, kind, value, why string, c check) {
-		out = append(out, Record{apitypes.DNSRecord{Name: name, Type: kind, Value: value, Purpose: why, Phase: when(name, kind)}, c})
+		out = append(out, Record{apitypes.DNSRecord{Name: name, Type: kind, Value: value, Purpose: why, Phase: when(name, kind)}, c, &f})
 	}
 	domain := mesh.DomainKey(f.Domain)
 	under := func(name string) bool { return strings.HasSuffix(mesh.DomainKey(name), "."+domain) }
@@ -216,7 +222,7 @@ func Records(f Config) (out []Record) {
 	doors := slices.DeleteFunc(exchangers, func(s Server) bool { return !under(s.Host) })
 	doors, note = answering(doors, fmt.Sprintf("UDP port %d", f.MeshPort), func(s Server) bool { return s.MeshPortClosed })
 	for _, s := range doors {
-		service("_posthouse._udp", f.MeshPort, s.Host, "lets new offices join using the domain name"+note)
+		service(joinService, f.MeshPort, s.Host, "lets new offices join using the domain name"+note)
 	}
 	for _, s := range f.Servers {
 		for _, a := range s.Addresses {
@@ -229,8 +235,8 @@ func Records(f Config) (out []Record) {
 	return out
 }
 
-// when returns the stage at which a record is needed. A record for apitypes.DNSNow must not take traffic from the current mail
-// server, which clients that use autodiscover or SRV records still need.
+// when returns the stage at which a record is needed if its name is unused; see postpone. A record for apitypes.DNSNow must not
+// take traffic from the current mail server, which clients that use autodiscover or SRV records still need.
 func when(name, kind string) string {
 	first, _, _ := strings.Cut(name, ".")
 	switch {

@@ -213,7 +213,9 @@ func TestACheckSaysWhatToDo(t *testing.T) {
 		{"calendars elsewhere", func(n *names, _ *Config) { n.txt["_caldavs._tcp.company.com"] = []string{"path=/old"} },
 			"wrong _caldavs._tcp.company.com: Replace the record"},
 		{"an office has moved", func(n *names, f *Config) { n.ip["praha.company.com"] = []string{"192.0.2.9"} },
-			"wrong praha.company.com: Add the address 192.0.2.3."},
+			"wrong praha.company.com: The name praha.company.com currently points to 192.0.2.9. At the cutover, replace"},
+		{"the shared name lacks an office", func(n *names, f *Config) { n.ip["mail.company.com"] = n.ip["mail.company.com"][:2] },
+			"wrong mail.company.com: Add the address 192.0.2.3."},
 		{"an office has left", func(n *names, f *Config) {
 			f.FormerLocations = brno
 			n.ip["mail.company.com"] = append(n.ip["mail.company.com"], "10.77.4.1")
