@@ -42,6 +42,9 @@ func newAccounts(n *Node) *accounts.Accounts {
 		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.Moves.HasMailbox(ctx, u) },
 		RouteHosts: func() []string { return outbound.SignInHosts(n.state) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
+		RouteSecretVersion: func(host string) uint64 {
+			return outbound.OldestSecretVersion(n.state, host)
+		},
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
 			return n.life.CheckReady() == nil && n.space.IsMailboxFull(home, m)
 		},

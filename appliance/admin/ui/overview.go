@@ -84,7 +84,7 @@ func (s *Server) overviewPage(ctx context.Context, x *frame, r *http.Request) (e
 	}
 	for _, c := range x.Status.Notices() {
 		switch {
-		case c.Name == alerts.MergeRequested || c.Name == alerts.PasswordsExposed:
+		case c.Name == alerts.MergeRequested || c.Name == alerts.PasswordsExposed || c.Name == alerts.CredentialsExposed:
 			b.Decisions = append(b.Decisions, c)
 		case c.Name != alerts.JoinRequested && !c.CanAcknowledge(): // these have their own rows
 			b.Notices = append(b.Notices, c)

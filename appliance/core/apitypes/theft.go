@@ -41,6 +41,8 @@ type TheftReport struct {
 	Bucket string `json:"bucket,omitempty"`
 	// Webhook is the host of the alert webhook whose URL was stored on the machine. It is omitted if there is none.
 	Webhook string `json:"webhook,omitempty"`
+	// Secrets lists the passwords and keys that an administrator must deal with, including those above. Older versions omit it.
+	Secrets []ExposedSecret `json:"secrets,omitempty"`
 }
 
 // DiskContents lists the mail that an office's machine stores.
@@ -98,8 +100,8 @@ func (t *TheftReport) Describe() (lines []string) {
 	disk.Mailboxes = max(disk.Mailboxes, t.Mailboxes) // an older office reports no Disk
 	lines = disk.Describe()
 	if t.WasCandidate {
-		lines = append(lines, "The office was a master candidate, so its disk contains the company's keys, which are replaced immediately. "+
-			"You must publish the new DKIM records in DNS.")
+		lines = append(lines, "The office was a master candidate, so the DKIM keys, the key for second factors and the shared certificate "+
+			"are replaced. You must publish the new DKIM records in DNS.")
 	}
 	if n := len(t.Users); n > 0 {
 		who := Pluralize(n, "user needs", "users need")
@@ -114,23 +116,16 @@ func (t *TheftReport) Describe() (lines []string) {
 			Pluralize(t.CredentialResets, "account", "accounts")))
 	}
 	if t.WasCandidate {
-		lines = append(lines, "Check the administrators, access rules and other security settings for changes that the thief made. "+
-			"If you use single sign-on, replace its client secret.")
+		lines = append(lines, "Check the administrators, access rules and other security settings for changes that the thief made.")
+		if len(t.Secrets) == 0 { // an older office does not report whether it is used
+			lines = append(lines, "If you use single sign-on, replace its client secret.")
+		}
 	}
 	for _, d := range t.Directories {
 		lines = append(lines, fmt.Sprintf("Passwords of users from the directory %s can only be changed in that directory.", d))
 	}
-	if t.Bucket != "" {
-		lines = append(lines, fmt.Sprintf("The thief can delete the backups in %s. "+
-			"Revoke the bucket's access key at the provider now, and enter a new one in Posthouse.", t.Bucket))
-	}
-	for _, host := range append([]string{t.Smarthost}, t.RouteHosts...) {
-		if host != "" {
-			lines = append(lines, fmt.Sprintf("Change the password for the smart host %s, both at the provider and in Posthouse.", host))
-		}
-	}
-	if t.Webhook != "" {
-		lines = append(lines, fmt.Sprintf("Revoke the URL of the alert webhook at %s, and enter a new one in Posthouse.", t.Webhook))
+	for _, secret := range t.AllSecrets() {
+		lines = append(lines, secret.Advice)
 	}
 	return lines
 }

@@ -98,6 +98,18 @@ func SignInHosts(state *domain.Machine) (hosts []string) {
 	return hosts
 }
 
+// OldestSecretVersion returns the lowest domain.Secret.Version among the routes to one of the SignInHosts, or 0.
+func OldestSecretVersion(state *domain.Machine, host string) (oldest uint64) {
+	t, _ := readTable(state)
+	for _, r := range t.routes[1:] {
+		secret, isStored := state.Settings().Secrets[secretName(r.Domain)]
+		if isStored && r.Host == host && (oldest == 0 || secret.Version < oldest) {
+			oldest = secret.Version
+		}
+	}
+	return oldest
+}
+
 // checkDestination returns an error unless name, a result of apitypes.RouteName, stands for external domains.
 func (s *Sender) checkDestination(name string) error {
 	if _, err := mesh.ParseAddress("x@" + strings.TrimPrefix(name, "*.")); err != nil || strings.Contains(name, "[") ||

@@ -353,6 +353,9 @@ const (
 	// PasswordsExposed reports that an office's server was stolen and that some users still have a
 	// password that the thief could crack.
 	PasswordsExposed = "office.stolen"
+	// CredentialsExposed reports that an office's server was stolen and that a credential on it, such
+	// as the password for a smart host, has not been replaced.
+	CredentialsExposed = "office.stolen-credentials"
 )
 
 // Password guessing. Package users/login raises these alerts.

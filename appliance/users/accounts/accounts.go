@@ -30,6 +30,8 @@ type Deps struct {
 	CheckRehome func(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (replicated int, err error)
 	// RouteHosts returns the smart hosts of the routes that have credentials. Optional.
 	RouteHosts func() []string
+	// RouteSecretVersion returns the version of the oldest secret for one of those hosts. It is required with RouteHosts.
+	RouteSecretVersion func(host string) uint64
 	// SourceOf returns the LDAP directory, if any, that a user or group comes from.
 	SourceOf func(mesh.ID) Source
 	// IsOverQuota reports whether a mailbox exceeds its quota.

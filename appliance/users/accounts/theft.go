@@ -44,6 +44,8 @@ type theft struct {
 	Admins map[string]uint64 `json:"admins,omitempty"`
 	// Disk is stored because users and copies move after a theft. It is nil if an older version wrote the record.
 	Disk *apitypes.DiskContents `json:"disk,omitempty"`
+	// Index is the domain state's last applied command at the time of the report. It is 0 if an older version wrote the record.
+	Index uint64 `json:"index,omitempty"`
 }
 
 // theftProgress holds what the settings do not record about thefts. Both maps have mesh.NodeID keys.
@@ -133,6 +135,7 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 		}
 		out.Bucket, out.Webhook = backup.BucketURL(acc.state), webhook.Host(acc.state)
 	}
+	out.Secrets = acc.exposedSecrets(x, t, &out)
 	return out, nil
 }
 
@@ -176,6 +179,7 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 	}
 	t := theft{Version: 1, Since: acc.h.Company.Now().UTC().Truncate(time.Second), WasCandidate: now.WasCandidate, IsPending: true,
 		Admins: map[string]uint64{}, Disk: &now.Disk}
+	t.Index, _ = acc.state.Applied()
 	if t.WasCandidate {
 		for _, a := range acc.state.Admins() {
 			t.Admins[a.ID.String()] = a.CredVersion
@@ -294,7 +298,7 @@ func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidat
 	return failed
 }
 
-// stolen adds a notice for each stolen office that had the hash of a password that is still in use.
+// stolen adds notices for each stolen office that had a credential, or the hash of a password, that is still in use.
 func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
 	for key := range acc.state.Settings().Values {
 		of, ok := strings.CutPrefix(key, theftValue)
@@ -309,6 +313,16 @@ func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
 			add(alerts.Noticef(alerts.PasswordsExposed, selector, "%s a password that could be cracked by the thief of the machine at %s.",
 				apitypes.Pluralize(n, "user has", "users have"), x.Name).
 				WithNext("To list the affected users: posthouse office report-stolen %s", selector).WithSince(t.Since))
+		}
+		var steps []string
+		for _, secret := range t.Secrets {
+			if secret.IsPending {
+				steps = append(steps, secret.Advice)
+			}
+		}
+		if len(steps) > 0 {
+			add(alerts.Noticef(alerts.CredentialsExposed, selector, "The stolen machine at %s has credentials that are still in use.", x.Name).
+				WithNext("%v", strings.Join(steps, " ")).WithSince(t.Since))
 		}
 	}
 }
