@@ -110,8 +110,8 @@ func (x *Record) postponeAddress(c address, mx currentMX) {
 	if isImported {
 		steps = append(steps, fmt.Sprintf("The import connects to %s. Give the old server another name for the final import.", name))
 	}
-	if command := c.f.renameCommand(name); command != "" {
-		steps = append(steps, fmt.Sprintf("To use Posthouse before the cutover, choose an unused name: %s --client-name NAME", command))
+	if advice := c.f.renameAdvice(name); advice != "" {
+		steps = append(steps, advice)
 	}
 	x.Phase = apitypes.DNSCutover
 	x.State = apitypes.RecordWrong
@@ -156,17 +156,17 @@ func (f Config) isOfficeAddress(a netip.Addr) bool {
 	return a == f.LANAddress || slices.ContainsFunc(f.Servers, hasAddress)
 }
 
-// renameCommand returns the command whose --client-name flag has chosen a name, or "".
-func (f Config) renameCommand(name string) string {
+// renameAdvice explains how to replace a name for mail clients. It returns "" for any other name.
+func (f Config) renameAdvice(name string) string {
 	if f.isOfficeHost(name) {
 		return ""
 	}
 	if name == mesh.DomainKey(f.SharedHost) {
-		return "posthouse settings set"
+		return "To use Posthouse before the cutover, choose an unused name: posthouse settings set --client-name NAME"
 	}
 	for _, s := range f.Servers {
 		if name == mesh.DomainKey(s.ClientHost) {
-			return "posthouse office set " + s.Name
+			return fmt.Sprintf("To use Posthouse before the cutover, choose an unused name: posthouse office set %s --client-name NAME", s.Name)
 		}
 	}
 	return ""
