@@ -104,6 +104,7 @@ func TestUserManagesAppPasswordsAtABranchOnlyHomeThroughAnotherOffice(t *testing
 		w.Cut("plzen").FromAll()
 		other.expect(appPasswordsPage+"/create", url.Values{"name": {"Tablet"}}, 503, "Try again in a few minutes", `value="Tablet"`)
 		w.HealAll()
+		time.Sleep(2 * time.Minute) // as the page advises; the status can still be that from before so short a cut
 		w.Until("the offices agree", 5*time.Minute, func() bool { return w.isHealthy() && w.Equal() })
 		other.expect(other.create("Tablet"), nil, 200, "App password for Tablet")
 
