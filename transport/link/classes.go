@@ -22,6 +22,7 @@ type classDial struct {
 
 // session returns the connection to p for class, dialing one if necessary.
 func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session, error) {
+	e.awaitProbe(ctx, p)
 	control, err := e.control(ctx, p)
 	if err != nil || class == Control {
 		return control, err

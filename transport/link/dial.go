@@ -70,6 +70,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 	due := true
 	for {
 		e.mu.Lock()
+		e.expireTwins(p)
 		up, isOnUDP, down := p.up, p.isOnUDP(), time.Since(p.since)
 		now := !up && (due || p.kicked)
 		p.kicked = false

@@ -138,14 +138,18 @@ type Facts struct {
 	BootCount uint64 // number of times the node has started
 	LogEnd    uint64 // current end of its message log
 	Lineage   []byte // opaque: lineage and generation; at most 64 bytes
-	// Boot is a random value that changes at each start. It is set only in the argument of Meet.
-	Boot [16]byte
+	Mark      Mark   // the latest of its own history
+	Seen      Mark   // the latest that it has seen of the receiver's history; not set in the argument of Meet
+
+	// The rest is set only in the argument of Meet.
+	Boot  [16]byte // a random value that changes at each start
+	Lacks Mark     // this node's Seen, if the peer's history does not contain it
 }
 
 // Deps holds the dependencies of an Endpoint. Functions may be nil.
 //
-// Callbacks run sequentially and in order on one goroutine, except Meet, which runs concurrently. None may block for
-// long or wait for Run to end.
+// Callbacks run sequentially and in order on one goroutine, except those that a hello or a
+// stream calls, which run concurrently. None may block for long or wait for Run to end.
 type Deps struct {
 	Conn     net.PacketConn // the socket; Run uses it exclusively, and the caller closes it afterward
 	Identity Identity
@@ -155,7 +159,15 @@ type Deps struct {
 	Tunnels *tunnel.Mux
 
 	// Facts is called for each hello.
-	Facts func() Facts
+	Facts func(to mesh.NodeID) Facts
+	// HasMark reports whether this node's history contains a mark.
+	HasMark func(Mark) bool
+	// Marked reports a mark that a peer has announced on a connection that Meet has accepted.
+	Marked func(mesh.NodeID, Mark)
+	// IsTrusted reports whether a peer's word that this node has a twin ends this node's connections to all others.
+	IsTrusted func(mesh.NodeID) bool
+	// TwinMessage stores what a trusted peer has passed to SendToTwin. It may be called again with the same message.
+	TwinMessage func(from mesh.NodeID, message []byte) error
 	// Meet checks a peer's facts. An error, such as for a rolled-back node or another lineage, refuses the connection,
 	// and its text is sent to the peer.
 	Meet func(peer mesh.NodeID, its Facts) error
@@ -195,6 +207,8 @@ type PeerInfo struct {
 	Via       mesh.NodeID // if not connected: a connected node that forwarded a stream to it in the last minute, with no failure since
 	Err       string      // if not connected: the error of the last attempt
 	Refused   bool        // if not connected: the peer does not admit this node
+	// Twins is set while two machines use its key. It has their addresses, beginning with the one that was connected first.
+	Twins []string
 	// If it is connected through a tunnel: the reason, and the other end of the TCP connection, which may be a proxy.
 	UDPFault   UDPFault
 	TunnelAddr netip.AddrPort
@@ -233,10 +247,12 @@ type Endpoint struct {
 	totalSplices int                 // sum of splices
 	routes       map[mesh.NodeID]routeAnswer
 	copyLimits   map[mesh.NodeID]int64
-	nextTurn     time.Time       // for a handshake; see takeTurn
-	joining      bool            // a JoinListener is open
-	ctx          context.Context // of Run; nil before
-	wg           *sync.WaitGroup // of Run; add to it only under mu and before ctx ends
+	nextTurn     time.Time         // for a handshake; see takeTurn
+	witnesses    map[*peer]witness // the peers that see two machines with this node's key
+	lastTwins    []string          // the addresses that a trusted witness last named; nil once a peer has accepted this node again
+	joining      bool              // a JoinListener is open
+	ctx          context.Context   // of Run; nil before
+	wg           *sync.WaitGroup   // of Run; add to it only under mu and before ctx ends
 	tr           *quic.Transport
 	tunneled     *quic.Transport // on Deps.Tunnels
 
@@ -255,7 +271,7 @@ func New(cfg Config, deps Deps) (*Endpoint, error) {
 	e := &Endpoint{
 		cfg: cfg, deps: deps, log: deps.Log, features: allFeatures,
 		peers: map[mesh.NodeID]*peer{}, byKey: map[mesh.KeyHash]*peer{}, services: map[string]*Listener{},
-		splices: map[mesh.NodeID]int{}, routes: map[mesh.NodeID]routeAnswer{},
+		splices: map[mesh.NodeID]int{}, routes: map[mesh.NodeID]routeAnswer{}, witnesses: map[*peer]witness{},
 		datagrams: make(chan Datagram, datagramBacklog), joins: make(chan *JoinConn, cfg.Joins),
 	}
 	if e.log == nil {

@@ -41,6 +41,7 @@ func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 		delete(e.peers, id)
 		delete(e.byKey, p.key)
 		delete(e.routes, id)
+		delete(e.witnesses, p)
 		p.removed = true
 		p.stop()
 		if p.up {
@@ -136,7 +137,7 @@ func (e *Endpoint) Peers() []PeerInfo {
 	infos := make([]PeerInfo, 0, len(e.peers))
 	conns := make([]*quic.Conn, 0, len(e.peers))
 	for _, p := range e.peers {
-		info := PeerInfo{ID: p.id, Connected: p.up, Since: p.since, Met: p.met, Addr: p.lastAddr()}
+		info := PeerInfo{ID: p.id, Connected: p.up, Since: p.since, Met: p.met, Addr: p.lastAddr(), Twins: p.twinAddresses()}
 		var conn *quic.Conn
 		if s := p.current(Control); s != nil {
 			conn = s.conn

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -15,7 +12,6 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"posthouse/mesh"
-	"posthouse/mesh/panics"
 	"posthouse/transport/link/tunnel"
 )
 
@@ -36,13 +32,14 @@ const (
 	maxLearned = 3
 )
 
-// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake and copies.
+// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake, admitting and copies.
 type peer struct {
 	id  mesh.NodeID
 	key mesh.KeyHash
 
-	wake   chan struct{} // wakes the dial loop
-	copies throttle      // of what this node sends to it in class Copy
+	wake      chan struct{} // wakes the dial loop
+	admitting chan struct{} // holds a token while a connection is admitted
+	copies    throttle      // of what this node sends to it in class Copy
 
 	addrs         []netip.AddrPort
 	learned       []netip.AddrPort // most recent first
@@ -67,12 +64,13 @@ type peer struct {
 	windows       [classes]float64   // that the pacers of its last connections reached; 0 if unknown
 	times         pathTimes
 	fallback
+	twins
 }
 
 func newPeer(n Peer) *peer {
 	p := &peer{
 		id: n.ID, key: n.Key, since: time.Now(), stop: func() {},
-		wake: make(chan struct{}, 1), tried: make(chan struct{}),
+		wake: make(chan struct{}, 1), admitting: make(chan struct{}, 1), tried: make(chan struct{}),
 		spliced: map[*Conn]struct{}{}, fallback: fallback{host: n.Host, httpsPort: n.HTTPSPort},
 	}
 	p.setAddrs(n.Addrs, n.Learned)
@@ -169,6 +167,8 @@ type session struct {
 	class    Class
 	dialer   mesh.NodeID
 	seq      uint64
+	nonce    [16]byte // of the peer's start
+	machine  uint64   // see hello.machine
 	since    time.Time
 	out      *datagramQueue // control only
 	check    chan struct{}  // control only; see requestCheck
@@ -220,166 +220,9 @@ func (s *session) used(delta int64) {
 	}
 }
 
-// ourHello returns this node's encoded hello for a connection of the class.
-func (e *Endpoint) ourHello(class Class, seq uint64) ([]byte, error) {
-	e.mu.Lock()
-	h := hello{Version: helloVersion, Node: e.self, Class: class, Nonce: e.nonce[:], Seq: seq, Features: e.features}
-	e.mu.Unlock()
-	if e.deps.Facts != nil {
-		f := e.deps.Facts()
-		h.BootCount, h.LogEnd, h.Lineage = f.BootCount, f.LogEnd, f.Lineage
-	}
-	return h.encode()
-}
-
-// refusal is an error whose text is sent to the peer.
-type refusal struct{ error }
-
-// receiveHello reads and checks a peer's hello.
-func (e *Endpoint) receiveHello(p *peer, r io.Reader) (h *hello, err error) {
-	err = panics.Catch(e.log, "connection to another office", func() error {
-		if h, err = readHello(r); err != nil {
-			return err
-		}
-		if h.Node != p.id {
-			return refusal{fmt.Errorf("this key belongs to node %v, not %v", p.id, h.Node)}
-		}
-		if e.deps.Meet != nil {
-			if err := e.deps.Meet(p.id, Facts{BootCount: h.BootCount, LogEnd: h.LogEnd, Lineage: h.Lineage, Boot: [16]byte(h.Nonce)}); err != nil {
-				return refusal{err}
-			}
-		}
-		return nil
-	})
-	return h, err
-}
-
-// peerOf returns the peer that owns a connection's key.
-func (e *Endpoint) peerOf(conn *quic.Conn) (*peer, error) {
-	key, err := e.deps.Identity.Peer(conn.ConnectionState().TLS)
-	if err != nil {
-		return nil, err
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	p := e.byKey[key]
-	if p == nil {
-		return nil, ErrNotAdmitted // revoked between the handshake and now
-	}
-	return p, nil
-}
-
-// closeWithReason closes a connection with the code that corresponds to err.
-func closeWithReason(conn *quic.Conn, err error) {
-	var r refusal
-	switch {
-	case errors.As(err, &r):
-		text := r.Error()
-		conn.CloseWithError(codeRefused, text[:min(len(text), 200)])
-	case errors.Is(err, ErrNotAdmitted):
-		conn.CloseWithError(codeRevoked, "not admitted")
-	case errors.Is(err, errWrongNode):
-		conn.CloseWithError(codeDuplicate, "not whom we look for")
-	case errors.Is(err, ErrClosed):
-		conn.CloseWithError(codeBye, "")
-	default:
-		conn.CloseWithError(codeProtocol, "no proper hello")
-	}
-}
-
-// acceptMesh exchanges hellos on an incoming connection and establishes it.
-func (e *Endpoint) acceptMesh(ctx context.Context, conn *quic.Conn) {
-	s, h, st, err := e.greetIncoming(ctx, conn)
-	if err == nil {
-		err = e.establish(s, h, func() error {
-			ours, err := e.ourHello(s.class, 0)
-			if err == nil {
-				_, err = st.Write(ours)
-			}
-			st.Close()
-			return err
-		})
-	}
-	if err != nil {
-		level := slog.LevelDebug // the client disconnected or is not a node
-		if errors.As(err, new(refusal)) || errors.Is(err, ErrNotAdmitted) {
-			level = slog.LevelInfo
-		}
-		e.log.Log(ctx, level, "connection refused", "addr", conn.RemoteAddr().String(), "err", err)
-		closeWithReason(conn, err)
-	}
-}
-
-func (e *Endpoint) greetIncoming(ctx context.Context, conn *quic.Conn) (*session, *hello, *quic.Stream, error) {
-	p, err := e.peerOf(conn)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, headerWait)
-	defer cancel()
-	st, err := conn.AcceptStream(ctx)
-	if err != nil {
-		return nil, nil, nil, fmt.Errorf("wait for hello: %w", err)
-	}
-	st.SetDeadline(time.Now().Add(headerWait))
-	h, err := e.receiveHello(p, st)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	return e.newSession(p, conn, h, p.id, h.Seq), h, st, nil
-}
-
-// greet exchanges hellos on an outgoing connection and establishes it.
-func (e *Endpoint) greet(ctx context.Context, conn *quic.Conn, want *peer, class Class) (*session, error) {
-	s, err := e.tryGreet(ctx, conn, want, class)
-	if err != nil {
-		closeWithReason(conn, err)
-	}
-	return s, wireError(err) // in TLS 1.3, the peer's rejection of our key arrives only now
-}
-
-func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, class Class) (*session, error) {
-	p, err := e.peerOf(conn)
-	if err != nil {
-		return nil, err
-	}
-	e.mu.Lock()
-	self := e.self
-	useless := p != want && (p.up || class != Control)
-	e.mu.Unlock()
-	if useless {
-		return nil, errWrongNode
-	}
-	seq := e.seq.Add(1)
-	ours, err := e.ourHello(class, seq)
-	if err != nil {
-		return nil, err
-	}
-	st, err := conn.OpenStream()
-	if err != nil {
-		return nil, fmt.Errorf("open hello: %w", err)
-	}
-	st.SetDeadline(time.Now().Add(headerWait))
-	stop := context.AfterFunc(ctx, func() { st.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	if _, err := st.Write(ours); err != nil {
-		return nil, fmt.Errorf("write hello: %w", err)
-	}
-	st.Close()
-	h, err := e.receiveHello(p, st)
-	if err != nil {
-		return nil, err
-	}
-	if h.Class != class {
-		return nil, errors.New("peer answered for another class")
-	}
-	s := e.newSession(p, conn, h, self, seq)
-	return s, e.establish(s, h, nil)
-}
-
 func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.NodeID, seq uint64) *session {
 	s := &session{e: e, peer: p, conn: conn, class: h.Class, features: e.features & h.Features, dialer: dialer, seq: seq,
-		since: time.Now(), poke: make(chan struct{}, 1)}
+		nonce: [16]byte(h.Nonce), machine: h.machine(), since: time.Now(), poke: make(chan struct{}, 1)}
 	if s.class == Control {
 		s.out, s.check = newDatagramQueue(), make(chan struct{}, 1)
 	}
@@ -401,28 +244,26 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.No
 	return s
 }
 
-// establish adds s to its peer's connections and starts serving it. It first calls answer, if not nil, to send our
-// hello, after which the peer may open streams.
-func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
-	if answer != nil {
-		// The peer uses the connection as soon as it has our hello. Its streams wait in QUIC until they are accepted.
-		if err := answer(); err != nil {
-			return fmt.Errorf("answer hello: %w", err)
-		}
-	}
+// establish adds s to its peer's connections and starts serving it.
+func (e *Endpoint) establish(s *session) error {
 	p := s.peer
-	nonce := [16]byte(h.Nonce)
 	e.mu.Lock()
 	if p.removed {
 		e.mu.Unlock()
 		return ErrNotAdmitted
 	}
+	if e.isFenced(p) {
+		e.mu.Unlock()
+		return refusal{errTwins}
+	}
+	p.noteMachine(s)
+	e.lastTwins = nil
 	var old []*session
-	if nonce != p.nonce {
+	if s.nonce != p.nonce {
 		// The peer has restarted, so its earlier connections are dead although they have not timed out yet.
 		old = p.all()
 		p.sessions = [classes][]*session{}
-		p.nonce = nonce
+		p.nonce = s.nonce
 	}
 	list := p.sessions[s.class]
 	at := 0
@@ -499,6 +340,7 @@ func (e *Endpoint) forget(s *session) {
 	defer e.mu.Unlock()
 	e.pastTraffic[s.class] = e.pastTraffic[s.class].plus(s)
 	p.times.observeRTT(s)
+	e.observeClose(s)
 	for class, pace := range s.pacers {
 		if pace != nil {
 			p.windows[class] = cmp.Or(pace.learnedWindow(), p.windows[class])

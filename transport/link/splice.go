@@ -212,16 +212,21 @@ func (e *Endpoint) spliceThrough(ctx context.Context, m, p *peer, service string
 }
 
 // trackSplice registers a spliced stream with its peer, so that revoking the peer ends it. If the peer is already
-// revoked, it resets the stream and returns false.
+// revoked or has a twin, it resets the stream and returns false.
 func (e *Endpoint) trackSplice(c *Conn) bool {
 	e.mu.Lock()
+	code := streamRefused
 	ok := !c.peer.removed && e.ctx.Err() == nil
+	if ok && e.isFenced(c.peer) {
+		code = streamNoRoute // a refusal would tell the peer that it was revoked
+		ok = false
+	}
 	if ok {
 		c.peer.spliced[c] = struct{}{}
 	}
 	e.mu.Unlock()
 	if !ok {
-		c.reset(streamRefused)
+		c.reset(code)
 	}
 	return ok
 }

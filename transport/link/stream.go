@@ -398,10 +398,13 @@ func (e *Endpoint) target(node mesh.NodeID, service string, class Class) (*peer,
 		return nil, fmt.Errorf("dial %s: class %d", service, class)
 	}
 	e.mu.Lock()
+	defer e.mu.Unlock()
 	p := e.peers[node]
-	e.mu.Unlock()
 	if p == nil {
 		return nil, fmt.Errorf("dial %s at %v: %w", service, node, ErrNotAdmitted)
+	}
+	if e.isFenced(p) {
+		return nil, fmt.Errorf("dial %s at %v: %w: %w", service, node, ErrUnreachable, errTwins)
 	}
 	return p, nil
 }
@@ -484,5 +487,7 @@ func (s *session) incoming(ctx context.Context, c *Conn) {
 		e.seenAt(c, h)
 	case kindEcho:
 		answerEcho(c)
+	case kindMark:
+		e.receiveMark(c, h)
 	}
 }

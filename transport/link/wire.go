@@ -31,8 +31,9 @@ const (
 	featureCopy   features = 1 << iota // the class Copy
 	featureZstd                        // the flag Compressed
 	featureTunnel                      // tunnels, kindEcho and codeSizeLimited
+	featureCopies                      // marks, kindMark, and the fields of the hello that concern twins
 
-	allFeatures = featureCopy | featureZstd | featureTunnel
+	allFeatures = featureCopy | featureZstd | featureTunnel | featureCopies
 )
 
 // supported returns the nearest class that a node with these features understands.
@@ -65,6 +66,8 @@ const (
 	codeTooMany   quic.ApplicationErrorCode = 6 // joins, or connections of one peer
 	// codeSizeLimited means that the UDP path loses full-size packets, so the receiver should try a tunnel.
 	codeSizeLimited quic.ApplicationErrorCode = 7
+	codeIsTwin      quic.ApplicationErrorCode = 8 // the sender has learned that another machine uses its key
+	codeConfirmed   quic.ApplicationErrorCode = 9 // the sender has stored the hello's Message
 )
 
 // Codes with which streams are reset.
@@ -95,6 +98,30 @@ type hello struct {
 	LogEnd    uint64      `cbor:"7,keyasint"`
 	Lineage   []byte      `cbor:"8,keyasint"`
 	Features  features    `cbor:"9,keyasint,omitempty"`
+
+	// The rest needs featureCopies. Mark and Seen are those of Facts.
+	Mark Mark `cbor:"10,keyasint,omitzero"`
+	Seen Mark `cbor:"11,keyasint,omitzero"`
+	// Lacks answers the dialer's Seen. The dialer answers the acceptor's with one byte after its hello.
+	Lacks bool   `cbor:"12,keyasint,omitempty"`
+	Era   uint64 `cbor:"13,keyasint,omitempty"` // see twins.era
+	// IsFenced means that the sender refuses the receiver's key. YourTwins is set if it has itself seen two machines with it.
+	IsFenced  bool     `cbor:"14,keyasint,omitempty"`
+	YourTwins []string `cbor:"15,keyasint,omitempty"`
+	// OwnTwins is set if a third node has seen two machines with the sender's key.
+	OwnTwins []string `cbor:"16,keyasint,omitempty"`
+	Message  []byte   `cbor:"17,keyasint,omitempty"` // from the acceptor; see SendToTwin
+}
+
+// refuses reports whether the sender will not use the connection.
+func (h *hello) refuses() bool { return h.IsFenced || len(h.OwnTwins) > 0 }
+
+// machine returns a number that differs between two machines with one key.
+func (h *hello) machine() uint64 {
+	if h.Era != 0 {
+		return h.Era
+	}
+	return binary.BigEndian.Uint64(h.Nonce)
 }
 
 // helloDecoding limits the resources that untrusted input can consume.
@@ -149,6 +176,8 @@ func readHello(r io.Reader) (*hello, error) {
 		return nil, errors.New("read hello: no boot nonce")
 	case len(h.Lineage) > maxLineage:
 		return nil, errors.New("read hello: lineage too long")
+	case !areTwinAddresses(h.YourTwins) || !areTwinAddresses(h.OwnTwins):
+		return nil, errors.New("read hello: invalid addresses")
 	}
 	return &h, nil
 }
@@ -169,6 +198,8 @@ const (
 	kindSeenAt    kind = 7
 	// kindEcho asks the receiver to send back the echoBytes that follow. It needs featureTunnel.
 	kindEcho kind = 8
+	// kindMark announces the Mark in name. It needs featureCopies.
+	kindMark kind = 9
 )
 
 // header opens every stream but the hello's: version, kind, class, node (8 bytes, big
@@ -177,7 +208,7 @@ type header struct {
 	kind  kind
 	class Class       // of kindService, it may include Compressed
 	node  mesh.NodeID // of kindVia, kindSpliced, kindIntroduce and kindSeenAt
-	name  string      // of kindService; of kindSeenAt an address and port, as text
+	name  string      // of kindService; of kindSeenAt an address and port, as text; of kindMark 16 bytes
 }
 
 const (
@@ -223,6 +254,8 @@ func readHeader(r io.Reader) (h header, err error) {
 		ok = h.node == 0 && n == 0
 	case kindCallBack:
 		ok = h.node == 0 && n == 0 && h.class != Control
+	case kindMark:
+		ok = h.node == 0 && n == markBytes
 	case kindSeenAt:
 		at, err := netip.ParseAddrPort(h.name)
 		ok = h.node != 0 && err == nil && isPublic(at)

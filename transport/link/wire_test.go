@@ -82,12 +82,13 @@ func TestHellosOfLaterVersionsAreRead(t *testing.T) {
 
 func TestInvalidHellosAreRejected(t *testing.T) {
 	for name, spoil := range map[string]func(*hello){
-		"version 0":     func(h *hello) { h.Version = 0 },
-		"no node":       func(h *hello) { h.Node = 0 },
-		"unknown class": func(h *hello) { h.Class = classes },
-		"short nonce":   func(h *hello) { h.Nonce = h.Nonce[:15] },
-		"long lineage":  func(h *hello) { h.Lineage = make([]byte, 65) },
-		"huge lineage":  func(h *hello) { h.Lineage = make([]byte, 900) },
+		"version 0":      func(h *hello) { h.Version = 0 },
+		"no node":        func(h *hello) { h.Node = 0 },
+		"unknown class":  func(h *hello) { h.Class = classes },
+		"short nonce":    func(h *hello) { h.Nonce = h.Nonce[:15] },
+		"long lineage":   func(h *hello) { h.Lineage = make([]byte, 65) },
+		"text as a twin": func(h *hello) { h.OwnTwins = []string{"[fe80::1%<b>]:1"} },
+		"huge lineage":   func(h *hello) { h.Lineage = make([]byte, 900) },
 	} {
 		h := testHello()
 		spoil(h)

@@ -150,7 +150,7 @@ func (w *world) makeOn(id mesh.NodeID, addr netip.AddrPort, boot uint64, line si
 func (n *node) build(cfg Config, meet func(mesh.NodeID, Facts) error) {
 	e, err := New(cfg, Deps{
 		Conn: n.sock, Identity: n.key, Random: bootNonce(), Log: slog.New(slog.DiscardHandler),
-		Facts: func() Facts {
+		Facts: func(mesh.NodeID) Facts {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return n.facts
