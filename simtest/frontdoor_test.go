@@ -270,7 +270,7 @@ func TestNodeThatForgesLoginGetsNothing(t *testing.T) {
 		open()
 		thief, err := link.New(link.Config{},
 			link.Deps{Conn: socket, Identity: keys["praha"], Random: rand.Reader, Log: slog.New(slog.DiscardHandler),
-				Facts: func() link.Facts { return link.Facts{BootCount: 1000, LogEnd: 1 << 40} }})
+				Facts: func(mesh.NodeID) link.Facts { return link.Facts{BootCount: 1000, LogEnd: 1 << 40} }})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,13 +19,14 @@ import (
 	"posthouse/simtest/record"
 )
 
-// image is a complete copy of a stopped office's disk.
+// image is a complete copy of an office's disk.
 type image struct {
 	at    time.Time
 	disk  *simfs.FS
 	votes *election.MemStorage
 	files map[string][]byte
 	seen  map[string]bool // subjects that were in its INBOX
+	nonce []byte          // of the process that was running; nil unless the image includes the memory
 }
 
 // lock prevents others from starting the office's node until unlock is called.
@@ -34,7 +35,7 @@ func (o *Office) lock() (unlock func()) {
 	return func() { <-o.machineLock }
 }
 
-// copy takes an image of a stopped machine.
+// copy takes an image of a machine that is stopped or idle.
 func (o *Office) copy() (i *image, err error) {
 	o.waitExited()
 	i = &image{at: time.Now(), disk: o.disk().Copy(), files: map[string][]byte{}, seen: map[string]bool{}}
@@ -99,20 +100,17 @@ func (w *World) Image(office string) error {
 	o := w.Office(office)
 	unlock := o.lock()
 	defer unlock()
-	box, err := w.ledger.readInbox(o.Name, o)
+	seen, err := w.inboxSubjects(o)
 	if err != nil {
-		return fmt.Errorf("read %s's INBOX: %w", office, err)
+		return err
 	}
-	w.ledger.checkInbox(viewKey{o.Name, o.Name}, box)
 	ran := o.Up()
 	o.Stop()
 	i, err := o.copy()
 	if err != nil {
 		return err
 	}
-	for _, l := range box.Messages {
-		i.seen[l.Subject] = true
-	}
+	i.seen = seen
 	o.kept = i
 	w.note("%s: a disk image is saved", office)
 	if ran {
@@ -121,9 +119,25 @@ func (w *World) Image(office string) error {
 	return nil
 }
 
+// inboxSubjects checks the INBOX of an office's user and returns its subjects.
+func (w *World) inboxSubjects(o *Office) (map[string]bool, error) {
+	box, err := w.ledger.readInbox(o.Name, o)
+	if err != nil {
+		return nil, fmt.Errorf("read %s's INBOX: %w", o.Name, err)
+	}
+	w.ledger.checkInbox(viewKey{o.Name, o.Name}, box)
+	subjects := map[string]bool{}
+	for _, l := range box.Messages {
+		subjects[l.Subject] = true
+	}
+	return subjects, nil
+}
+
 // Restore cuts an office's power, replaces its disk with the saved image, and starts it. The office loses everything
 // newer.
-func (w *World) Restore(office string) error {
+func (w *World) Restore(office string) error { return w.revert(office, false) }
+
+func (w *World) revert(office string, hasMemory bool) error {
 	o := w.Office(office)
 	unlock := o.lock()
 	defer unlock()
@@ -136,6 +150,11 @@ func (w *World) Restore(office string) error {
 	o.rolledBack.Store(true)
 	if err := o.put(o.kept); err != nil {
 		return err
+	}
+	if hasMemory && o.kept.nonce != nil {
+		if err := o.continueStart(o.kept); err != nil {
+			return err
+		}
 	}
 	o.start()
 	return nil

@@ -3,7 +3,6 @@ package simtest
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -63,6 +62,7 @@ type Office struct {
 	machineLock chan struct{} // held while starting the node or working on its disk
 	inboxLock   chan struct{} // held while the user's INBOX is read and checked, so that no older state is checked after a newer one
 	kept        *image        // the saved disk image, or nil
+	nextNonce   []byte        // the start nonce of the next process, or nil for a new one
 	clock       atomic.Int64  // offset of its wall clock
 	rolledBack  atomic.Bool   // it was restored from an image
 	gateway     bool          // may send mail directly to the external server
@@ -89,6 +89,7 @@ type process struct {
 	api    *api.Client
 	cancel context.CancelFunc
 	socket *simnet.SimConn
+	random *startRandom
 	began  time.Time
 	dead   atomic.Bool
 	gone   chan struct{} // closed when the process has exited completely
@@ -156,7 +157,8 @@ func (o *Office) start() {
 	}
 	o.w.note("%s starts", o.Name)
 	o.recordState(record.On)
-	p := &process{o: o, gone: make(chan struct{}), began: time.Now()}
+	p := &process{o: o, gone: make(chan struct{}), began: time.Now(), random: newStartRandom(o.nextNonce)}
+	o.nextNonce = nil
 	socket, open, unplug := o.connect(meshPort)
 	p.socket = socket
 	open()
@@ -169,6 +171,7 @@ func (o *Office) start() {
 			if strings.HasSuffix(address, ":0") {
 				return o.freePort(), nil
 			}
+			p.random.isNonceNext.Store(true)
 			return p.socket, nil
 		},
 		Listen: func(_ context.Context, _, address string) (net.Listener, error) {
@@ -183,7 +186,7 @@ func (o *Office) start() {
 			}
 			return o.w.dial(ctx, netip.AddrPortFrom(o.Addr, nodePort), address)
 		},
-		Resolver: names{o.w, o.Addr}, Disk: o.disk(), ViewOptions: o.viewOptions(), Files: files{environment.DiskFiles(), p}, Random: rand.Reader,
+		Resolver: names{o.w, o.Addr}, Disk: o.disk(), ViewOptions: o.viewOptions(), Files: files{environment.DiskFiles(), p}, Random: p.random,
 		Now: o.now, HTTPTransport: pushServices{o.w}, NewVerifier: o.w.NewVerifier, OldServerRoots: o.w.oldServerRoots,
 		OpenElection: func(dir string) (election.Storage, error) {
 			if o.votesOnDisk {

@@ -77,7 +77,7 @@ func TestStalledStreamDoesNotDelayAStop(t *testing.T) {
 		defer socket.Close()
 		open()
 		peer, err := link.New(link.Config{}, link.Deps{Conn: socket, Identity: plzenKey, Random: rand.Reader,
-			Log: slog.New(slog.DiscardHandler), Facts: func() link.Facts { return link.Facts{BootCount: 1000, LogEnd: 1 << 40} }})
+			Log: slog.New(slog.DiscardHandler), Facts: func(mesh.NodeID) link.Facts { return link.Facts{BootCount: 1000, LogEnd: 1 << 40} }})
 		must(err)
 		peer.SetPeers(plzenID, []link.Peer{{ID: hqID, Key: hqKey.Hash(), Addrs: []netip.AddrPort{netip.AddrPortFrom(hq.Addr, meshPort)}}})
 		ctx, cancel := context.WithCancel(t.Context())

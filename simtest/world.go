@@ -88,6 +88,7 @@ type World struct {
 	promoted       atomic.Uint64        // the generation of the latest promotion
 	promoting      atomic.Bool          // a promotion was attempted, so either side may accept writes
 	membershipLock chan struct{}        // held while changing the membership or an office's disk
+	clones         []*Office            // added to under membershipLock, or by a story
 	hasReplicas    bool                 // set before the faults begin
 	mailboxIDs     map[string]string    // by local part; set with hasReplicas
 
@@ -111,17 +112,22 @@ func NewWorld(tb testing.TB, offices ...string) *World {
 	w.ledger = newLedger(w)
 	for i, name := range offices {
 		addr := netip.AddrFrom4([4]byte{10, 0, byte(i + 1), 1})
-		at := func(port int) string { return netip.AddrPortFrom(addr, uint16(port)).String() }
-		dir := filepath.Join(tb.TempDir(), name)
-		cfg, problems := config.Parse(fmt.Sprintf("name=%q\nhost=%q\ndata=%q\ncontrol_socket=%q\ntake_back=\"10s\"\nadvertise=[%q]\n[listen]\n"+
-			"smtp=%q\nsubmission=%q\nsubmissions=\"off\"\nimap=%q\nimaps=\"off\"\nhttps=\"off\"\nhttp=\"off\"\nmesh=%q\npop3s=%q\nldaps=%q\n",
-			name, name+"."+Domain, dir, "/"+name+".sock", at(44337), at(25), at(587), at(143), at(44337), at(995), at(636)))
-		if len(problems) > 0 {
-			tb.Fatal(problems)
-		}
-		w.Offices = append(w.Offices, newOffice(w, name, addr, cfg))
+		w.Offices = append(w.Offices, newOffice(w, name, addr, w.machineConfig(name, name, addr)))
 	}
 	return w
+}
+
+// machineConfig returns the configuration of a machine that runs the node with the given name.
+func (w *World) machineConfig(machine, name string, addr netip.Addr) *config.Config {
+	at := func(port int) string { return netip.AddrPortFrom(addr, uint16(port)).String() }
+	dir := filepath.Join(w.tb.TempDir(), machine)
+	cfg, problems := config.Parse(fmt.Sprintf("name=%q\nhost=%q\ndata=%q\ncontrol_socket=%q\ntake_back=\"10s\"\nadvertise=[%q]\n[listen]\n"+
+		"smtp=%q\nsubmission=%q\nsubmissions=\"off\"\nimap=%q\nimaps=\"off\"\nhttps=\"off\"\nhttp=\"off\"\nmesh=%q\npop3s=%q\nldaps=%q\n",
+		name, name+"."+Domain, dir, "/"+machine+".sock", at(44337), at(25), at(587), at(143), at(44337), at(995), at(636)))
+	if len(problems) > 0 {
+		w.tb.Fatal(problems)
+	}
+	return cfg
 }
 
 // Office returns an office by name.
@@ -412,7 +418,7 @@ func (w *World) Close() {
 	w.closing.Store(true)
 	w.stopReading()
 	w.wg.Wait()
-	for _, o := range w.Offices {
+	for _, o := range slices.Concat(w.Offices, w.clones) {
 		o.Stop()
 		o.waitExited()
 	}

@@ -29,8 +29,9 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 	cl.Recovery.Load(cl.Record.Get().PeerPositions)
 	cl.Link, err = link.New(link.Config{}, link.Deps{
 		Conn: socket, Tunnels: cl.Tunnels, Identity: cl.Key, Random: cl.Env.Random, Log: cl.logger("link"),
-		Facts: func() link.Facts {
-			f := link.Facts{BootCount: cl.Record.Boot, LogEnd: cl.Store.Journal().Applied()}
+		Facts: func(to mesh.NodeID) link.Facts {
+			f := link.Facts{BootCount: cl.Record.Boot, LogEnd: cl.Store.Journal().Applied(), Mark: cl.Recovery.Trail.Latest(),
+				Seen: cl.Recovery.SeenMark(to)}
 			if ls := cl.state.Lineages(); len(ls) > 0 {
 				f.Lineage = append(ls[len(ls)-1].ID[:], byte(ls[len(ls)-1].Generation))
 			}
@@ -38,8 +39,9 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 		},
 		Meet: func(id mesh.NodeID, f link.Facts) error {
 			return cl.Recovery.ObserveHandshake(id, rollback.Position{BootCount: f.BootCount, BootNonce: hex.EncodeToString(f.Boot[:]),
-				LogEnd: f.LogEnd})
+				LogEnd: f.LogEnd, Mark: f.Mark}, f.Lacks)
 		},
+		HasMark: cl.Recovery.Trail.Contains, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.IsCandidate,
 		Unknown: cl.Members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {
 			cl.Record.Update(func(r *record.Record) {
@@ -93,6 +95,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 	})
 	g.Go("watchers", func(ctx context.Context) error { <-ctx.Done(); stopState(); stopLink(); return nil })
 	g.Go("peer history", cl.Recovery.Run)
+	g.Go("marks", cl.Recovery.announceMarks)
 	g.Go("rollback rechecks", cl.Recovery.RunRechecks)
 	g.Go("rollback check", func(ctx context.Context) error { return cl.Recovery.checkWithPeers(ctx, up) })
 	g.Go("indirect routes", func(ctx context.Context) error { return cl.Peers.probeIndirectRoutes(ctx, news) })

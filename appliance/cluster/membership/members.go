@@ -9,10 +9,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 
@@ -49,9 +51,12 @@ func (ms *Members) Part() part.Part {
 			api.DiscardedChanges.Handle(cl.Elections.DiscardedChanges),
 			api.DismissDiscardedChanges.Handle(api.NoResult(cl.Elections.ClearDiscardedChanges)),
 		},
-		Services:   cl.Services(),
-		Run:        []func(context.Context) error{ms.acceptJoins},
-		Conditions: ms.joinRequestConditions,
+		Services: cl.Services(),
+		Run:      []func(context.Context) error{ms.acceptJoins},
+		Conditions: func(now time.Time, add func(alerts.Condition)) {
+			ms.joinRequestConditions(now, add)
+			ms.twinConditions(now, add)
+		},
 	}
 }
 

@@ -256,6 +256,7 @@ func (ps *Peers) RefreshView() {
 		switch p := linked[x.ID]; {
 		case x.ID == cl.id():
 			m.State, m.Version, m.Offline = *cl.Peers.Phase.Load(), cl.version, cl.d.IsInternetDown()
+			m.Gateway = m.Gateway && !cl.Link.IsTwin() // the other machine has the same queue
 		case p.Connected:
 			m.State, m.RTT = reportedState(g), p.RTT
 		case g.Status == gossip.Left:

@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/monitor/alerts"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport/link"
 	"posthouse/transport/queue"
 )
 
@@ -38,13 +41,16 @@ const (
 	// checkWait is how long a starting node waits for a peer's first response before it opens its listeners. It covers
 	// three round trips on a slow connection. An isolated node starts after that time.
 	checkWait = 500 * time.Millisecond
+	// answerWait is how much longer it waits for a peer that has connected by then, but may be probing for a twin.
+	answerWait = 3 * time.Second
 	// recheckInterval is how often a peer with an outdated incarnation is asked again.
 	recheckInterval = 3 * time.Second
 	logDigest       = "log"
 )
 
 func newRecovery(cl *Cluster) *Recovery {
-	r := &Recovery{cl: cl, checked: make(chan struct{})}
+	r := &Recovery{cl: cl, checked: make(chan struct{}), forks: make(chan mesh.NodeID, 1)}
+	r.Trail = rollback.NewTrail(func() *rows.Store { return cl.Store.Rows() }, r.progress, cl.Env.Random)
 	r.setChecked = sync.OnceFunc(func() { close(r.checked) })
 	r.History = rollback.New(rollback.Deps{
 		Incarnation: r.incarnation,
@@ -79,7 +85,12 @@ func (r *Recovery) incarnation(id mesh.NodeID) uint64 {
 // restore.
 type Recovery struct {
 	*rollback.History
-	cl *Cluster
+	Trail *rollback.Trail
+	cl    *Cluster
+	// forks has a peer whose replica shows that this node was rolled back.
+	forks chan mesh.NodeID
+	// unanswered counts the questions to peers that are open, or that ended with their connection.
+	unanswered atomic.Int64
 	// checked is closed when a peer has confirmed that this node may serve.
 	checked    chan struct{}
 	setChecked func() // closes checked
@@ -104,12 +115,22 @@ func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) er
 		var id mesh.NodeID
 		select {
 		case id = <-up:
+		case id = <-r.forks:
+			g.Go("fork", func(ctx context.Context) error {
+				r.recoverFromRollback(ctx, id, rollback.Status{RolledBack: true, Incarnation: r.incarnation(r.cl.id())})
+				return nil
+			})
+			continue
 		case <-ctx.Done():
 			return nil
 		}
 		g.Go("standing", func(ctx context.Context) error {
 			for {
+				r.unanswered.Add(1)
 				a, err := r.queryStatus(ctx, id, 0)
+				if !errors.Is(err, link.ErrUnreachable) {
+					r.unanswered.Add(-1)
+				}
 				switch {
 				case err != nil:
 					return nil
@@ -144,12 +165,23 @@ func (r *Recovery) WaitChecked(ctx context.Context) {
 	}
 	limited, cancel := context.WithTimeout(ctx, checkWait)
 	defer cancel()
-	await(limited, r.checked)
+	if !await(limited, r.checked) {
+		pollUntil(ctx, answerWait, func() bool { return r.isChecked() || r.unanswered.Load() == 0 || r.cl.Link.OwnTwins() != nil })
+	}
 	r.mu.Lock()
 	isRecovering := r.isRecovering
 	r.mu.Unlock()
 	if isRecovering { // a peer has reported a rollback, and the renewal takes a sync or two
 		await(ctx, r.checked)
+	}
+}
+
+func (r *Recovery) isChecked() bool {
+	select {
+	case <-r.checked:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -1,8 +1,8 @@
 // Package rollback detects nodes that are running on an older copy of their disk. Such a node has
 // lost track of the UIDs it assigned, the votes it cast and the mail it sent, and cannot detect
-// this itself. History durably records the position of each peer and compares it with what the peer
-// reports. Recovery, on both the rolled-back node and its peers, is implemented in package
-// membership.
+// this itself. Each node keeps a Trail of marks. History durably records the position of each peer
+// and compares it with what the peer reports. Recovery, on both the rolled-back node and its peers,
+// is implemented in package membership.
 package rollback
 
 import (
@@ -15,17 +15,14 @@ import (
 	"posthouse/mesh"
 )
 
-const (
-	// publishInterval is how often the end of a growing log is announced.
-	publishInterval = 10 * time.Second
-	// saveInterval is how often the peers' positions are saved.
-	saveInterval = time.Minute
-)
+// publishInterval is how often the end of a growing log is announced, and the peers' changed positions are saved.
+const publishInterval = 10 * time.Second
 
-// Position is the last observed progress of another node: how often it has started and how far its
-// message log has grown. A node that later reports an earlier position has been rolled back to an
-// older copy of its disk.
+// Position is the last observed progress of another node. A node that later lacks the mark, or
+// reports lower counters, has been rolled back to an older copy of its disk.
 type Position struct {
+	// Mark is the latest mark of the node's Trail. It is zero for a node that has only run older versions.
+	Mark Mark `json:"mark,omitzero"`
 	// BootCount is the number of times the node has started.
 	BootCount uint64 `json:"boots"`
 	// BootNonce is the random value, in hexadecimal, that identifies the node's latest start.
@@ -101,36 +98,68 @@ func (h *History) Load(saved map[mesh.NodeID]Position) {
 
 // ObserveHandshake checks a connecting node for a rollback and records the progress that it reports.
 // reported.Incarnation is ignored. A rolled-back node may still connect, because it must learn of the
-// rollback and reach the master. An error means that the position could not be saved.
-func (h *History) ObserveHandshake(id mesh.NodeID, reported Position) error {
+// rollback and reach the master. lacks is the result of SeenMark if the node's Trail does not contain
+// it, and otherwise zero. An error means that the position could not be saved.
+func (h *History) ObserveHandshake(id mesh.NodeID, reported Position, lacks Mark) error {
 	reported.Incarnation = h.d.Incarnation(id)
 	h.mu.Lock()
 	old, known := h.seen[id]
-	anew := false
-	switch {
-	case !known || old.Incarnation < reported.Incarnation:
-		anew = true
-	case old.BootNonce == reported.BootNonce: // the same start; handshakes can arrive out of order
-		reported.LogEnd = max(reported.LogEnd, old.LogEnd)
-	case reported.BootCount <= old.BootCount || reported.LogEnd < old.LogEnd:
+	isUnknown := !known || old.Incarnation < reported.Incarnation
+	isSameStart := old.BootNonce == reported.BootNonce
+	isBehind := !isSameStart && (reported.BootCount <= old.BootCount || reported.LogEnd < old.LogEnd)
+	hasForked := lacks != Mark{} && lacks == old.Mark // another mark is that of a former incarnation
+	if !isUnknown && (isBehind || hasForked) {
 		h.suspects[id] = reported
 		h.mu.Unlock()
-		h.d.Logger.Warn("a node is running on an older copy of its disk", "peer", h.d.NodeName(id), "boots", reported.BootCount, "seen_boots",
-			old.BootCount, "log",
-			reported.LogEnd, "seen_log", old.LogEnd)
+		h.d.Logger.Warn("a node is running on an older copy of its disk", "peer", h.d.NodeName(id), "lacks_mark", lacks.Seq,
+			"boots", reported.BootCount, "seen_boots", old.BootCount, "log", reported.LogEnd, "seen_log", old.LogEnd)
 		h.d.OnRollback()
 		return nil
-	default:
-		anew = true
+	}
+	if !isUnknown { // handshakes can arrive out of order, and an older version reports no mark
+		reported.LogEnd = max(reported.LogEnd, old.LogEnd)
+		reported.Mark = later(old.Mark, reported.Mark)
 	}
 	delete(h.suspects, id)
 	h.dirty = h.dirty || old != reported
 	h.seen[id] = reported
 	h.mu.Unlock()
-	if anew {
+	if isUnknown || !isSameStart {
 		return h.save() // before anything from this start is trusted
 	}
 	return nil
+}
+
+func later(a, b Mark) Mark {
+	if b.Seq > a.Seq {
+		return b
+	}
+	return a
+}
+
+// SeenMark returns the latest mark that a node has announced.
+func (h *History) SeenMark(id mesh.NodeID) Mark {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.seen[id].Mark
+}
+
+// ObserveMark records a mark that a node announces after its handshake.
+func (h *History) ObserveMark(id mesh.NodeID, m Mark) {
+	incarnation := h.d.Incarnation(id)
+	h.suspectAt(id, incarnation) // ends the suspicion of a node that was readmitted
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if now, isSuspect := h.suspects[id]; isSuspect {
+		now.Mark = later(now.Mark, m)
+		h.suspects[id] = now
+		return
+	}
+	now := h.seen[id]
+	now.Mark = later(now.Mark, m)
+	now.Incarnation = max(now.Incarnation, incarnation) // another peer may have found a rollback that this one could not
+	h.seen[id] = now
+	h.dirty = true
 }
 
 // ObserveGossip records how far a node's message log has grown (logEnd), as the node announced by
@@ -238,7 +267,7 @@ func (h *History) save() error {
 func (h *History) Run(ctx context.Context) error {
 	tick := time.NewTicker(publishInterval)
 	defer tick.Stop()
-	told, kept := uint64(0), time.Now()
+	told := uint64(0)
 	for {
 		select {
 		case <-tick.C:
@@ -246,10 +275,6 @@ func (h *History) Run(ctx context.Context) error {
 				told = now
 				h.d.PublishLogEnd()
 			}
-			if time.Since(kept) < saveInterval {
-				continue
-			}
-			kept = time.Now()
 		case <-ctx.Done():
 		}
 		if err := h.save(); err != nil {

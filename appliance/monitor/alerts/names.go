@@ -20,6 +20,8 @@ const (
 	KeyRestored = "node.key-restored"
 	// RolledBack reports that this office is running on an older copy of its disk.
 	RolledBack = "node.rolled-back"
+	// Twins reports that two machines are running with the key of the office in the subject.
+	Twins = "node.twins"
 )
 
 // Disk space. Package monitor/diskspace raises DiskFilling, and monitor/status raises DiskFull.

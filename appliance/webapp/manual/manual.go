@@ -42,7 +42,7 @@ func contents() []section {
 	outline := []struct{ title, names string }{
 		{"For users", "webmail calendar contacts mail-clients"},
 		{"Administration", "installation layouts offices users migration renames security domains mailing-lists filtering replicas backup " +
-			"recovery updates proxies monitoring troubleshooting"},
+			"recovery snapshots updates proxies monitoring troubleshooting"},
 		{"Reference", "limits commands configuration api stored"},
 		{"Evaluation and development", "demo flow performance simulator scenarios testing"},
 	}

@@ -1,0 +1,111 @@
+package rollback
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+
+	"posthouse/mailstore/rows"
+	"posthouse/transport/link"
+)
+
+// Mark is a point in an office's history: a number that counts up, and a random value that no copy of the disk can repeat.
+// The zero value means none.
+type Mark = link.Mark
+
+const (
+	// markRows is the prefix of the rows that hold a Trail. Each value is a Mark as two big-endian numbers.
+	markRows  = "marks/"
+	latestRow = markRows + "latest"
+	// keptMarks is the length of a Trail: 45 hours of change at one mark in 10 seconds.
+	keptMarks = 1 << 14
+)
+
+// Progress is how far an office has come. A change of it makes a new mark due.
+type Progress struct {
+	LogEnd     uint64 // the last record of the message log
+	StateIndex uint64 // the last command of the domain state
+}
+
+// Trail holds this office's marks. They are part of the message log, so a copy of the disk has exactly those that precede
+// it. It is safe for concurrent use once the store is open.
+type Trail struct {
+	rows     func() *rows.Store
+	progress func() Progress
+	random   io.Reader
+
+	extending chan struct{} // holds a token during Extend
+	covered   Progress      // by the latest mark; guarded by that token
+}
+
+// NewTrail returns the Trail in a store. It does not call the functions yet.
+func NewTrail(store func() *rows.Store, progress func() Progress, random io.Reader) *Trail {
+	return &Trail{rows: store, progress: progress, random: random, extending: make(chan struct{}, 1)}
+}
+
+func slotRow(seq uint64) string { return fmt.Sprintf("%s%04x", markRows, seq%keptMarks) }
+
+func readMark(r rows.Reader, key string) (Mark, error) {
+	value, err := r.Get(key)
+	if err != nil || len(value) != 16 {
+		return Mark{}, err
+	}
+	return Mark{Seq: binary.BigEndian.Uint64(value), Random: binary.BigEndian.Uint64(value[8:])}, nil
+}
+
+// Latest returns the last mark, which is on disk. It is zero if there is none or if it cannot be read.
+func (t *Trail) Latest() Mark {
+	m, _ := readMark(t.rows(), latestRow)
+	return m
+}
+
+// Contains reports whether a mark may be part of this history. One that is too old or cannot be read counts as such.
+func (t *Trail) Contains(m Mark) bool {
+	latest, err := readMark(t.rows(), latestRow)
+	if m == (Mark{}) || err != nil {
+		return true
+	}
+	if m.Seq > latest.Seq {
+		return false
+	}
+	stored, _ := readMark(t.rows(), slotRow(m.Seq))
+	return stored.Seq != m.Seq || stored == m
+}
+
+// Extend returns a mark that is on disk and follows everything that was applied before the call. It writes only if
+// something has changed since the last mark.
+func (t *Trail) Extend(ctx context.Context) (Mark, error) {
+	select {
+	case t.extending <- struct{}{}:
+		defer func() { <-t.extending }()
+	case <-ctx.Done():
+		return Mark{}, context.Cause(ctx)
+	}
+	now := t.progress()
+	if now == t.covered {
+		return readMark(t.rows(), latestRow)
+	}
+	value := make([]byte, 16)
+	if _, err := io.ReadFull(t.random, value[8:]); err != nil {
+		return Mark{}, fmt.Errorf("generate a mark: %w", err)
+	}
+	next := Mark{Random: binary.BigEndian.Uint64(value[8:])}
+	err := t.rows().Update(ctx, markRows, func(tx *rows.Tx) error {
+		latest, err := readMark(tx, latestRow)
+		if err != nil {
+			return err
+		}
+		next.Seq = latest.Seq + 1
+		binary.BigEndian.PutUint64(value, next.Seq)
+		tx.Put(latestRow, value)
+		tx.Put(slotRow(next.Seq), value)
+		return nil
+	})
+	if err != nil {
+		return Mark{}, fmt.Errorf("store a mark: %w", err)
+	}
+	now.LogEnd++ // the mark's own record needs no further mark
+	t.covered = now
+	return next, nil
+}

@@ -1,0 +1,69 @@
+package rollback_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/hex"
+	"io"
+	"testing"
+	"time"
+
+	"posthouse/appliance/cluster/rollback"
+	"posthouse/mailstore/journal/journaltest"
+	"posthouse/mailstore/rows"
+)
+
+// machine is a Trail on its own disk.
+type machine struct {
+	*rollback.Trail
+	rows    *rows.Store
+	changes uint64
+}
+
+func newMachine(t *testing.T, random io.Reader) *machine {
+	j := journaltest.NewDisk(t).Open(t)
+	m := &machine{rows: rows.New(j, time.Now)}
+	if err := j.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	progress := func() rollback.Progress { return rollback.Progress{LogEnd: j.Applied(), StateIndex: m.changes} }
+	m.Trail = rollback.NewTrail(func() *rows.Store { return m.rows }, progress, random)
+	return m
+}
+
+func (m *machine) extend(t *testing.T, changes uint64) rollback.Mark {
+	t.Helper()
+	m.changes += changes
+	mark, err := m.Extend(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mark
+}
+
+func TestTrailContainsOnlyItsOwnMarks(t *testing.T) {
+	ours, fork := newMachine(t, rand.Reader), newMachine(t, rand.Reader)
+	first, second := ours.extend(t, 1), ours.extend(t, 1)
+	if idle := ours.extend(t, 0); idle != second || ours.Latest() != second {
+		t.Errorf("without a change, the mark went from %v to %v", second, idle)
+	}
+	if !ours.Contains(first) || !ours.Contains(second) || !ours.Contains(rollback.Mark{}) {
+		t.Error("the trail lacks one of its marks")
+	}
+	for range 3 {
+		if mark := fork.extend(t, 1); ours.Contains(mark) {
+			t.Errorf("the trail contains the fork's mark %v", mark)
+		}
+	}
+}
+
+func TestTrailKeepsItsFormat(t *testing.T) {
+	m := newMachine(t, bytes.NewReader([]byte("abcdefgh")))
+	m.extend(t, 1)
+	for _, key := range []string{"marks/latest", "marks/0001"} {
+		value, err := m.rows.Get(key)
+		if got := hex.EncodeToString(value); err != nil || got != "00000000000000016162636465666768" {
+			t.Errorf("%s is %s, %v", key, got, err)
+		}
+	}
+}
