@@ -232,6 +232,7 @@ func (s *badgerStore) hold(path string, size int64, grow bool) error {
 // prepare reserves the blocks of the next write-ahead file before Badger maps it, because a write to a mapped hole on a
 // full disk would kill the process. Badger treats an empty file as new and extends it, which keeps the blocks.
 func (s *badgerStore) prepare() error {
+	s.waitUntilWritable()
 	if !s.reserve {
 		return nil
 	}
@@ -247,6 +248,12 @@ func (s *badgerStore) prepare() error {
 		s.nextMem++
 	}
 	return s.hold(s.memPath(s.nextMem), 2*s.memTable, false)
+}
+
+// waitUntilWritable blocks while the file system is frozen. Badger's write would wait in a page fault instead, where the
+// runtime cannot stop its goroutine, so the next garbage collection would stop the whole process.
+func (s *badgerStore) waitUntilWritable() {
+	_ = unix.Utimes(s.dir, nil) // the commit reports a failing disk
 }
 
 func (s *badgerStore) meta() (meta, bool, error) {
