@@ -96,6 +96,9 @@ type Deps struct {
 	// MayLead reports whether a node may lead or vote. Raft requests from any other node, and lineages that it started,
 	// are ignored. If it is nil, all nodes may.
 	MayLead func(mesh.NodeID) bool
+	// IsDiskHung reports whether writes to Storage hang. The node then takes no commands and, unless it is the only voter,
+	// stays out of Raft. It must not block. If it is nil, they never do.
+	IsDiskHung func() bool
 	// Refused is called for a node that tried to lead but may not. It must not block.
 	Refused func(mesh.NodeID)
 	// Since returns the journal after an index, to list the commands that a fork abandons.
@@ -207,6 +210,9 @@ func New(cfg Config, d Deps) (*Election, error) {
 	}
 	if d.Trusted == nil {
 		d.Trusted = func(mesh.NodeID) bool { return true }
+	}
+	if d.IsDiskHung == nil {
+		d.IsDiskHung = func() bool { return false }
 	}
 	if d.Since == nil {
 		d.Since = func(uint64) []Command { return nil }
@@ -400,7 +406,7 @@ func (e *Election) recordContacts(cs []Contact) {
 func (e *Election) decide() {
 	for range 16 {
 		l := e.current()
-		if l == nil || !l.leads() {
+		if l == nil || !l.leads() || e.d.IsDiskHung() {
 			e.policy.NotLeading()
 			return
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
-	"github.com/hashicorp/raft"
 
 	"posthouse/mesh"
 )
@@ -206,7 +205,7 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 	switch q.Kind {
 	case askStatus:
 		l := e.current()
-		if l == nil {
+		if l == nil || e.d.IsDiskHung() {
 			return reply{Code: replyFailed}
 		}
 		if q.Last > 0 && l.trans.mute.Load() && l.raft.LastIndex() >= q.Last {
@@ -234,7 +233,7 @@ func (e *Election) lead(ctx context.Context, from mesh.NodeID, q request) (reply
 	e.mu.Lock()
 	l := e.instance
 	e.mu.Unlock()
-	if l == nil || !l.leads() || l.makeReady() != nil {
+	if l == nil || !l.leads() || e.d.IsDiskHung() || l.makeReady() != nil {
 		return reply{}, errRetry
 	}
 	if q.Kind == askCurrent {
@@ -405,9 +404,12 @@ func (e *Election) State() State {
 	if s.Master == 0 && s.Role == mesh.RoleMember && s.Authority == lastAuthority && time.Since(s.Contact) < e.cfg.nonVoterGrace() {
 		s.Master = lastMaster // Raft's timeout is meant for the voters' rate of heartbeats
 	}
-	if l.raft.State() == raft.Leader {
+	switch {
+	case e.isCutOff(): // Raft may be waiting for a write, and cannot notice
+		s.Master = 0
+	case l.leads():
 		s.Master, s.Role, s.Contact = e.cfg.Self, mesh.RoleMaster, time.Now()
-	} else if s.Master == e.cfg.Self {
+	case s.Master == e.cfg.Self:
 		s.Master = 0
 	}
 	return s
@@ -421,7 +423,7 @@ func (e *Election) Contact() time.Time {
 	switch {
 	case l == nil:
 		return time.Time{}
-	case l.raft.State() == raft.Leader:
+	case l.leads() && !e.isCutOff():
 		return time.Now()
 	}
 	return l.raft.LastContact()

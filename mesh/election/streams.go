@@ -110,6 +110,9 @@ func (s *streams) Dial(at raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	if err != nil {
 		return nil, fmt.Errorf("dial for Raft: %w", err)
 	}
+	if s.e.isCutOff() {
+		return nil, errDiskHung
+	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	raw, err := s.e.d.Network.Dial(ctx, id)
@@ -160,6 +163,9 @@ func (e *Election) accept(ctx context.Context, wg *sync.WaitGroup) error {
 }
 
 func (e *Election) acceptStream(ctx context.Context, c net.Conn, from mesh.NodeID) error {
+	if e.isCutOff() {
+		return errDiskHung
+	}
 	mine := e.chain()
 	theirs, err := exchange(c, mine, false)
 	if err != nil {

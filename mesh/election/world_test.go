@@ -175,6 +175,8 @@ type node struct {
 	store Storage
 	stop  context.CancelFunc
 	ended chan error
+
+	isDiskHung atomic.Bool
 }
 
 func newWorld(t *testing.T) *world {
@@ -193,7 +195,7 @@ func (w *world) start(id mesh.NodeID, store Storage) *node {
 		Deps{Machine: n.m, Storage: store, Network: n.host, Forward: n.host, Members: n.m.members,
 			Reached: func(to mesh.NodeID) bool { return w.net.open(id, to) }, Since: n.m.since,
 			MayLead: func(of mesh.NodeID) bool { _, plain := w.plain.Load(of); return !plain || of == id },
-			Refused: func(mesh.NodeID) { w.refused.Add(1) }, Rand: rand.Reader, Logger: log})
+			Refused: func(mesh.NodeID) { w.refused.Add(1) }, IsDiskHung: n.isDiskHung.Load, Rand: rand.Reader, Logger: log})
 	if err != nil {
 		w.t.Fatal(err)
 	}
