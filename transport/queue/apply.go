@@ -340,6 +340,7 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 			}
 		}
 	}
+	q.appliedSeq = e.seq
 	clear(q.lastRows)
 	for _, n := range e.names() {
 		x := e.rows[n]

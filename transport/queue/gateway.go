@@ -59,7 +59,7 @@ func (q *Queue) Take(ctx context.Context, by mesh.NodeID, env transport.Envelope
 		body.Discard()
 		return nil, err
 	}
-	if err := t.Applied(ctx); err != nil {
+	if err := q.waitOrWithdraw(ctx, t.Applied, t, legs); err != nil {
 		return nil, fmt.Errorf("take message: %w", err)
 	}
 	return results, nil

@@ -154,6 +154,7 @@ type Queue struct {
 	timers       timers             // of dests
 	running      int                // running carries to external domains
 	retrying     int                // those of running whose domain failed last time
+	appliedSeq   uint64             // of the last applied record
 	lastRows     map[legID]*row     // rows of the last applied record; nil if deleted
 	busy         map[legID]int      // LEG records appended, not yet applied
 	reportsDue   map[legID]struct{} // legs with a report due
@@ -240,8 +241,15 @@ func (q *Queue) Accept(ctx context.Context, m *Message, legs []transport.Bundle)
 	if err != nil {
 		return 0, err
 	}
-	switch err := t.Synced(ctx); {
-	case errors.Is(err, transport.ErrNoSpace):
+	isWithdrawn := false
+	if m.Once { // the queue would remember a withdrawn ID, and ignore the retry
+		err = t.Synced(ctx)
+	} else {
+		err = q.waitOrWithdraw(ctx, t.Synced, t, legs)
+		isWithdrawn = errors.Is(err, ErrDiskHung)
+	}
+	switch {
+	case isWithdrawn || errors.Is(err, transport.ErrNoSpace):
 		return 0, fmt.Errorf("accept message: %w", err)
 	case err != nil:
 		return 0, fmt.Errorf("accept message: %w: %w", transport.ErrUncertain, err)

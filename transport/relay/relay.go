@@ -66,7 +66,7 @@ type Started interface {
 // Gateway sends external mail for other nodes. *queue.Queue implements it.
 type Gateway interface {
 	// Take returns one result per recipient: transport.Taken, or the outcome if the recipient was offered before. It
-	// consumes or discards body.
+	// consumes or discards body. ctx is from Deps.Disk; a message that fails because of it must not be sent.
 	Take(ctx context.Context, by mesh.NodeID, env transport.Envelope, rcpts []transport.Recipient, body *log.Draft,
 		s *mime.Structure) ([]transport.Result, error)
 	// Outcomes returns the status of recipients that node by has offered.
@@ -91,6 +91,9 @@ type Deps struct {
 	Home     Home
 	Gateway  Gateway
 	NewDraft func() *log.Draft
+	// Disk returns a context that ends when this node's disk hangs, and stays ended afterward. Its cause is the reply to new
+	// messages. If nil, the disk never hangs.
+	Disk func() context.Context
 	// Trace returns the header fields, with CRLF, that this hop prepends to a message from peer. The default is one
 	// Received field.
 	Trace func(peer mesh.NodeID, env *transport.Envelope) []byte
@@ -116,6 +119,9 @@ func New(d Deps) *Relay {
 	}
 	if d.Now == nil {
 		d.Now = time.Now
+	}
+	if d.Disk == nil {
+		d.Disk = context.Background
 	}
 	r := &Relay{d: d, demoted: map[mesh.NodeID]time.Time{}}
 	if r.d.Trace == nil {

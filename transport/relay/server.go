@@ -42,6 +42,7 @@ type incoming struct {
 	offer bool
 	fault *transport.Fault // if set, the message is rejected and its data is skipped
 	draft *log.Draft
+	disk  context.Context // Deps.Disk when the draft was begun
 	got   int64
 }
 
@@ -87,7 +88,8 @@ func (s *server) write(ctx context.Context) {
 			}
 			b = f
 		case <-alive.C:
-			if s.c.BytesRead() == confirmed && s.busy.Load() == 0 {
+			isWorking := s.busy.Load() > 0 && s.r.d.Disk().Err() == nil // the client must not wait for a hung disk
+			if s.c.BytesRead() == confirmed && !isWorking {
 				continue
 			}
 			b = appendHead(nil, frameKeepAlive, 0)
@@ -163,6 +165,10 @@ func (s *server) read(ctx context.Context) error {
 			return nil
 		default: // ignore optional frames of later versions
 		}
+		// The client may have given up during a write to the draft, and sent the rest of this stream to another gateway.
+		if err == nil && s.in != nil && s.in.disk != nil {
+			err = context.Cause(s.in.disk)
+		}
 		if err == nil && s.in != nil && s.in.got == s.in.Size {
 			err = s.end(ctx)
 		}
@@ -184,9 +190,13 @@ func (s *server) begin(offer bool, p []byte) error {
 	if in.fault == nil && offer && !s.r.d.IsGateway() {
 		in.fault = transport.Faultf(450, "4.3.2", "%s is not currently a gateway", s.r.d.Name(s.r.d.Self))
 	}
+	disk := s.r.d.Disk()
+	if in.fault == nil {
+		in.fault = transport.AsFault(context.Cause(disk))
+	}
 	s.in = in
 	if in.fault == nil {
-		in.draft = s.r.d.NewDraft()
+		in.draft, in.disk = s.r.d.NewDraft(), disk
 		if _, err := in.draft.Write(s.r.d.Trace(s.peer, &in.Envelope)); err != nil {
 			s.refuse(err)
 		}
@@ -244,7 +254,7 @@ func (s *server) end(ctx context.Context) error {
 			defer in.draft.Discard() // does nothing once the log has the draft
 		}
 		if in.offer {
-			return s.take(ctx, in)
+			return s.take(in)
 		}
 		return s.deliver(ctx, in, before, started)
 	})
@@ -335,14 +345,14 @@ func sealAndParse(ctx context.Context, d *log.Draft) (*mime.Structure, error) {
 }
 
 // take queues an external message at this gateway.
-func (s *server) take(ctx context.Context, in *incoming) []transport.Result {
+func (s *server) take(in *incoming) []transport.Result {
 	var rs []transport.Result
 	err := error(nil)
 	if in.fault != nil {
 		err = in.fault
-	} else if st, e := sealAndParse(ctx, in.draft); e != nil {
+	} else if st, e := sealAndParse(in.disk, in.draft); e != nil {
 		err = e
-	} else if rs, err = s.r.d.Gateway.Take(ctx, s.peer, in.Envelope, in.Rcpts, in.draft, st); err == nil {
+	} else if rs, err = s.r.d.Gateway.Take(in.disk, s.peer, in.Envelope, in.Rcpts, in.draft, st); err == nil {
 		return rs
 	}
 	s.storeEnded(err)
