@@ -29,6 +29,7 @@ import (
 	"posthouse/appliance/core/proxies"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/diskwatch"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/replicator"
@@ -116,6 +117,7 @@ type Node struct {
 
 	// wire_data.go
 	backups   *backup.Backups
+	diskWatch *diskwatch.Monitor
 	failover  *failover.Service
 	mailboxes *mailboxes
 	replicas  *replicator.Replicator
@@ -180,6 +182,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.switchover = newSwitchover(n)
 
 	n.store = localstore.New(n.host("store"))
+	n.diskWatch = newDiskWatch(n)
 	n.audit = newAudit(n)
 	n.history = tracking.New(n.now, n.clock.Now)
 	n.timeline = newTimeline(n)

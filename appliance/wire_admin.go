@@ -249,6 +249,7 @@ func newDiskMonitor(n *Node) *diskspace.Monitor {
 func newMeshHealth(n *Node) *meshhealth.Monitor {
 	return meshhealth.New(n.host("mesh"), meshhealth.Deps{Ports: &n.ports, UserCounts: n.accounts.UserCounts,
 		FullMailboxes: n.space.FullMailboxes, IsDiskFull: func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
+		IsDiskHung:  n.cluster.Peers.IsDiskHung,
 		Links:       func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		Traffic:     func() map[link.Class]link.Traffic { return n.cluster.Link.Traffic() },
 		Queue:       func() meshhealth.Queue { return n.queue },

@@ -55,6 +55,7 @@ func meshPart(n *Node) Part {
 		RecordAdminFailure: n.logins.AdminFailures.Failed,
 		LocalAddress:       func(listen string) (netip.Addr, error) { return dnscheck.LocalAddress(n.env, listen) },
 		IsInternetDown:     n.sending.Line.IsDown,
+		Disk:               n.diskWatch,
 		ProtectBackup:      n.backups.NoteRollback,
 		HoldOutbound:       n.queueAdmin.HoldOutbound, DescribeChange: tracking.DescribeChange, RevokedCondition: status.RevokedCondition,
 		Calls: map[string]membership.CallHandler{

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/copyrate"
+	"posthouse/appliance/data/diskwatch"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/filetransfer"
 	"posthouse/appliance/data/hosted"
@@ -35,7 +36,7 @@ import (
 func openStore(ctx context.Context, n *Node) error {
 	err := n.store.Open(ctx, localstore.Hooks{
 		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.OnDiskSpace, Damaged: n.mailboxes.Repairs.Suspect,
-		WordsLog: n.logger("words"),
+		WordsLog: n.logger("words"), Disk: n.diskWatch.Watch(n.env.Disk),
 		Load: func(ctx context.Context) error {
 			if err := n.mailboxes.Moves.Open(ctx); err != nil {
 				return err
@@ -60,6 +61,17 @@ func openStore(ctx context.Context, n *Node) error {
 	}
 	n.history.Open(n.store.Rows)
 	return n.clock.Load(n.store.Rows)
+}
+
+func newDiskWatch(n *Node) *diskwatch.Monitor {
+	return diskwatch.New(n.host("store"), func(isHung bool) {
+		n.cluster.Peers.PublishTags()
+		n.cluster.Peers.NotifyChanged()
+		if !isHung {
+			n.queue.RoomHere()
+			n.space.RetryDeferred()
+		}
+	})
 }
 
 func newQueue(n *Node) *queue.Queue {

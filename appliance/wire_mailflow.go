@@ -111,7 +111,13 @@ func listParts(n *Node) (operations, pages Part, err error) {
 func newRelaying(n *Node) *relaying.Service {
 	return relaying.New(n.host("relay"), relaying.Deps{Store: n.localDelivery, IsDiskFull: n.space.IsDiskFull,
 		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) }, // the history is opened during startup
-		Gateways:     func() []mesh.NodeID { return route.Gateways(n.offices.View(), n.cluster.Peers.Rank) },
+		Disk:         n.diskWatch.Context,
+		Gateways: func() []mesh.NodeID {
+			if n.diskWatch.IsHung() {
+				return nil // this office could not record which gateway has a message
+			}
+			return route.Gateways(n.offices.View(), n.cluster.Peers.Rank)
+		},
 		IsGateway: func() bool {
 			x, ok := n.state.Node(n.record.NodeID)
 			return ok && n.sending.Gateway(x) && !n.cluster.Peers.IsRelieved()
@@ -172,7 +178,7 @@ func newRouter(n *Node) *routing.Router {
 			}
 			return nil
 		},
-		Verify: verifier.Verify,
+		Verify: verifier.Verify, CheckDisk: n.diskWatch.Err,
 		OnReject: func(s *smtpd.Session, from, to string, why *transport.Fault) {
 			n.history.Add(tracking.RejectedRecipientStep(s.ID, from, to, s.Remote.String(), why))
 		}})
@@ -228,7 +234,7 @@ func newSending(n *Node) *sending {
 		SendsDirectly: func() bool { return s.SendsDirectly() }})
 	footer := footers.New(n.host("footers"))
 	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Forward,
-		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe,
+		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe, CheckDisk: n.diskWatch.Err,
 		MaxSeverity: func() alerts.Severity { return s.MaxSeverity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {

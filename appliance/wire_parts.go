@@ -28,6 +28,7 @@ func makeParts(n *Node) (parts, error) {
 		connectionsPart(n),
 		{Name: "proxies", Conditions: n.proxies.Conditions},
 		n.disk.Part(),
+		n.diskWatch.Part(),
 		n.timeline.Part(),
 		health.Part(),
 		scenarioPart(n, health),

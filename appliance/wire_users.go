@@ -2,12 +2,14 @@ package appliance
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/netip"
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/data/diskwatch"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/outbound"
@@ -150,7 +152,13 @@ func ldapAddressBookPart(n *Node) Part { return mailListeners(n).LDAPPart(n.user
 func newIntake(n *Node, router intake.Router) *intake.Intake {
 	return intake.New(intake.Deps{Now: n.now, Node: n.record.NodeID, Host: func() string { return n.cfg.Host },
 		NewDraft: n.store.Journal.NewDraft,
-		Admit:    n.store.Journal.Admit, Router: n.recall.WrapRouter(n.userData.WrapRouter(router), n.router), MaySend: n.router.CanSendAs,
+		Admit: func(ctx context.Context, size int64) error {
+			if err := n.diskWatch.Err(); err != nil {
+				return err
+			}
+			return n.store.Journal.Admit(ctx, size)
+		},
+		Router: n.recall.WrapRouter(n.userData.WrapRouter(router), n.router), MaySend: n.router.CanSendAs,
 		Random: n.env.Random, History: n.history, Filter: n.filter, Logger: n.logger("intake"),
 		CheckSize: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, sizeBytes int64) *transport.Fault {
 			fault := n.router.SizeLimits().CheckMessage(env, rcpts, body, sizeBytes)
@@ -162,9 +170,21 @@ func newIntake(n *Node, router intake.Router) *intake.Intake {
 		Ours: func(host string) bool { return routing.IsOfficeHost(n.state, host) }})
 }
 
+// watchedIntake withdraws a message that waits for a hung disk, because its client will send it again.
+type watchedIntake struct {
+	intake *intake.Intake
+	disk   *diskwatch.Monitor
+}
+
+func (in watchedIntake) Accept(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body io.Reader) (string, error) {
+	ctx, release := in.disk.Bind(ctx)
+	defer release()
+	return in.intake.Accept(ctx, env, rcpts, body)
+}
+
 // openListeners is the last step of startup. See listeners.Service.Open.
 func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
-	in := newIntake(n, routing.Intake{Router: n.router, Queue: n.queue, OnAccept: n.counters.Accepted})
+	in := watchedIntake{newIntake(n, routing.Intake{Router: n.router, Queue: n.queue, OnAccept: n.counters.Accepted}), n.diskWatch}
 	return mailListeners(n).Open(g, listeners.Mail{
 		SMTP: smtpd.Deps{Recipients: routing.Recipients{Router: n.router}, Senders: routing.Senders{Router: n.router}, Intake: in,
 			Rejected: n.counters.Rejected, CheckSize: n.router.CheckDeclaredSize,

@@ -17,7 +17,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +25,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alerts"
+	"posthouse/mesh/iolock"
 )
 
 // Deps holds the dependencies of a Manager.
@@ -49,7 +49,7 @@ type Manager struct {
 	d     Deps
 	shown atomic.Pointer[pair] // nil if none was uploaded
 
-	writing sync.Mutex // held while the file changes
+	writing iolock.Mutex // held while the file changes
 }
 
 // New returns a Manager. Call Load to read the stored certificate.

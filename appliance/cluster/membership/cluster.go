@@ -133,6 +133,8 @@ type Deps struct {
 	LocalAddress func(listen string) (netip.Addr, error)
 	// IsInternetDown reports whether this office cannot reach other mail servers.
 	IsInternetDown func() bool
+	// Disk knows whether this office's disk hangs.
+	Disk DiskMonitor
 	// HoldOutbound puts the queued external mail on hold.
 	HoldOutbound func(context.Context) error
 	// ProtectBackup keeps this node from replacing a backup that is newer than its rolled-back disk.

@@ -57,8 +57,8 @@ func (el *Elections) run(ctx context.Context) error {
 		Machine: guardedState{cl.state, cl.TrustedNow},
 		Storage: storage, Network: raftNetwork{cl, l}, Forward: raftNetwork{cl, l}, Members: el.voters,
 		Trusted: func(id mesh.NodeID) bool { return !cl.Recovery.IsRolledBack(id) }, MayLead: el.mayLead, Refused: el.refusedLeader,
-		BeforeAbandon: cl.d.Reconciler.SaveChanges,
-		Reached:       cl.Peers.IsReachable, Since: el.commandsSince, Now: cl.Now, Rand: cl.Env.Random, Logger: cl.logger("election"),
+		BeforeAbandon: cl.d.Reconciler.SaveChanges, IsDiskHung: cl.d.Disk.IsHung,
+		Reached: cl.Peers.IsReachable, Since: el.commandsSince, Now: cl.Now, Rand: cl.Env.Random, Logger: cl.logger("election"),
 	})
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ const (
 	// indirectProbeInterval is how often a node without a direct connection is probed through other nodes. It is shorter
 	// than the minute for which the link remembers an indirect route.
 	indirectProbeInterval = 30 * time.Second
-	// digestOffline is set while this node cannot reach the Internet.
+	// digestOffline is set while this node cannot reach the Internet, or its disk hangs.
 	digestOffline = "offline"
 )
 
@@ -74,8 +74,11 @@ func (ps *Peers) tags() gossip.Tags {
 	epoch, published := cl.Store.Publisher().Position()
 	digests := map[string]uint64{logDigest: cl.Store.Journal().Applied(), digestEpoch: epoch, digestNumber: published,
 		digestHTTPS: uint64(cl.httpsPort(cl.id()))}
-	if cl.d.IsInternetDown() {
+	if cl.isOffline() {
 		digests[digestOffline] = 1
+	}
+	if cl.d.Disk.IsHung() {
+		digests[digestHung] = 1
 	}
 	return gossip.Tags{Version: cl.version, State: *cl.Peers.Phase.Load(), Boot: cl.Record.Boot, Digests: digests}
 }

@@ -44,7 +44,7 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 		HasMark: cl.Recovery.Trail.Contains, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.IsCandidate,
 		Unknown: cl.Members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {
-			cl.Record.Update(func(r *record.Record) {
+			cl.tryUpdateRecord(func(r *record.Record) {
 				next := map[mesh.NodeID]netip.AddrPort{}
 				maps.Copy(next, r.LearnedAddresses)
 				next[id], r.LearnedAddresses = at, next

@@ -255,7 +255,7 @@ func (ps *Peers) RefreshView() {
 		m.Offline = g.Tags.Digests[digestOffline] != 0
 		switch p := linked[x.ID]; {
 		case x.ID == cl.id():
-			m.State, m.Version, m.Offline = *cl.Peers.Phase.Load(), cl.version, cl.d.IsInternetDown()
+			m.State, m.Version, m.Offline = *cl.Peers.Phase.Load(), cl.version, cl.isOffline()
 			m.Gateway = m.Gateway && !cl.Link.IsTwin() // the other machine has the same queue
 		case p.Connected:
 			m.State, m.RTT = reportedState(g), p.RTT

@@ -104,6 +104,9 @@ func (cl *Cluster) masterError(ctx context.Context, err error) error {
 	if err := cl.Elections.DataError(); err != nil {
 		return err
 	}
+	if err := cl.hungDiskError(); err != nil {
+		return err
+	}
 	return cl.Elections.noMasterError(none)
 }
 

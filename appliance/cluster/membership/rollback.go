@@ -55,7 +55,7 @@ func newRecovery(cl *Cluster) *Recovery {
 	r.History = rollback.New(rollback.Deps{
 		Incarnation: r.incarnation,
 		SavePositions: func(seen map[mesh.NodeID]rollback.Position) error {
-			return cl.Record.Update(func(r *record.Record) { r.PeerPositions = seen })
+			return cl.tryUpdateRecord(func(r *record.Record) { r.PeerPositions = seen })
 		},
 		Peers: func() (ids []mesh.NodeID) {
 			for _, m := range cl.Peers.View.Load().Members {

@@ -38,7 +38,7 @@ func (cl *Cluster) saveHTTPSPort(id mesh.NodeID, port uint16) {
 	if id == cl.id() || port == cl.httpsPort(id) {
 		return
 	}
-	err := cl.Record.Update(func(r *record.Record) {
+	err := cl.tryUpdateRecord(func(r *record.Record) {
 		next := map[mesh.NodeID]uint16{}
 		maps.Copy(next, r.HTTPSPorts)
 		if next[id] = port; port == join.DefaultHTTPSPort {

@@ -26,6 +26,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/iolock"
 )
 
 // Deps holds the dependencies of a Reconciler. All fields are required.
@@ -50,7 +51,9 @@ type Reconciler struct {
 	state   *domain.Machine
 	changed task.Signal // the domain state has changed
 
-	mu     sync.Mutex // guards stored, and is held during a write so that the file is never older
+	writing iolock.Mutex // held during a change, which reaches the file before stored
+
+	mu     sync.Mutex // guards stored
 	stored file
 }
 
@@ -127,9 +130,11 @@ func (p *Reconciler) Open() error {
 
 // change edits the stored document and writes it.
 func (p *Reconciler) change(f func(*file)) error {
+	p.writing.Lock()
+	defer p.writing.Unlock()
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	next := file{Version: 1, Pending: slices.Clone(p.stored.Pending), Conflicts: slices.Clone(p.stored.Conflicts)}
+	p.mu.Unlock()
 	f(&next)
 	b, err := json.Marshal(next)
 	if err == nil {
@@ -138,6 +143,8 @@ func (p *Reconciler) change(f func(*file)) error {
 	if err != nil {
 		return fmt.Errorf("save users to reconcile: %w", err)
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.stored = next
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/appliance/core/environment"
 	"posthouse/mesh"
+	"posthouse/mesh/iolock"
 )
 
 // Record is the content of node.json.
@@ -79,7 +80,9 @@ type File struct {
 	// Boot is the number of this start, which CountStart sets.
 	Boot uint64
 
-	mu  sync.Mutex
+	writing iolock.Mutex // held during Update
+
+	mu  sync.Mutex // never held during a write, so that Get works while the disk hangs
 	rec Record
 }
 
@@ -159,17 +162,24 @@ func (f *File) Get() Record {
 	return f.rec
 }
 
-// Update changes the record and writes it. edit must replace maps rather than modify them.
+// Update changes the record and writes it. edit must replace maps rather than modify them. Get returns the change once
+// the write has ended, even if it failed.
 func (f *File) Update(edit func(*Record)) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.rec.Peers = slices.Clone(f.rec.Peers) // earlier callers of Get may still read the old slice
-	edit(&f.rec)
-	f.rec.Peers = slices.Clone(f.rec.Peers) // edit may have assigned a slice that its caller still uses
-	for i := range f.rec.Peers {
-		f.rec.Peers[i].KeyHex = f.rec.Peers[i].Key.String()
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	rec := f.Get()
+	rec.Peers = slices.Clone(rec.Peers) // callers of Get may still read the old slice
+	edit(&rec)
+	rec.Peers = slices.Clone(rec.Peers) // edit may have assigned a slice that its caller still uses
+	for i := range rec.Peers {
+		rec.Peers[i].KeyHex = rec.Peers[i].Key.String()
 	}
-	b, err := f.rec.Encode()
+	defer func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.rec = rec
+	}()
+	b, err := rec.Encode()
 	if err != nil {
 		return fmt.Errorf("write %s: %w", f.name, err)
 	}

@@ -52,6 +52,9 @@ type Environment struct {
 	SearchResolver resolver.Resolver
 	// Disk is the file system that holds the message log.
 	Disk log.FS
+	// ProbeDisk writes to the disk that holds dir, and returns when the write is durable. If it is nil, only the message
+	// log's writes reveal a disk that hangs.
+	ProbeDisk func(dir string) error
 	// ViewOptions configures the view, which is the key-value database that indexes the message log. The
 	// node sets the Dir field itself.
 	ViewOptions kv.Options
@@ -119,16 +122,19 @@ func System(dnsServer string, logger *slog.Logger) Environment {
 		IsInstalled:  func(pattern string) bool { found, _ := filepath.Glob(pattern); return len(found) > 0 },
 		OpenElection: func(dir string) (election.Storage, error) { return election.NewFileStorage(dir) },
 		Resolver:     r, PublicResolver: resolver.Public{Resolver: r, Server: dnsServer},
-		Disk: log.Disk{}, Files: osFiles{}, Random: rand.Reader, Logger: logger,
+		Disk: log.Disk{}, ProbeDisk: probeDisk, Files: osFiles{}, Random: rand.Reader, Logger: logger,
 	}
 }
 
-// WithDefaults returns a copy of e in which the optional clock, resolvers and SourceAddr are set.
+// WithDefaults returns a copy of e in which the optional clock, resolvers, SourceAddr and ProbeDisk are set.
 func (e Environment) WithDefaults() *Environment {
 	e.SearchResolver, e.Resolver = e.Resolver, resolver.Absolute{R: e.Resolver}
 	e.PublicResolver = resolver.Absolute{R: cmp.Or(e.PublicResolver, e.SearchResolver)}
 	if e.SourceAddr == nil {
 		e.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
+	}
+	if e.ProbeDisk == nil {
+		e.ProbeDisk = func(string) error { return nil }
 	}
 	if e.Now == nil {
 		e.Now = func() time.Time { return time.Now().Round(0) }

@@ -61,6 +61,8 @@ type Hooks struct {
 	Renamed     func(ctx context.Context, m mesh.MailboxID, from, to string)
 	// Space is called when the disk becomes full, and when it has room again.
 	Space func(isFull bool)
+	// Disk is the file system of the log.
+	Disk log.FS
 	// Damaged is documented in log.Options.
 	Damaged func(first, last uint64)
 	// Register registers the other users of the log. It is called when the Store's fields are set, before the log is replayed.
@@ -77,7 +79,7 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	journalOpts := JournalOptions(h.Config.DataDir, h.Now())
 	journalOpts.View = h.Env.ViewOptions
 	journalOpts.View.Dir = viewDir(h.Config.DataDir)
-	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = h.Env.Disk, h.Log, hooks.Space
+	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = hooks.Disk, h.Log, hooks.Space
 	journalOpts.Log.Damaged = hooks.Damaged
 	if s.Journal, err = journal.Open(ctx, journalOpts); err != nil {
 		return fmt.Errorf("open the store: %w", err)

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/mesh"
+	"posthouse/mesh/iolock"
 )
 
 // recordsFile is in the data directory. It cannot be a row, because an empty machine writes it before
@@ -56,7 +57,7 @@ type recordsContent struct {
 type recordStore struct {
 	d       part.Host
 	load    sync.Once
-	writing sync.Mutex
+	writing iolock.Mutex
 	current atomic.Pointer[[]restoreRecord]
 }
 

@@ -26,6 +26,8 @@ type Deps struct {
 	IsRolledBack func(mesh.NodeID) bool
 	// IsDiskFull reports whether an office has announced that its disk is full.
 	IsDiskFull func(mesh.NodeID) bool
+	// Disk is documented in relay.Deps.
+	Disk func() context.Context
 	// Gateways returns the offices to which external mail is offered, the best first.
 	Gateways func() []mesh.NodeID
 	// IsGateway reports whether this office takes external mail from other offices now.
@@ -58,7 +60,7 @@ func (s *Service) Open() *relay.Relay {
 			u, ok := state.Login(address)
 			return h.Offices.IsCandidate(peer) || ok && u.Home == peer
 		},
-		Home: home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Now: h.Now, Logger: h.Log})
+		Home: home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
 	return s.relay
 }
 

@@ -27,6 +27,8 @@ type Deps struct {
 	IsUnreadable func() bool
 	// IsRevoked reports whether this office was removed from the company.
 	IsRevoked func() bool
+	// CheckDisk returns the reply to all mail while this office's disk hangs, and otherwise nil.
+	CheckDisk func() error
 	// CheckMaintenance returns the reply to mail from the Internet while this office is in maintenance, and otherwise nil.
 	CheckMaintenance func() error
 	// IsPendingAddress and IsPendingMailbox report whether an unknown recipient may soon exist, because its office is

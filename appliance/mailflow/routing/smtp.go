@@ -109,6 +109,9 @@ func (r Senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _
 	if r.d.IsRevoked() {
 		return 0, ErrRevoked
 	}
+	if err := r.d.CheckDisk(); err != nil {
+		return 0, err
+	}
 	if s.Login != nil {
 		if from != (mesh.Address{}) && !sharing.CanSendFrom(r.state, s.Login.User, from) {
 			return 0, transport.Faultf(553, "5.7.1", "You are not allowed to send as <%s>", from)
