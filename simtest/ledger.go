@@ -41,6 +41,7 @@ type Ledger struct {
 	renewed  map[string]bool        // offices whose UIDVALIDITY must have increased when it is next read
 	shown    map[string][]time.Time // by office: when a reader first saw each message count of its INBOX
 
+	lastHangs []amnesiaPeriod // hangs during which a node terminated, each until the node had noticed it
 	failovers []*failover
 	deletions map[delivery][]deletion
 	bookings  []booking
@@ -287,7 +288,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Inbox) {
 		switch {
 		case a.answer == 250:
 			want = [2]int{1, 1}
-		case a.answer == 0:
+		case a.answer == 0 || l.mayKeepWithdrawn(a):
 			want = [2]int{0, 1}
 		}
 		for _, r := range w.recipients(a.to) {

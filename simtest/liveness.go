@@ -19,6 +19,7 @@ func (x *player) endFaults() {
 	for _, o := range w.Offices {
 		o.crashAt.Store(0)
 		o.failSync.Store(0)
+		o.thawDisk()
 		if o.full.Load() {
 			o.Fill(-1)
 		}

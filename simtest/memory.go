@@ -7,12 +7,14 @@ import (
 
 // diskHistory is the observer's record of an office's disk faults. It determines which replies of the external server the
 // node could not record before it stopped. SMTP cannot prevent those messages from being sent again. A gateway stops
-// sending when its disk is full or its log has failed, so only transactions in progress then are excused.
+// sending when its disk is full or hung or its log has failed, so only transactions in progress then are excused.
 type diskHistory struct {
 	mu      sync.Mutex
 	full    time.Time // when the disk became full; zero if never
 	room    time.Time // when space was freed; if earlier than full, the disk is still full
 	failed  time.Time // when a write or sync last failed
+	hang    time.Time // when the disk last began to hang; zero if never
+	thaw    time.Time // when a hang last ended; if earlier than hang, the disk still hangs
 	sync    time.Duration
 	quicker time.Time // until when a formerly slow disk still has a backlog
 }
@@ -25,6 +27,8 @@ const (
 	transactionTime = 10 * time.Second
 	// repeatTime is the time from space being freed until the failed records are written.
 	repeatTime = 5 * time.Second
+	// noticeTime is how long a node takes to notice that its disk hangs: the probe's interval and its limit.
+	noticeTime = 40 * time.Second
 )
 
 func (m *diskHistory) broke() { m.mu.Lock(); m.failed = time.Now(); m.mu.Unlock() }
@@ -36,6 +40,16 @@ func (m *diskHistory) filled(full bool) {
 		m.full = time.Now()
 	} else {
 		m.room = time.Now()
+	}
+}
+
+func (m *diskHistory) hung(isHung bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if isHung {
+		m.hang = time.Now()
+	} else {
+		m.thaw = time.Now()
 	}
 }
 
@@ -62,6 +76,13 @@ func (o *Office) noteLostMemory(from time.Time) {
 	l.noteAmnesia(o, from.Add(-lag), now)
 	if !m.failed.IsZero() {
 		l.noteAmnesia(o, m.failed.Add(-lag), m.failed.Add(transactionTime))
+	}
+	if !m.hang.IsZero() && (m.thaw.Before(m.hang) || from.Before(m.thaw.Add(lag))) {
+		noticed := m.hang.Add(noticeTime)
+		l.noteAmnesia(o, m.hang.Add(-lag), noticed.Add(transactionTime))
+		l.mu.Lock()
+		l.lastHangs = append(l.lastHangs, amnesiaPeriod{o.Addr, m.hang, noticed})
+		l.mu.Unlock()
 	}
 	if !m.full.IsZero() && (m.room.Before(m.full) || from.Before(m.room.Add(repeatTime))) {
 		l.noteAmnesia(o, m.full.Add(-lag), m.full.Add(transactionTime))

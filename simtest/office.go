@@ -92,6 +92,7 @@ type process struct {
 	random *startRandom
 	began  time.Time
 	dead   atomic.Bool
+	hang   hang
 	gone   chan struct{} // closed when the process has exited completely
 	err    error
 }
@@ -186,13 +187,15 @@ func (o *Office) start() {
 			}
 			return o.w.dial(ctx, netip.AddrPortFrom(o.Addr, nodePort), address)
 		},
-		Resolver: names{o.w, o.Addr}, Disk: o.disk(), ViewOptions: o.viewOptions(), Files: files{environment.DiskFiles(), p}, Random: p.random,
+		Resolver: names{o.w, o.Addr}, ViewOptions: o.viewOptions(), Files: files{environment.DiskFiles(), p}, Random: p.random,
+		Disk: hangingDisk{o.disk(), &p.hang}, ProbeDisk: p.hang.probe,
 		Now: o.now, HTTPTransport: pushServices{o.w}, NewVerifier: o.w.NewVerifier, OldServerRoots: o.w.oldServerRoots,
 		OpenElection: func(dir string) (election.Storage, error) {
 			if o.votesOnDisk {
-				return election.NewFileStorage(dir)
+				votes, err := election.NewFileStorage(dir)
+				return election.Stall(votes, p.hang.wait), err
 			}
-			return o.votes, nil
+			return election.Stall(o.votes, p.hang.wait), nil
 		},
 		Logger: slog.New(&recorder{to: o.logs}),
 	}
@@ -256,6 +259,7 @@ func (o *Office) ended(p *process) {
 	o.w.note("%s exited on its own: %v", o.Name, p.err)
 	o.recordState(record.Off)
 	o.noteLostMemory(time.Now())
+	p.thaw()
 	var again *appliance.RestartError
 	if errors.As(p.err, &again) {
 		o.mu.Lock()
@@ -329,6 +333,7 @@ func (o *Office) Stop() {
 	o.w.note("%s is stopped", o.Name)
 	o.recordState(record.Off)
 	began, slow := time.Now(), o.syncTime.Load()
+	p.thaw() // a process cannot exit during a write
 	p.cancel()
 	<-p.gone
 	o.noteLostMemory(began)
@@ -380,6 +385,7 @@ func (o *Office) PowerCut(mode simfs.Mode, view View) {
 	o.disk().Crash()
 	o.noteLostMemory(time.Now())
 	applied := o.view.Applied()
+	p.thaw()
 	p.socket.Close()
 	o.w.unlisten(o.Addr, o.cfg.ControlSocket)
 	o.w.breakConns(func(from, to netip.Addr) bool { return from == o.Addr || to == o.Addr })
@@ -496,6 +502,7 @@ type files struct {
 }
 
 func (f files) Write(name string, content []byte, mode fs.FileMode) error {
+	f.p.hang.wait()
 	if f.p.dead.Load() {
 		return errDead
 	}

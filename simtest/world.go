@@ -416,6 +416,9 @@ func (w *World) isHealthy() bool {
 // Close stops all nodes and waits for their remaining timers to expire.
 func (w *World) Close() {
 	w.closing.Store(true)
+	for _, o := range w.Offices {
+		o.thawDisk() // a client may be waiting for it
+	}
 	w.stopReading()
 	w.wg.Wait()
 	for _, o := range slices.Concat(w.Offices, w.clones) {
