@@ -106,6 +106,9 @@ func (w *World) clone(office string, hasMemory bool) *Office {
 		err = os.MkdirAll(cfg.DataDir, 0o700)
 	}
 	if err == nil {
+		err = i.disk.Rename(o.cfg.DataDir, cfg.DataDir)
+	}
+	if err == nil {
 		err = c.put(i)
 	}
 	if err == nil && hasMemory && i.nonce != nil {

@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mesh"
+	"posthouse/transport/link"
 )
 
 // lateAfter is the age from which queued mail is part of the diagnosis.
@@ -108,6 +109,9 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 	switch {
 	case x.Maintenance:
 		return phrase.New("%s is in maintenance.", x.Name), nil
+	case slices.ContainsFunc(m.d.Links(), func(p link.PeerInfo) bool { return p.ID == x.ID && len(p.Twins) > 0 }):
+		return phrase.New("Two machines are running as %s.", x.Name),
+			phrase.New("Switch off the copy. The other machine then continues by itself within a minute.")
 	case x.State == mesh.Left:
 		return phrase.New("%s was shut down.", x.Name),
 			phrase.New("Start that office's server again; queued mail will then be delivered automatically.")
@@ -123,10 +127,6 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 	case !isOnline(x):
 		return phrase.New("No other office can reach %s, so its power or Internet line is probably down.", x.Name),
 			phrase.New("Ask someone on site whether the server is on. If it is, check the router and the Internet line.")
-	case m.d.IsDiskHung(x.ID):
-		return phrase.New("The disk at the office %s is not responding: mail for its users is queued.", x.Name),
-			phrase.New("Check that office's disk or storage system; the office resumes automatically. " +
-				"If the disk is lost, switch the server off and recover the office.")
 	case m.d.IsDiskFull(x.ID):
 		return phrase.New("The disk at the office %s is full: mail for its users is queued.", x.Name),
 			phrase.New("Free up disk space at that office; queued mail will then be delivered automatically.")

@@ -52,9 +52,6 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 	o.linkConditions(s, m, w, add)
 	o.tunnelConditions(m, add)
 	for _, x := range o.h.Company.State().Members() {
-		if o.d.Cluster.Peers.IsDiskHung(x.ID) {
-			add(o.hungDiskCondition(x, s.AsOf))
-		}
 		if o.d.IsDiskFull(x.ID) {
 			add(alerts.Criticalf(alerts.DiskFull, x.Name, "The disk at the office %s is full: mail for its users is queued.", x.Name).
 				WithNext("Free up disk space at that office; queued mail will then be delivered automatically.").WithSince(s.AsOf))
@@ -82,8 +79,9 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, 
 			expected++
 		}
 	}
-	alone = alone && expected > 1
-	if alone {
+	isTwin := o.d.Cluster.Link.IsTwin() // that alert explains the lost connections
+	alone = alone && (expected > 1 || isTwin)
+	if alone && !isTwin {
 		var since time.Time
 		for _, x := range s.Members {
 			if x.Path != "self" && x.Since.After(since) {
@@ -114,6 +112,7 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, 
 		}
 		since := apitypes.FormatTime(x.Since, s.AsOf)
 		switch {
+		case slices.ContainsFunc(m.Links, func(p link.PeerInfo) bool { return p.ID == id && len(p.Twins) > 0 }): // it has its own alert
 		case x.State == string(mesh.Unreachable) && !alone:
 			c := alerts.Warningf(alerts.OfficeUnreachable, x.Name, "No connection to %s since %s.", x.Name, since).
 				WithNext("Mail between that office's %s and the other offices is queued. "+
@@ -177,7 +176,6 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *meshSnapshot, add func
 			Text: "Two offices were promoted manually while disconnected from each other, and each side now has its own users and settings.",
 			NextStep: "Choose which side to keep, then run this command at one of its offices: posthouse mesh promote --yes. " +
 				"The other side will adopt that side's users and settings and list the changes that were discarded."})
-	case o.d.Cluster.Peers.IsDiskHung(o.h.Offices.Self()): // this office does not learn of the other offices' master
 	case es.Master == 0 && mesh.State(s.State) != mesh.Left:
 		if m.OutdatedCondition.Name != "" {
 			add(m.OutdatedCondition)
