@@ -24,13 +24,15 @@ const (
 	Twins = "node.twins"
 )
 
-// Disk space. Package monitor/diskspace raises DiskFilling, and monitor/status raises DiskFull.
+// Disks. Package monitor/diskspace raises DiskFilling, and monitor/status raises the others.
 const (
 	// DiskFilling reports that this office's disk will be full in about two weeks or less at the
 	// current growth rate.
 	DiskFilling = "disk.filling"
 	// DiskFull reports that an office's disk is full, so mail for its users is queued.
 	DiskFull = "node.disk-full"
+	// DiskHung reports that a write to an office's disk has not ended for 30 seconds, so the office accepts and sends no mail.
+	DiskHung = "node.disk-hung"
 )
 
 // WebhookFailing reports that this office has been unable to post alerts to the webhook for five minutes. Package

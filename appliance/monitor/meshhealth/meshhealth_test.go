@@ -60,6 +60,7 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 			Disk:        func() (int64, int64, error) { return 1000, int64(100 + i), nil },
 			Certificate: func() (*tls.Certificate, error) { return nil, errors.New("no certificate") },
 			UserCounts:  func() map[mesh.NodeID]int { o.userCounts++; return map[mesh.NodeID]int{hq.ID: 1} },
+			IsDiskHung:  func(mesh.NodeID) bool { return false },
 			IsDiskFull:  func(mesh.NodeID) bool { return false },
 			Links: func() (out []link.PeerInfo) {
 				for _, x := range all {

@@ -127,6 +127,10 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 	case !isOnline(x):
 		return phrase.New("No other office can reach %s, so its power or Internet line is probably down.", x.Name),
 			phrase.New("Ask someone on site whether the server is on. If it is, check the router and the Internet line.")
+	case m.d.IsDiskHung(x.ID):
+		return phrase.New("The disk at the office %s is not responding: mail for its users is queued.", x.Name),
+			phrase.New("Check that office's disk or storage system; the office resumes automatically. " +
+				"If the disk is lost, switch the server off and recover the office.")
 	case m.d.IsDiskFull(x.ID):
 		return phrase.New("The disk at the office %s is full: mail for its users is queued.", x.Name),
 			phrase.New("Free up disk space at that office; queued mail will then be delivered automatically.")

@@ -62,23 +62,26 @@ func (o *Monitor) MayBeSilenced(c alerts.Condition) bool {
 // isSender reports whether this office emails an alert. Each office sends its own alerts. An alert that several
 // offices detect, such as an unresponsive directory, is sent by the first to detect it. Alerts about other offices
 // and the whole company are sent by the master or, without one, by the connected office with the lowest ID.
+// An office whose disk hangs cannot queue a message, and does not count.
 func (o *Monitor) isSender(c alerts.Condition, offices []OfficeReport) bool {
 	if c.Office != "" {
 		return false // that office sends it
 	}
 	v := o.h.Offices.View()
-	if isInMaintenance(v) && v.Master != v.Self {
+	isHung := o.d.Cluster.Peers.IsDiskHung
+	if isInMaintenance(v) && v.Master != v.Self || isHung(v.Self) {
 		return false
 	}
 	_, office := o.h.Company.State().NodeByName(c.Subject)
 	if !office && !strings.HasPrefix(c.Name, "mesh.") && c.Name != alerts.OutgoingMailDelayed && c.Name != alerts.SettingsNearlyFull {
 		return !IsReportedElsewhere(c, o.h.Offices.Name(), offices)
 	}
-	if v.Master != 0 {
+	if v.Master != 0 && !isHung(v.Master) {
 		return v.Master == o.h.Offices.Self()
 	}
 	for _, m := range v.Members {
-		if m.ID < o.h.Offices.Self() && !m.Maintenance && (m.State == mesh.Serving || m.State == mesh.Draining) {
+		canSend := !m.Maintenance && !isHung(m.ID) && (m.State == mesh.Serving || m.State == mesh.Draining)
+		if m.ID < o.h.Offices.Self() && canSend {
 			return false
 		}
 	}

@@ -52,6 +52,9 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 	o.linkConditions(s, m, w, add)
 	o.tunnelConditions(m, add)
 	for _, x := range o.h.Company.State().Members() {
+		if o.d.Cluster.Peers.IsDiskHung(x.ID) {
+			add(o.hungDiskCondition(x, s.AsOf))
+		}
 		if o.d.IsDiskFull(x.ID) {
 			add(alerts.Criticalf(alerts.DiskFull, x.Name, "The disk at the office %s is full: mail for its users is queued.", x.Name).
 				WithNext("Free up disk space at that office; queued mail will then be delivered automatically.").WithSince(s.AsOf))
@@ -176,6 +179,7 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *meshSnapshot, add func
 			Text: "Two offices were promoted manually while disconnected from each other, and each side now has its own users and settings.",
 			NextStep: "Choose which side to keep, then run this command at one of its offices: posthouse mesh promote --yes. " +
 				"The other side will adopt that side's users and settings and list the changes that were discarded."})
+	case o.d.Cluster.Peers.IsDiskHung(o.h.Offices.Self()): // this office does not learn of the other offices' master
 	case es.Master == 0 && mesh.State(s.State) != mesh.Left:
 		if m.OutdatedCondition.Name != "" {
 			add(m.OutdatedCondition)

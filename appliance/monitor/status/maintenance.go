@@ -11,7 +11,8 @@ import (
 // aboutAvailability lists the prefixes of the alerts whose subject is an office and that follow from
 // switching it off. Alerts that suggest a theft, such as alerts.MasterRejected, are never silenced.
 var aboutAvailability = []string{
-	alerts.OfficeUnreachable, alerts.OfficeShutDown, alerts.DiskFull, alerts.DirectConnectionLost, alerts.MailDelayed, "replica.",
+	alerts.OfficeUnreachable, alerts.OfficeShutDown, alerts.DiskFull, alerts.DiskHung, alerts.DirectConnectionLost, alerts.MailDelayed,
+	"replica.",
 }
 
 // concernsMaintenance reports whether c is about the availability of an office in maintenance.

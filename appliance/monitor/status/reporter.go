@@ -23,6 +23,7 @@ var seenByAll = map[string]bool{
 	alerts.OfficeShutDown:       true,
 	alerts.OfficeIsolated:       true,
 	alerts.DiskFull:             true,
+	alerts.DiskHung:             true,
 	alerts.OfficeRevoked:        true,
 	alerts.Twins:                true,
 	alerts.DirectConnectionLost: true,
