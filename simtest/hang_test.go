@@ -57,7 +57,7 @@ func TestHungDiskStopsOnlyItsOwnOffice(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		w.HangDisk(o.Name)
 		hungAt := time.Now()
-		external := w.Send(1).By(other.Name)
+		external := w.Send(2).By(other.Name).Sized(0, 300<<10) // a gateway writes the second while it arrives
 		external.To(outsider)
 		if err := w.Submit(o.Name, "somebody@example.net", o.Name+"@"+Domain, "waiting 0"); fmt.Sprint(err) != "rejected with 451" {
 			t.Errorf("a message that waits for the disk: %v", err)
