@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -234,8 +235,9 @@ func newSending(n *Node) *sending {
 		SendsDirectly: func() bool { return s.SendsDirectly() }})
 	footer := footers.New(n.host("footers"))
 	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Forward,
-		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe, CheckDisk: n.diskWatch.Err,
-		MaxSeverity: func() alerts.Severity { return s.MaxSeverity() },
+		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe,
+		CheckMachine: func() error { return cmp.Or(n.diskWatch.Err(), n.cluster.CheckSingle()) },
+		MaxSeverity:  func() alerts.Severity { return s.MaxSeverity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {
 				return mailinglists.WithoutUnsubscribe(leg.Body)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"sync/atomic"
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/record"
@@ -80,7 +81,11 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 		cl.d.OnChange(c)
 		cl.Lifecycle.Changes.Send()
 	})
+	var wasTwin atomic.Bool
 	stopLink := cl.Link.Watch(func(e link.Event) {
+		if isTwin := cl.Link.IsTwin(); wasTwin.Swap(isTwin) && !isTwin {
+			cl.Store.Queue().InternetUp() // its external mail has waited
+		}
 		if e.Up {
 			cl.CatchUp.reconnected.Store(true)
 			cl.d.OnPeerUp(e.Peer)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -32,4 +33,14 @@ func (ms *Members) twinConditions(now time.Time, add func(alerts.Condition)) {
 
 func withTwinRemedy(c alerts.Condition) alerts.Condition {
 	return c.WithNext("Switch off the copy. The other machine then continues by itself within a minute.")
+}
+
+var errTwins = errors.New("two machines are running as this office; outgoing mail is queued until only one is left")
+
+// CheckSingle returns an error while another machine may be running as this office, and so has the same queue.
+func (cl *Cluster) CheckSingle() error {
+	if cl.Link.IsTwin() {
+		return errTwins
+	}
+	return nil
 }
