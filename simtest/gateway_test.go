@@ -107,6 +107,11 @@ func TestMailAtDestroyedGatewayLeavesThroughAnother(t *testing.T) {
 }
 
 func TestFailedOverGatewayDoesNotSendWhatAnotherHasSent(t *testing.T) {
+	t.Run("the origin is connected", func(t *testing.T) { failOverGateway(t, false) })
+	t.Run("the origin connects after the users have moved back", func(t *testing.T) { failOverGateway(t, true) })
+}
+
+func failOverGateway(t *testing.T, isOriginLate bool) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", MX: new(true)}); err != nil {
 			t.Fatal(err)
@@ -125,12 +130,41 @@ func TestFailedOverGatewayDoesNotSendWhatAnotherHasSent(t *testing.T) {
 		w.Cut("hq").From("plzen", "praha")
 		w.Until("hq is failed over", time.Minute, func() bool { time.Sleep(time.Second); return w.FailOver("hq") == nil })
 		w.Until("another gateway has sent it", 2*time.Minute, func() bool { return len(w.Outside.acceptances(delivery{subject, to})) > 0 })
-		w.HealAll()
-		if err := w.MoveBack("hq", 2*time.Minute); err != nil {
-			t.Fatal(err)
+		if isOriginLate {
+			time.Sleep(5 * time.Second) // for the gateway's report
+			w.Office("praha").Stop()
 		}
+		w.HealAll()
+		time.Sleep(steady)
+		move := apitypes.MoveRequest{User: "hq@" + Domain, To: "hq"}
+		succeeds(t, api.MoveMailbox.Do(Ctx(), w.Home("hq").API(), move))
+		w.Until("the user is back", time.Minute, func() bool { return w.isHost(w.Office("hq"), "hq") })
+		w.Office("praha").Start()
+		w.Until("all offices are connected", time.Minute, w.isHealthy)
+		time.Sleep(time.Second)
 		retry("hq")
 		if took := w.Outside.acceptances(delivery{subject, to}); len(took) != 1 {
+			t.Errorf("it was sent %s", w.deliveredBy(took))
+		}
+	})
+}
+
+// The mark of a failover outlasts the gateway's return by up to a minute.
+func TestGatewayThatReturnedFromAFailoverKeepsItsNewMail(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		succeeds(t, api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "praha", MX: new(true)}))
+		w.TurnOnReplicas()
+		w.Cut("hq").From("plzen", "praha")
+		w.Until("hq is failed over", time.Minute, func() bool { time.Sleep(time.Second); return w.FailOver("hq") == nil })
+		w.HealAll()
+		succeeds(t, w.MoveBack("hq", time.Minute))
+		w.Until("hq is the master again", time.Minute, func() bool { return w.Office("praha").Status().Master == "hq" })
+		sent := delivery{"outcome unknown", "keep@example.net"}
+		w.submitOutside("praha", sent.to, sent.subject)
+		time.Sleep(time.Second) // the origin asks for the outcome after 2 s
+		w.Cut("praha").For(time.Minute)
+		time.Sleep(time.Minute)
+		if took := w.Outside.acceptances(sent); len(took) != 1 {
 			t.Errorf("it was sent %s", w.deliveredBy(took))
 		}
 	})

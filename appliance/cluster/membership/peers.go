@@ -16,7 +16,6 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
@@ -36,6 +35,10 @@ type Peers struct {
 	Leaving atomic.Bool                // the node is stopping on request
 	View    atomic.Pointer[mesh.View]
 	settled atomic.Bool // the node has run for settleTime or has reached a master
+	// failedOverAt is when isFailedOver was last true in this process, or nil.
+	failedOverAt atomic.Pointer[time.Time]
+	// returned has the offices that have reconnected while marked as lost, each with the revision of the last mailbox move.
+	returned sync.Map
 	// viewing is held while a view is built. Nothing blocks under it.
 	viewing sync.Mutex
 	// admitting is held while the members are passed to the link, so that an older list cannot replace a newer one.
@@ -285,6 +288,7 @@ func (ps *Peers) RefreshView() {
 		ps.settled.Store(true)
 	}
 	v.Starting = !ps.settled.Load()
+	ps.noteFailovers(old, v)
 	ps.View.Store(v)
 	if !sameView(old, v) {
 		cl.Lifecycle.Changes.Send()
@@ -366,7 +370,7 @@ func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
 	for _, m := range ps.View.Load().Members {
 		switch up, since := m.State == mesh.Serving || m.State == mesh.Draining, time.Since(m.Since); {
 		case m.ID == id:
-			if !up && replicas.IsLost(ps.cl.state, id) { // an administrator has failed it over
+			if !up && ps.isGivenUp(id) {
 				return true
 			}
 			away = !up && since > gatewayLostAfter
@@ -375,15 +379,6 @@ func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
 		}
 	}
 	return away && other
-}
-
-var failedOverUsers = domain.Select(func(u *domain.User) bool { return u.OwnNode() != u.Home })
-
-// MayHaveGivenUp reports whether a reachable office may have treated this gateway as lost, because it was failed over.
-// That office has then sent its mail through another gateway, and otherwise it can offer the mail again.
-func (ps *Peers) MayHaveGivenUp(origin mesh.NodeID) bool {
-	return ps.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: origin}) &&
-		slices.ContainsFunc(ps.cl.state.Selected(failedOverUsers), func(u *domain.User) bool { return u.OwnNode() == ps.cl.id() })
 }
 
 // Sender returns the name of the office that sends external mail while this one cannot reach the Internet, or "".
