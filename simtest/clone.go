@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	noderecord "posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/log/simfs"
 )
 
@@ -128,4 +131,58 @@ func (w *World) Discard(clone *Office) {
 	clone.burnt.Store(true)
 	clone.PowerCut(simfs.LoseAll, DropView)
 	clone.waitExited()
+}
+
+// runningClone is the clone of a plan.
+type runningClone struct {
+	original *Office
+	discard  func() // may be called again
+}
+
+// cloneTime is how long a clone may run before every office that is connected to its original has reported it.
+const cloneTime = 15 * time.Second
+
+// runClone runs a copy of an office for the time d, while another office sends mail to the original.
+func (x *player) runClone(o *Office, hasMemory bool, d time.Duration) {
+	w := x.w
+	defer w.lockMembership()()
+	others := slices.DeleteFunc(w.members(), func(m *Office) bool { return m == o })
+	if o.apart.Load() || len(others) == 0 || !w.watched(o, x.patience(), w.haveSoundDisks) {
+		w.note("%s is not cloned: it was never connected to all other offices", o.Name)
+		return
+	}
+	witness := others[0].process()
+	clone := w.clone(o.Name, hasMemory)
+	discard := sync.OnceFunc(func() { w.Discard(clone) })
+	x.setClone(&runningClone{original: o, discard: discard})
+	x.wg.Go(func() { w.Send(10).From(others[0].Name).Every(d / 10).To(o.Name) })
+	time.Sleep(min(d, cloneTime))
+	if d >= cloneTime && clone.Up() && others[0].process() == witness {
+		w.checked(MeshRules, 1)
+		if !others[0].has(alerts.Twins) {
+			w.violation(MeshRules, "%s does not report the clone of %s", others[0].Name, o.Name)
+		}
+	}
+	w.within(d-cloneTime, func() bool { return !clone.Up() })
+	discard()
+	x.setClone(nil)
+	w.within(2*time.Minute, w.isHealthy)
+}
+
+func (x *player) setClone(c *runningClone) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.clone = c
+}
+
+// protectOriginal discards the clone before a fault of its original. The clone would otherwise take that machine's place,
+// as it should, and its mail would be discarded with it.
+func (x *player) protectOriginal(e Event) {
+	x.mu.Lock()
+	c := x.clone
+	x.mu.Unlock()
+	faults := []Kind{EvCut, EvLossy, EvFlipped, EvNarrow, EvKill, EvCrashAt, EvStop, EvFailSync, EvFailWritten, EvHang}
+	if c != nil && slices.Contains(faults, e.Do) && slices.Contains(slices.Concat(e.A, e.B), c.original.Name) {
+		c.discard()
+	}
 }

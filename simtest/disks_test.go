@@ -45,13 +45,13 @@ func TestOfficesComeBackWithOldImages(t *testing.T) {
 	runScenarioWithPlayer(t, 3, func(x *player) {
 		w := x.w
 		for _, o := range w.Offices {
-			x.image(o)
+			x.image(o, false)
 			w.Send(20).From("hq").To("plzen", "praha")
 			w.Send(20).From("plzen").To("hq", "praha")
 			w.Send(5).By("praha").To("keep@example.net", "hq")
 			time.Sleep(20 * time.Second)
 			w.ledger.Look(w.Offices...)
-			x.restore(o)
+			x.restore(o, 0)
 			w.ledger.Look(w.Offices...)
 		}
 	})

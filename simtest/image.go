@@ -144,19 +144,25 @@ func (w *World) revert(office string, hasMemory bool) error {
 	if o.kept == nil {
 		return fmt.Errorf("%s has no saved disk image", office)
 	}
+	if err := w.putBack(o, hasMemory); err != nil {
+		return err
+	}
+	o.start()
+	return nil
+}
+
+// putBack is revert without the start, for a caller that holds machineLock.
+func (w *World) putBack(o *Office, hasMemory bool) error {
 	o.PowerCut(simfs.LoseAll, DropView)
-	w.note("%s is restored from a disk image saved %v ago", office, time.Since(o.kept.at).Round(time.Second))
+	w.note("%s is restored from a disk image saved %v ago", o.Name, time.Since(o.kept.at).Round(time.Second))
 	w.ledger.noteLoss(o, o.kept.at, o.kept.seen)
 	o.rolledBack.Store(true)
 	if err := o.put(o.kept); err != nil {
 		return err
 	}
 	if hasMemory && o.kept.nonce != nil {
-		if err := o.continueStart(o.kept); err != nil {
-			return err
-		}
+		return o.continueStart(o.kept)
 	}
-	o.start()
 	return nil
 }
 
@@ -267,11 +273,12 @@ func (w *World) Replace(office string, limit time.Duration) error {
 const steady = 15 * time.Second
 
 // watched waits until all offices have run, with fault-free lines to o, for long enough to know o's latest state.
-func (w *World) watched(o *Office, limit time.Duration) bool {
+// The condition also must hold for that time.
+func (w *World) watched(o *Office, limit time.Duration, also func() bool) bool {
 	var since time.Time
 	_, ok := w.within(limit, func() bool {
 		others := w.members()
-		ok := o.Up() && o.kept != nil
+		ok := o.Up() && also()
 		for _, x := range others {
 			p := x.process()
 			ok = ok && p != nil && time.Since(p.began) > steady
@@ -291,55 +298,8 @@ func (w *World) watched(o *Office, limit time.Duration) bool {
 	return ok
 }
 
-func (x *player) image(o *Office) {
-	defer x.w.lockMembership()()
-	if o.apart.Load() || !o.Up() {
-		return
-	}
-	x.allowLateMail(o, 40*time.Second)
-	if err := x.w.Image(o.Name); err != nil {
-		x.w.note("no disk image is saved: %v", err)
-	}
-}
-
 // patience returns how long an administrator waits for the mesh to reach a required state.
 func (x *player) patience() time.Duration { return x.r.Plan.Length + 10*time.Minute }
-
-func (x *player) restore(o *Office) {
-	w := x.w
-	defer w.lockMembership()()
-	if o.apart.Load() || o.kept == nil {
-		return
-	}
-	if !w.watched(o, x.patience()) {
-		w.note("%s is not restored: the other offices never learned its latest state", o.Name)
-		return
-	}
-	x.allowLateMail(o, 40*time.Second)
-	alone := w.onlyVoter(o)
-	if err := w.Restore(o.Name); err != nil {
-		w.violation(MeshRules, "%v", err)
-		return
-	}
-	if alone != nil { // only the other office has what this one has lost
-		x.mustPromote(alone)
-	}
-	w.checked(MeshRules, 1)
-	if took, ok := w.within(x.patience(), func() bool { return o.has("node.rolled-back") || !o.Up() }); ok {
-		w.note("%s detects after %v that its disk was rolled back", o.Name, took)
-	} else {
-		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
-	}
-	w.within(time.Minute, func() bool { return o.has("mesh.frozen") || w.isHealthy() })
-	if others := w.members(); o.has("mesh.frozen") && len(others) == 2 { // it was the only voter when the image was taken
-		other := others[0]
-		if other == o {
-			other = others[1]
-		}
-		x.mustPromote(other)
-	}
-	w.within(2*time.Minute, w.isHealthy) // before another office suffers a similar fault
-}
 
 func (x *player) loseDisk(o *Office, away time.Duration) {
 	w := x.w

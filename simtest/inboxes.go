@@ -90,13 +90,15 @@ func (l *Ledger) checkInbox(key viewKey, b *Inbox) {
 	l.w.checked(UIDsStand, 1)
 	l.w.checked(OneOutcome, 1)
 	v, ok := l.validity[user]
+	isAwaited := l.mayRenew[user] && b.UIDValidity == v
 	switch {
+	case l.mayRenew[user] && b.UIDValidity >= v:
 	case ok && l.renewed[user] && b.UIDValidity <= v: // RFC 9051 section 2.3.1.1
 		bad(UIDsStand, "UIDVALIDITY was %d and is now %d, although the UIDs were lost", v, b.UIDValidity)
 	case ok && !l.renewed[user] && v != b.UIDValidity:
 		bad(UIDsStand, "UIDVALIDITY changed from %d to %d", v, b.UIDValidity)
 	}
-	l.renewed[user], l.validity[user] = false, b.UIDValidity
+	l.renewed[user], l.validity[user] = l.renewed[user] && isAwaited, b.UIDValidity
 	if l.uids[user] == nil {
 		l.uids[user] = map[imap.UID]sighting{}
 	}

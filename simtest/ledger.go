@@ -33,12 +33,14 @@ type Ledger struct {
 	arrived  int             // deliveries that Check found in mailboxes
 	lost     int             // deliveries that Check found nowhere
 	burnt    int             // excused deliveries that are in no mailbox after a failover
+	repeated int             // external deliveries that Check found more than once
 	faults   []amnesiaPeriod // at gateways: mail that the external server accepted then may be sent again
 	views    map[viewKey]*inboxView
 	uids     map[string]map[imap.UID]sighting // by user: every UID that any office has shown
 	validity map[string]uint32
 	losses   []loss
 	renewed  map[string]bool        // offices whose UIDVALIDITY must have increased when it is next read
+	mayRenew map[string]bool        // offices that were restored, and may not know it yet
 	shown    map[string][]time.Time // by office: when a reader first saw each message count of its INBOX
 
 	lastHangs []amnesiaPeriod // hangs during which a node terminated, each until the node had noticed it
@@ -71,7 +73,8 @@ type amnesiaPeriod struct {
 
 func newLedger(w *World) *Ledger {
 	return &Ledger{w: w, sizes: map[string]int{}, views: map[viewKey]*inboxView{}, uids: map[string]map[imap.UID]sighting{},
-		validity: map[string]uint32{}, renewed: map[string]bool{}, shown: map[string][]time.Time{}, deletions: map[delivery][]deletion{}}
+		validity: map[string]uint32{}, renewed: map[string]bool{}, mayRenew: map[string]bool{}, shown: map[string][]time.Time{},
+		deletions: map[delivery][]deletion{}}
 }
 
 // Mail is mail that a scenario is about to send.
@@ -416,24 +419,29 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 		w.violation(RefusedIsNowhere, "%s to %s was rejected but sent to the external server (%s)", d.subject, d.to,
 			l.describeSubmission(d.subject))
 	}
+	if len(took) < 2 {
+		return
+	}
+	if l.isReplyLost(d.subject, took) {
+		l.repeated++
+		return
+	}
+	w.violation(OneOutcome, "%s to %s was sent again although the first delivery was acknowledged: %s, %s", d.subject, d.to,
+		l.describeSubmission(d.subject), w.deliveredBy(took))
+}
+
+// isReplyLost reports whether the office that repeated a delivery could not know of the earlier ones. The caller holds l.mu.
+func (l *Ledger) isReplyLost(subject string, took []acceptance) bool {
 	// A message whose outcome a lost gateway had not reported may be sent again, also by another gateway.
-	if slices.ContainsFunc(took, func(t acceptance) bool {
+	isByLostGateway := func(t acceptance) bool {
 		return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.Addr == t.from && !t.at.Before(x.image) })
-	}) {
-		return
 	}
-	if l.twoGateways(d.subject, took) {
-		return
-	}
-	for _, t := range took[:max(0, len(took)-1)] {
-		if t.answered && !slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {
+	isRecorded := func(t acceptance) bool {
+		return t.answered && !slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {
 			return f.at == t.from && !t.at.Before(f.from) && !t.at.After(f.to)
-		}) {
-			w.violation(OneOutcome, "%s to %s was sent again although the first delivery was acknowledged: %s, %s", d.subject, d.to,
-				l.describeSubmission(d.subject),
-				w.deliveredBy(took))
-		}
+		})
 	}
+	return slices.ContainsFunc(took, isByLostGateway) || l.twoGateways(subject, took) || !slices.ContainsFunc(took[:len(took)-1], isRecorded)
 }
 
 // twoGateways reports whether two gateways delivered a message because one of them stopped or was failed over before it reported the
@@ -478,6 +486,7 @@ func (l *Ledger) Counts() (m record.Mail) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m.Arrived, m.Lost, m.Destroyed = l.arrived, l.lost, l.burnt
+	m.Repeated = l.repeated
 	isCounted := map[string]bool{}
 	for _, a := range l.attempts {
 		if a.probe {

@@ -14,6 +14,7 @@ type loss struct {
 	o       *Office
 	image   time.Time // time of the restored image; zero if everything was lost
 	at      time.Time
+	held    time.Time       // when the restored office put its outgoing mail on hold, if that is known
 	emptied time.Time       // when its queues were last seen empty
 	kept    map[string]bool // subjects that are in the restored INBOX
 }
@@ -27,6 +28,35 @@ func (l *Ledger) noteLoss(o *Office, image time.Time, kept map[string]bool) {
 	delete(l.uids, o.Name)
 	l.renewed[o.Name] = true
 	delete(l.shown, o.Name)
+}
+
+// awaitRenewal lets a restored office keep its UIDVALIDITY, or raise it at any time, until done is called.
+func (l *Ledger) awaitRenewal(o *Office) (done func()) {
+	set := func(isAwaited bool) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.mayRenew[o.Name] = isAwaited
+	}
+	set(true)
+	return func() { set(false) }
+}
+
+// allowSameValidity withdraws the demand of noteLoss for a higher UIDVALIDITY.
+func (l *Ledger) allowSameValidity(o *Office) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.renewed[o.Name] = false
+}
+
+// noteHeld records that a restored office has just noticed it, and has put its outgoing mail on hold.
+func (l *Ledger) noteHeld(o *Office) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.losses {
+		if l.losses[i].o == o {
+			l.losses[i].held = time.Now()
+		}
+	}
 }
 
 // noteOfficeLost is like noteLoss for an office whose mailboxes are no longer read.
@@ -62,6 +92,9 @@ func (l *Ledger) excused(a *attempt, r string) bool {
 		return true
 	}
 	for _, x := range l.losses {
+		if outside && (x.o == o || x.o.gateway) && a.when.Before(x.held) { // held for an administrator's decision
+			return true
+		}
 		if a.when.After(x.at) {
 			continue
 		}

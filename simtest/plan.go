@@ -87,8 +87,11 @@ const (
 
 	EvClock Kind = "clock" // A's wall clock is set to an offset of Span
 
-	EvImage    Kind = "image"     // A is stopped briefly and its disk is copied
-	EvRestore  Kind = "restore"   // A is powered off and restarts from that copy
+	EvImage    Kind = "image"     // A is stopped briefly and its disk is copied; Way WithMemory: it is copied while it runs
+	EvRestore  Kind = "restore"   // A restarts from that copy, without a line for Span; several offices: all, at once
+	EvClone    Kind = "clone"     // a copy of A runs at another address for Span; Way may be WithMemory
+	EvHang     Kind = "hang"      // A's disk hangs
+	EvThaw     Kind = "thaw"      // A's disk responds again
 	EvLoseDisk Kind = "lose-disk" // A's disk is destroyed; after Span a new node with its name replaces it
 
 	EvFailOver Kind = "failover"  // A's users continue on their replicas; Way "perhaps": if that is possible within a minute
@@ -102,6 +105,9 @@ const (
 	EvFreeBusy Kind = "free-busy" // A is asked when B's user is free
 	EvSurvey   Kind = "survey"    // every running office tries each service; see record.Trial
 )
+
+// WithMemory is the Way of an event that copies a machine's memory as well as its disk.
+const WithMemory = "memory"
 
 // Event is one step of a Plan. The meaning of its fields depends on Do.
 type Event struct {
@@ -171,7 +177,9 @@ func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
 		return membershipPlan(seed, nodes, length)
 	}
 	plan := membershipPlan
-	if seed%3 == 0 {
+	if seed >= firstMachineSeed {
+		plan = machinePlan
+	} else if seed%3 == 0 {
 		plan = FailoverPlan
 	}
 	p := plan(seed, nodes, length)

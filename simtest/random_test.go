@@ -57,3 +57,21 @@ func TestRandom(t *testing.T) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) { report(t, Run(t, RandomPlan(seed+1, 0, 5*time.Minute), Watcher{})) })
 	}
 }
+
+func TestMachinePlansHaveTheFaultsOfVirtualMachines(t *testing.T) {
+	count := map[Kind]int{}
+	for seed := range uint64(40) {
+		isNew := func(e Event) bool { return e.Do == EvHang || e.Do == EvClone || e.Way == WithMemory }
+		if slices.ContainsFunc(RandomPlan(firstMachineSeed-1-seed, 0, 5*time.Minute).Events, isNew) {
+			t.Errorf("the plan of seed %d has changed", firstMachineSeed-1-seed)
+		}
+		for _, k := range RandomPlan(firstMachineSeed+seed, 0, 5*time.Minute).Kinds {
+			count[k]++
+		}
+	}
+	for _, k := range []Kind{EvHang, EvClone, EvRestore} {
+		if count[k] < 10 {
+			t.Errorf("%d of 40 plans have the fault %s", count[k], k)
+		}
+	}
+}

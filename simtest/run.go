@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/log/simfs"
 	"posthouse/simtest/record"
 )
@@ -153,12 +155,15 @@ type player struct {
 	terms           map[[2]uint64]string // the master by generation and term
 	revoked         []*revokedOffice
 	lateMailAllowed map[string]time.Time // by office with a local fault: until when local mail may be late
+	clone           *runningClone        // nil if there is none
+	falseAlarms     map[string]bool      // the names of those that were reported
 	before          resourceUsage        // resource usage before the first fault
 }
 
 func (x *player) play() {
 	w, p := x.w, x.r.Plan
 	x.terms, x.lateMailAllowed = map[[2]uint64]string{}, map[string]time.Time{}
+	x.falseAlarms = map[string]bool{}
 	w.Found()
 	first := w.Offices[0]
 	for _, n := range p.Gateways {
@@ -218,6 +223,7 @@ func (x *player) run(k Kind, f func()) {
 
 func (x *player) do(e Event) {
 	w := x.w
+	x.protectOriginal(e)
 	switch e.Do {
 	case EvCut, EvHeal, EvSlow, EvLossy, EvTwice, EvLate, EvFlipped, EvNarrow:
 		l := w.Heal(e.A...)
@@ -361,9 +367,22 @@ func (x *player) do(e Event) {
 			}
 		})
 	case EvImage:
-		x.run(e.Do, func() { x.image(o) })
+		x.run(e.Do, func() { x.image(o, e.Way == WithMemory) })
 	case EvRestore:
-		x.run(e.Do, func() { x.restore(o) })
+		if len(e.A) > 1 {
+			x.run(e.Do, x.restoreAll)
+		} else {
+			x.run(e.Do, func() { x.restore(o, e.Span) })
+		}
+	case EvClone:
+		x.run(e.Do, func() { x.runClone(o, e.Way == WithMemory, e.Span) })
+	case EvHang:
+		x.r.Faults[e.Do]++
+		w.HangDisk(o.Name)
+		x.allowLateMail(o, 2*time.Second) // a probe may be in progress
+	case EvThaw:
+		x.allowLateMail(o, 20*time.Second)
+		w.ThawDisk(o.Name)
 	case EvLoseDisk:
 		x.run(e.Do, func() { x.loseDisk(o, e.Span) })
 	default:
@@ -381,7 +400,7 @@ func (x *player) allowLateMail(o *Office, d time.Duration) {
 }
 
 func (x *player) mayBeLate(o *Office) bool {
-	if o.syncTime.Load() > 0 || o.full.Load() { // also if the node has been replaced since
+	if o.syncTime.Load() > 0 || o.full.Load() || o.IsDiskHung() { // also if the node has been replaced since
 		return true
 	}
 	if o.isAway.Load() || o.defersExternalMail() {
@@ -492,6 +511,7 @@ func (x *player) watch(stop chan struct{}) {
 			p, s := o.process(), o.Status()
 			if p != nil && o.process() == p {
 				o.noteEmptyQueues(s)
+				x.checkAlarms(o, s)
 			}
 			if s.Master == o.Name && s.Master != "" {
 				x.leads(o.Name, s.Generation, s.Term)
@@ -502,6 +522,24 @@ func (x *player) watch(stop chan struct{}) {
 		}
 		if i%6 == 5 {
 			x.w.ledger.Look(x.w.Offices[i/6%len(x.w.Offices)])
+		}
+	}
+}
+
+// checkAlarms checks that an office reports no clone, revert or hung disk unless there was one.
+func (x *player) checkAlarms(o *Office, s apitypes.Status) {
+	events := x.r.Plan.Events
+	isHang := func(e Event) bool { return e.Do == EvHang || e.Do == EvSlowDisk && e.Span >= 30*time.Second }
+	isClone := func(e Event) bool { return e.Do == EvClone }
+	isUnfounded := map[string]func() bool{
+		alerts.Twins:      func() bool { return !slices.ContainsFunc(events, isClone) },
+		alerts.DiskHung:   func() bool { return !slices.ContainsFunc(events, isHang) },
+		alerts.RolledBack: func() bool { return !o.rolledBack.Load() },
+	}
+	for _, c := range s.Conditions {
+		if check := isUnfounded[c.Name]; check != nil && c.Office == "" && check() && !x.falseAlarms[c.Name] {
+			x.falseAlarms[c.Name] = true
+			x.w.violation(MeshRules, "%s raises a false alarm: %s", o.Name, c.Text)
 		}
 	}
 }

@@ -146,6 +146,7 @@ type Mail struct {
 	Arrived    int // copies found in mailboxes at the end, one for each message and mailbox
 	Lost       int // accepted but neither delivered nor bounced
 	Outside    int // accepted for external recipients
+	Repeated   int // of those, the ones that the external server accepted again after a lost reply
 	Excused    int // accepted at or for offices that were destroyed or revoked
 	Destroyed  int // of those excused, the ones that are missing from a mailbox that was failed over
 

@@ -113,8 +113,14 @@ func Sentence(r *record.Record) string {
 	if m.Lost > 0 {
 		fmt.Fprintf(&b, "Of %s that the offices accepted, %s %s lost.", Count(m.Taken, "message"), Thousands(m.Lost),
 			plural(m.Lost, "was", "were"))
+	} else if m.Repeated > 0 {
+		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered.", Count(m.Taken-m.Excused, "message"))
 	} else {
 		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered exactly once.", Count(m.Taken-m.Excused, "message"))
+	}
+	if m.Repeated > 0 {
+		fmt.Fprintf(&b, " %s reached an external server twice because a reply was lost, which no mail server can prevent.",
+			Count(m.Repeated, "message"))
 	}
 	if m.Excused > 0 && slices.ContainsFunc(r.Periods, func(p record.Period) bool { return p.Host != "" }) {
 		fmt.Fprintf(&b, " Another %s may have existed only at an office when it was lost; the mailboxes lack %s of them.",

@@ -122,6 +122,10 @@ func (p *planner) event(e Event) {
 		}
 	}
 	down, up := time.Duration(e.Down), time.Duration(e.Up) // flapping intervals are not shortened
+	memory := ""
+	if e.Memory {
+		memory = simtest.WithMemory
+	}
 	switch e.verb() {
 	case "cut":
 		p.add(at, simtest.Event{Do: simtest.EvCut, A: who, B: others, Way: way})
@@ -175,9 +179,17 @@ func (p *planner) event(e Event) {
 	case "burn":
 		each(simtest.Event{Do: simtest.EvBurn}, simtest.Event{})
 	case "image":
-		each(simtest.Event{Do: simtest.EvImage}, simtest.Event{})
+		each(simtest.Event{Do: simtest.EvImage, Way: memory}, simtest.Event{})
 	case "restore":
-		each(simtest.Event{Do: simtest.EvRestore}, simtest.Event{})
+		if len(who) == len(p.Offices) {
+			p.add(at, simtest.Event{Do: simtest.EvRestore, A: who})
+		} else {
+			each(simtest.Event{Do: simtest.EvRestore, Span: lasts}, simtest.Event{})
+		}
+	case "clone":
+		each(simtest.Event{Do: simtest.EvClone, Way: memory, Span: lasts}, simtest.Event{})
+	case "hang_disk":
+		each(simtest.Event{Do: simtest.EvHang}, simtest.Event{Do: simtest.EvThaw})
 	case "lose_disk":
 		each(simtest.Event{Do: simtest.EvLoseDisk, Span: lasts}, simtest.Event{})
 	case "join":

@@ -126,10 +126,12 @@ type Event struct {
 	FullDisk Names `toml:"full_disk"`
 	FreeDisk Names `toml:"free_disk"`
 	SlowDisk Names `toml:"slow_disk"` // each sync takes By
+	HangDisk Names `toml:"hang_disk"` // no write ends
 	Clock    Names `toml:"clock"`     // the wall clock is By ahead, or behind if negative
 	Burn     Names `toml:"burn"`      // the office and its data are permanently destroyed
-	Image    Names `toml:"image"`     // stopped briefly while its disk is copied
-	Restore  Names `toml:"restore"`   // restarts from that copy, once the other offices know its latest state
+	Image    Names `toml:"image"`     // stopped briefly while its disk is copied, unless Memory is set
+	Restore  Names `toml:"restore"`   // restarts from that copy, once the other offices know its latest state; For: without a line
+	Clone    Names `toml:"clone"`     // a copy runs at another address during For
 	LoseDisk Names `toml:"lose_disk"` // its disk is gone; after For a new node replaces it
 
 	// Verbs on the mesh.
@@ -160,6 +162,7 @@ type Event struct {
 	Down   Span    `toml:"down"`
 	Up     Span    `toml:"up"`
 	SeenAt string  `toml:"seen_at"`
+	Memory bool    `toml:"memory"`
 }
 
 // verb lists the keys that an event with this verb may and must have.
@@ -173,7 +176,7 @@ var verbs = map[string]verb{
 	"renumber": {"seen_at", "seen_at"},
 	"kill":     {may: "for"}, "stop": {may: "for"}, "start": {}, "restart": {may: "down up"},
 	"full_disk": {may: "for"}, "free_disk": {}, "slow_disk": {"for by", "by"}, "clock": {"for by", "by"}, "burn": {},
-	"image": {}, "restore": {}, "lose_disk": {may: "for"},
+	"hang_disk": {may: "for"}, "image": {may: "memory"}, "restore": {may: "for"}, "clone": {"for memory", "for"}, "lose_disk": {may: "for"},
 	"join": {may: "from"}, "revoke": {}, "promote": {}, "lead": {}, "change": {"for by", "for by"},
 	"fail_over": {}, "move_back": {}, "drain": {may: "for"}, "resume": {},
 	"send": {"for from to", "from to"}, "outside": {may: "for"}, "survey": {},
@@ -406,7 +409,7 @@ func (c *checker) routers() {
 	}
 	for i, e := range c.s.Event {
 		switch e.verb() {
-		case "slow", "reroute":
+		case "slow", "reroute", "clone":
 			if some {
 				c.bad("event."+e.verb(), i, "cannot be combined with offices that have seen_at")
 			}
@@ -435,6 +438,9 @@ func (c *checker) members() {
 			if len(c.s.Office) > 0 && n == c.s.Office[0].Name {
 				c.bad("event.join", i, "%s creates the mesh; only other offices can join", n)
 			}
+		}
+		if len(e.Restore) > 1 && len(e.Restore) == len(c.s.Office) && e.For > 0 {
+			c.bad("event.for", i, "cannot be combined with restoring all offices at once")
 		}
 		for _, n := range e.Burn {
 			if !slices.ContainsFunc(c.s.Event, func(r Event) bool { return slices.Contains(r.Revoke, n) && r.At > e.At }) {

@@ -1,0 +1,161 @@
+package simtest
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/mailstore/log/simfs"
+)
+
+// This file plays the events that save and restore disk images, and checks that the mesh notices.
+
+func (x *player) image(o *Office, hasMemory bool) {
+	defer x.w.lockMembership()()
+	if o.apart.Load() || !o.Up() {
+		return
+	}
+	save := x.w.Snapshot
+	if !hasMemory {
+		save = x.w.Image
+		x.allowLateMail(o, 40*time.Second)
+	}
+	if err := save(o.Name); err != nil {
+		x.w.note("no disk image is saved: %v", err)
+	}
+}
+
+// outgrowImage makes sure that an office has changed since its image, and that the other offices have seen that.
+// Its counters show this only after a cold image, and only if it starts with its line.
+func (x *player) outgrowImage(o *Office, isIsolated bool) bool {
+	w := x.w
+	if o.kept.nonce == nil && !isIsolated {
+		return w.watched(o, x.patience(), func() bool { return true })
+	}
+	_, ok := w.within(x.patience(), func() bool { return w.Send(1).From(o.Name).To(o.Name) == 1 })
+	return ok && w.watched(o, x.patience(), w.haveSoundDisks)
+}
+
+// restore reverts an office, which has no line for the time isolation.
+func (x *player) restore(o *Office, isolation time.Duration) {
+	w := x.w
+	defer w.lockMembership()()
+	if o.apart.Load() || o.kept == nil {
+		return
+	}
+	if !x.outgrowImage(o, isolation > 0) {
+		w.note("%s is not restored: the other offices never learned its latest state", o.Name)
+		return
+	}
+	x.allowLateMail(o, 40*time.Second+isolation)
+	alone := w.onlyVoter(o)
+	var cuts []*Lines
+	if isolation > 0 {
+		cuts = []*Lines{w.Cut(o.Name).FromAll(), w.Cut(o.Name).From("outside")}
+		defer w.ledger.awaitRenewal(o)()
+	}
+	if err := w.Resume(o.Name); err != nil {
+		w.violation(MeshRules, "%v", err)
+		return
+	}
+	time.Sleep(isolation)
+	for _, cut := range cuts {
+		cut.heal()
+	}
+	if alone != nil { // only the other office has what this one has lost
+		x.mustPromote(alone)
+	}
+	w.checked(MeshRules, 1)
+	if took, ok := w.within(x.patience(), func() bool { return o.has(alerts.RolledBack) || !o.Up() && isolation == 0 }); ok {
+		w.note("%s detects after %v that its disk was rolled back", o.Name, took)
+	} else {
+		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
+	}
+	x.allowLateMail(o, 10*time.Second)
+	w.ledger.noteHeld(o)
+	w.within(time.Minute, func() bool { return o.has(alerts.MeshFrozen) || w.isHealthy() })
+	if others := w.members(); o.has(alerts.MeshFrozen) && len(others) == 2 { // it was the only voter when the image was taken
+		other := others[0]
+		if other == o {
+			other = others[1]
+		}
+		x.mustPromote(other)
+	}
+	w.within(2*time.Minute, w.isHealthy) // before another office suffers a similar fault
+}
+
+// restoreAll reverts all offices at once, and promotes the one that their status names.
+func (x *player) restoreAll() {
+	w := x.w
+	defer w.lockMembership()()
+	offices := w.members()
+	if slices.ContainsFunc(offices, func(o *Office) bool { return o.kept == nil }) {
+		w.note("the offices are not restored: one has no disk image")
+		return
+	}
+	for _, o := range offices {
+		x.allowLateMail(o, 2*x.patience())
+		defer w.ledger.awaitRenewal(o)()
+	}
+	x.revertTogether(offices)
+	w.checked(MeshRules, 1)
+	isSettled := func() bool {
+		if o := w.namedCandidate(); o != nil {
+			w.note("the status names %s; promotion: %s", o.Name, outcomeText(w.Promote(o.Name)))
+			time.Sleep(10 * time.Second)
+		}
+		return w.isHealthy() && w.Equal()
+	}
+	if _, ok := w.within(x.patience(), isSettled); !ok {
+		w.explain()
+		w.violation(MeshRules, "the company did not recover after all offices were restored")
+	}
+	time.Sleep(steady) // for the last office to learn of its rollback
+}
+
+// revertTogether reverts offices while none of them runs, and forgets what only they knew.
+func (x *player) revertTogether(offices []*Office) {
+	w := x.w
+	for _, o := range offices {
+		defer o.lock()()
+		o.PowerCut(simfs.LoseAll, DropView)
+	}
+	for _, o := range offices {
+		if err := w.putBack(o, true); err != nil {
+			w.violation(MeshRules, "%v", err)
+		}
+		w.ledger.allowSameValidity(o) // no peer may know more than its image
+	}
+	x.mu.Lock()
+	clear(x.writes)
+	clear(x.terms)
+	x.mu.Unlock()
+	for _, o := range offices {
+		o.start()
+	}
+}
+
+// haveSoundDisks reports whether no office has a disk fault, or is about to get one.
+func (w *World) haveSoundDisks() bool {
+	return !slices.ContainsFunc(w.members(), func(o *Office) bool {
+		return o.syncTime.Load() > 0 || o.full.Load() || o.IsDiskHung() || o.crashAt.Load() > 0 || o.failSync.Load() > 0
+	})
+}
+
+// namedCandidate returns the office that all offices advise promoting, or nil.
+func (w *World) namedCandidate() *Office {
+	var names []string
+	for _, o := range w.members() {
+		for _, c := range o.Status().Conditions {
+			if name, _, ok := strings.Cut(c.NextStep, " has the newest users and settings"); ok && c.Office == "" {
+				names = append(names, name)
+				break
+			}
+		}
+	}
+	if len(names) < len(w.members()) || len(slices.Compact(names)) > 1 {
+		return nil
+	}
+	return w.Office(names[0])
+}
