@@ -62,7 +62,12 @@ If no master candidate is left, start with posthouse restore on an empty machine
 		if isDryRun {
 			return a.printRecoveryPlan(plan)
 		}
-		if !a.json && !plan.IsRehearsal {
+		if plan.IsRehearsal {
+			if plan, err = replanRecovery(ctx, n, r); err != nil {
+				return err
+			}
+		}
+		if !a.json {
 			if err := a.printRecoveryPlan(plan); err != nil {
 				return err
 			}
@@ -72,7 +77,7 @@ If no master candidate is left, start with posthouse restore on an empty machine
 		if err := api.Recover.Confirm(ctx, n, r); err != nil {
 			return err
 		}
-		if plan.NeedsKey && !plan.IsRehearsal {
+		if plan.NeedsKey {
 			key, _ := a.secret("Backup key (leave empty to restore later): ") // a script may have none either
 			r.Key = strings.TrimSpace(key)
 		}
@@ -86,6 +91,16 @@ If no master candidate is left, start with posthouse restore on an empty machine
 		return a.printRecovery(result)
 	})
 	return a.asksAlways(c)
+}
+
+// replanRecovery follows a rehearsal. It returns the reason why a running office is not recovered, or the real plan if the
+// office has become unreachable meanwhile.
+func replanRecovery(ctx context.Context, n *api.Client, r apitypes.RecoveryRequest) (apitypes.Recovery, error) {
+	r.Promote = true // the real plan decides
+	if _, err := api.Recover.FetchConfirmation(ctx, n, r); err != nil {
+		return apitypes.Recovery{}, err
+	}
+	return api.PlanRecovery.Call(ctx, n, r)
 }
 
 // askAboutLoss asks for the cause and, unless a flag says so, where the office continues.
@@ -148,7 +163,7 @@ func (a *app) printRecoveryPlan(p apitypes.Recovery) error {
 	})
 	a.printSection("Steps:", p.Steps, true)
 	if len(p.Steps) == 0 {
-		a.line("\nThere is nothing to do now.")
+		a.line("", "There is nothing to do now.")
 	}
 	a.printSection("Note:", p.Warnings, false)
 	return err
