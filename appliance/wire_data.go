@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/cluster/rollback"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
@@ -26,6 +27,7 @@ import (
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore/log"
+	"posthouse/mailstore/replica"
 	"posthouse/mailstore/rules"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
@@ -116,7 +118,7 @@ func newMailboxes(n *Node) *mailboxes {
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
 		},
-		Outbox: movingOutbox{n}, Repairs: func() mailboxmove.Repairs { return ms.Repairs },
+		Outbox: movingOutbox{n}, Repairs: func() mailboxmove.Repairs { return ms.Repairs }, HasMark: n.hasMark,
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
@@ -163,7 +165,17 @@ func newReplicas(n *Node) *replicator.Replicator {
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return n.parts.tookOver(ctx, m, r)
 		},
+		TakeMark: n.takeMark, HasMark: n.hasMark, ReportFork: func(peer mesh.NodeID) { n.cluster.Recovery.ReportFork(peer) },
 	})
+}
+
+func (n *Node) takeMark(ctx context.Context) (replica.Mark, error) {
+	mark, err := n.cluster.Recovery.Trail.Extend(ctx)
+	return replica.Mark(mark), err
+}
+
+func (n *Node) hasMark(m replica.Mark) bool {
+	return n.cluster.Recovery.Trail.Contains(rollback.Mark(m))
 }
 
 func newFailover(n *Node) *failover.Service {

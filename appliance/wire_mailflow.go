@@ -86,10 +86,11 @@ func (n *Node) Recall() *recall.Service { return n.recall }
 
 func newResend(n *Node) *resend.Service {
 	return resend.New(n.host("resend"), resend.Deps{Home: n.router.Home, Carrier: n.carrier,
-		PrepareMailbox: n.mailboxes.Prepare, BeforeResend: n.recall.WithdrawAgain,
-		HasReplicas: func() bool { return replicas.IsEnabled(n.state) },
-		IsCurrent:   func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
-		Delivered:   func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Mail.Delivered(id, m) }})
+		PrepareMailbox: n.mailboxes.Prepare, BeforeResend: n.recall.WithdrawAgain, AwaitsRestore: n.mailboxes.awaitsRestore,
+		MayHaveDiverged: func(m mesh.MailboxID) bool { return n.replicas.MayHaveDiverged(m) },
+		HasReplicas:     func() bool { return replicas.IsEnabled(n.state) },
+		IsCurrent:       func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
+		Delivered:       func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Mail.Delivered(id, m) }})
 }
 
 func newMailingLists(n *Node) *mailinglists.Service {

@@ -14,7 +14,6 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
-	"posthouse/transport"
 )
 
 // A mailbox is copied to another node with all the state that mail clients cache. The destination is made to match the
@@ -378,7 +377,7 @@ func (in *Incoming) Finish(ctx context.Context, whole bool) error {
 			return fmt.Errorf("folder %s: %w", x.Name, err)
 		}
 	}
-	return in.remember(ctx)
+	return in.mb.RememberDeliveries(ctx, in.st.Delivered)
 }
 
 func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) error {
@@ -444,30 +443,5 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 	// The changes did not arrive in ModSeq order, so readers must scan all messages.
 	f.recent, f.base = nil, f.mod
 	in.mb.mu.Unlock()
-	return nil
-}
-
-// remember stores the source's delivery history, as deliveries to no folder.
-func (in *Incoming) remember(ctx context.Context) error {
-	s := in.mb.s
-	var entries []log.Entry
-	for d := range slices.Chunk(in.st.Delivered, deliveredSize) {
-		id := transport.MessageID(d[4:])
-		if was, err := s.wasDelivered(claimKey{id, in.mb.id}); err != nil {
-			return err
-		} else if was || id.IsZero() {
-			continue
-		}
-		entries = append(entries, log.Entry{Kind: log.KindDeliver, Meta: encode(&deliverRecord{
-			Version: recordVersion, ID: id, Time: int64(binary.BigEndian.Uint32(d)) * secondsPerDay, Copies: []placed{{Mailbox: in.mb.id}}})})
-	}
-	for part := range slices.Chunk(entries, perRecord) {
-		if err := s.j.Admit(ctx, int64(len(part))*128); err != nil {
-			return err
-		}
-		if err := s.j.Append(part...).Applied(ctx); err != nil {
-			return err
-		}
-	}
 	return nil
 }

@@ -80,6 +80,9 @@ type FolderDelta struct {
 	Expunged [][2]UID `cbor:"6,keyasint,omitempty"`
 	// ListsAll reports that Changed has every earlier message, so any other was expunged.
 	ListsAll bool `cbor:"7,keyasint,omitempty"`
+	// HasAllExpunges reports, along with ListsAll, that Expunged is complete too. A message that is in neither list is then one that
+	// the source does not know.
+	HasAllExpunges bool `cbor:"8,keyasint,omitempty"`
 }
 
 // DeltaMessage describes a message that a replica may lack.
@@ -323,7 +326,8 @@ func (f *Folder) position() FolderPosition {
 
 // changesSince describes the changes to the messages that a loaded folder had at a position.
 func (f *Folder) changesSince(from FolderPosition, listsAll bool) FolderDelta {
-	x := FolderDelta{FolderPosition: f.position(), ListsAll: listsAll || from.ModSeq < f.forgottenUpTo}
+	hasForgotten := from.ModSeq < f.forgottenUpTo
+	x := FolderDelta{FolderPosition: f.position(), ListsAll: listsAll || hasForgotten, HasAllExpunges: listsAll && !hasForgotten}
 	for i := len(f.expungedRuns) - 1; i >= 0 && f.expungedRuns[i].mod > from.ModSeq; i-- {
 		for _, r := range f.expungedRuns[i].runs {
 			x.Expunged = append(x.Expunged, [2]UID{r.lo, r.hi})
@@ -346,8 +350,14 @@ func (f *Folder) changesSince(from FolderPosition, listsAll bool) FolderDelta {
 }
 
 // CheckDelta returns a partial delta with the messages that follow the given folder ID and UID among
-// those that a replica at p has. It has no messages once the end is reached.
+// those that a replica at p has. It has no messages once the end is reached. Like Delta, it can return ErrDiverged.
 func (mb *Mailbox) CheckDelta(p *Position, folder uint32, after UID, maxBytes int64) (*Delta, error) {
+	mb.mu.Lock()
+	isContinuation := mb.continues(p)
+	mb.mu.Unlock()
+	if !isContinuation {
+		return nil, ErrDiverged
+	}
 	d := &Delta{Epoch: p.Epoch, Counter: p.Counter, IsPartial: true, IsCheck: true}
 	size := int64(0)
 	for _, x := range p.Folders {

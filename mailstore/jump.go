@@ -109,3 +109,17 @@ func (mb *Mailbox) SkipTakeoverUIDs(ctx context.Context, p *Position) error {
 		return []log.Entry{mb.folderEntry(r)}, noEffects(1), nil
 	})
 }
+
+// RaiseEpoch gives the folders of a replica the UIDVALIDITYs of an epoch, unless theirs are higher. It works on a held mailbox.
+func (mb *Mailbox) RaiseEpoch(ctx context.Context, epoch uint32) error {
+	if mb.Epoch() >= epoch {
+		return nil
+	}
+	return mb.reshape(ctx, mb.write, func() ([]log.Entry, []*recordEffect, error) {
+		r := folderRecord{Op: opShape, Subscribed: sortedNames(mb.subscribed), Base: new(epoch - mb.s.epoch.Load())}
+		for _, f := range mb.sortedFolders() {
+			r.All = append(r.All, shapedFolder{ID: f.id, Name: f.name, Use: f.use})
+		}
+		return []log.Entry{mb.folderEntry(r)}, noEffects(1), nil
+	})
+}

@@ -219,12 +219,17 @@ func (s *Store) Mailboxes(f func(mesh.MailboxID) bool) error {
 // called after the log has lost its end, before clients are served.
 func (s *Store) Renew(ctx context.Context) error { return s.RenewAt(ctx, 0) }
 
-// RenewAt is Renew with a minimum for the new epoch, for a store that may have lost the record of an earlier renewal.
-func (s *Store) RenewAt(ctx context.Context, epoch uint32) error {
+// EpochsPerRollback is the distance between the epochs that RenewAt gives after successive rollbacks. The gap is for other
+// renewals and for Mailbox.RaiseEpoch, whose records the next rollback may lose.
+const EpochsPerRollback = 16
+
+// RenewAt is Renew for a store that has been rolled back the given number of times, and may have lost the record of an earlier
+// renewal.
+func (s *Store) RenewAt(ctx context.Context, rollbacks uint32) error {
 	if err := s.loadEpoch(); err != nil {
 		return err
 	}
-	meta := encode(mailboxRecord{Version: recordVersion, Op: opRenew, Epoch: max(s.epoch.Load()+1, epoch)})
+	meta := encode(mailboxRecord{Version: recordVersion, Op: opRenew, Epoch: max(s.epoch.Load()+1, rollbacks*EpochsPerRollback)})
 	return s.j.Append(log.Entry{Kind: log.KindMailbox, Meta: meta}).Applied(ctx)
 }
 

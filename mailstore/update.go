@@ -207,6 +207,10 @@ func (u *Update) findMessages() error {
 			return err
 		}
 		if found {
+			isOtherMessage := have.received != m.Received || have.size != m.Size
+			if isOtherMessage && m.DeletedOn == 0 { // the source has used the UID twice
+				return ErrDiverged
+			}
 			u.present[i] = have.ref()
 			if !u.d.IsCheck || m.Sum == nil {
 				continue

@@ -9,7 +9,8 @@ import (
 	"posthouse/transport"
 )
 
-// Finish applies the rest of the delta and returns once everything is on disk.
+// Finish applies the rest of the delta and returns once everything is on disk. Rather than remove a message that the source
+// is known not to have expunged, it returns ErrDiverged.
 func (u *Update) Finish(ctx context.Context) error {
 	if err := u.copyUpTo(ctx, len(u.d.Messages)); err != nil {
 		return err
@@ -111,6 +112,9 @@ func (u *Update) updateFolder(x *FolderDelta) error {
 			ranges = ranges[1:]
 		}
 		if isExpunged := len(ranges) > 0 && ranges[0][0] <= uid; isExpunged || x.ListsAll && !isListed[i] {
+			if !isExpunged && x.HasAllExpunges {
+				return ErrDiverged
+			}
 			gone = append(gone, uid)
 			if !isExpunged {
 				u.Repaired++

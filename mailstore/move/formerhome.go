@@ -22,6 +22,8 @@ type Baseline struct {
 	Position mailstore.Position
 	// AsOf is a time before which the replica had every change.
 	AsOf time.Time
+	// HasForked reports that the replica is from another history of this node's disk, whatever the position says.
+	HasForked bool
 }
 
 type handoverPlan struct {
@@ -72,7 +74,7 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 	if err != nil {
 		return err
 	}
-	plan := handoverPlan{IsDiverged: !Continues(state, &base.Position)}
+	plan := handoverPlan{IsDiverged: base.HasForked || !Continues(state, &base.Position)}
 	for _, f := range state.Folders {
 		plan.Folders = append(plan.Folders, handoverFolder{ID: f.ID, Name: f.Name, Use: f.Use})
 	}

@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
+	"posthouse/transport"
 )
 
 // A user may have received a new mailbox while the old one's node was unreachable, or may have lost mail that a backup
@@ -30,6 +31,8 @@ type Part struct {
 	Message func(*mailstore.Message) bool
 	// OmitsRows omits the mailbox's rows, such as calendars.
 	OmitsRows bool
+	// Delivered is a delivery history for the other end to remember, so that it refuses those messages if they are sent again.
+	Delivered []byte
 
 	damage *DamageError // if not nil, it collects the damaged messages, which are then skipped
 }
@@ -67,6 +70,10 @@ type folderBatch struct {
 	Messages []oldMessage `cbor:"2,keyasint,omitempty"`
 	// Use is the folder's special use. Merge applies it only if Folder is the whole destination name.
 	Use mailstore.SpecialUse `cbor:"3,keyasint,omitempty"`
+	// IDs corresponds to Messages, and is zero for one that was not delivered. Older versions ignore it and Delivered.
+	IDs []transport.MessageID `cbor:"4,keyasint,omitempty"`
+	// Delivered is Part.Delivered in the last batch.
+	Delivered []byte `cbor:"5,keyasint,omitempty"`
 }
 
 type oldMessage struct {
@@ -141,6 +148,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 					return there, err
 				}
 				part.Messages = append(part.Messages, oldMessage{Received: i.Received.Unix(), Size: i.Size, Sum: sum, Flags: i.Flags})
+				part.IDs = append(part.IDs, deliveryIDOf(f, i.UID))
 				texts = append(texts, m)
 				size += i.Size
 			}
@@ -172,10 +180,19 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 	if !p.OmitsRows {
 		prefixes = d.RowPrefixes(mb.ID())
 	}
-	if err := c.Write(&folderBatch{}); err != nil {
+	if err := c.Write(&folderBatch{Delivered: p.Delivered}); err != nil {
 		return there, err
 	}
 	return there, d.sendRows(c, prefixes)
+}
+
+// deliveryIDOf returns zero if a message was not delivered or its ID cannot be read.
+func deliveryIDOf(f *mailstore.Folder, uid mailstore.UID) transport.MessageID {
+	origin, err := f.Origin(uid)
+	if err != nil || !origin.IsDelivery {
+		return transport.MessageID{}
+	}
+	return origin.ID
 }
 
 // sendRows sends all rows with the prefixes, and reads whether the other end has stored them.
@@ -243,19 +260,23 @@ func (c *Conn) conclude(err error) error {
 func (d *Deps) merge(
 	ctx context.Context, c *Conn, box *mailstore.Mailbox, have *mailstore.Copies, bad error, under string, restore func(rows.Reader) error,
 ) error {
+	deliveries := box.Deliveries()
 	for {
 		var part folderBatch
 		if err := cmp.Or(c.Read(&part), bad); err != nil { // the peer reads a refusal only after it has written
 			return err
 		}
 		if len(part.Messages) == 0 {
-			break
+			return receiveRows(c, func(old rows.Reader) error {
+				if err := box.RememberDeliveries(ctx, part.Delivered); err != nil {
+					return err
+				}
+				return restore(old)
+			})
 		}
-		missing := []int{}
-		for i, m := range part.Messages {
-			if !have.TakeSum(time.Unix(m.Received, 0), m.Size, m.Sum) {
-				missing = append(missing, i)
-			}
+		missing, err := part.findMissing(have, deliveries)
+		if err != nil {
+			return err
 		}
 		if err := c.Write(missing); err != nil {
 			return err
@@ -274,7 +295,26 @@ func (d *Deps) merge(
 			return err
 		}
 	}
-	return receiveRows(c, restore)
+}
+
+// findMissing returns the indexes of the messages that a mailbox has neither with the same content nor from the same delivery.
+func (b *folderBatch) findMissing(have *mailstore.Copies, deliveries *mailstore.Deliveries) ([]int, error) {
+	missing := []int{}
+	for i, m := range b.Messages {
+		received := time.Unix(m.Received, 0)
+		if have.TakeSum(received, m.Size, m.Sum) {
+			continue
+		}
+		if i < len(b.IDs) && !b.IDs[i].IsZero() {
+			if wasResent, err := deliveries.Take(b.IDs[i], received, m.Sum); err != nil {
+				return nil, err
+			} else if wasResent {
+				continue
+			}
+		}
+		missing = append(missing, i)
+	}
+	return missing, nil
 }
 
 // receiveRows reads what sendRows has sent, and passes it to restore.

@@ -146,3 +146,33 @@ func TestOldMailIsMergedOnceDespiteInterruptions(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestMergeRecognizesMailThatIsSentAgain(t *testing.T) {
+	backup, restored := firstHome(t), firstHome(t)
+	backup.deliver("resent first")
+	backup.deliver("resent later")
+	backup.deliver("deleted")
+	backup.remove("deleted")
+	restored.deliver("resent first")
+	history, err := backup.Store.DeliveriesSince(time.Time{})
+	backup.must(err)
+	restore := func() {
+		t.Helper()
+		part := Part{Folder: func(x mailstore.FolderInfo) (string, mailstore.SpecialUse) { return x.Name, "" },
+			Message: func(*mailstore.Message) bool { return true }, Delivered: history[failedOver]}
+		backup.must(exchange(1<<30, func(c *Conn) error {
+			_, err := GivePart(t.Context(), backup.Deps, c, backup.box(), part, noProgress)
+			return err
+		}, func(c *Conn) error {
+			return Merge(t.Context(), restored.Deps, c, restored.box(), "", func(rows.Reader) error { return nil })
+		}))
+	}
+	restore()
+	restored.deliver("resent later")
+	restored.deliver("deleted")
+	restored.check("INBOX: resent first", "INBOX: resent later")
+
+	restored.remove("resent first")
+	restore() // an administrator may want deleted mail back
+	restored.check("INBOX: resent first", "INBOX: resent later", "deleted: resent first")
+}

@@ -62,8 +62,9 @@ type pair struct {
 	box    *mailstore.Mailbox
 	source *Source
 	holder *memoryHolder
-	serial int // of the last message
-	sent   int // bytes from the home
+	serial int  // of the last message
+	sent   int  // bytes from the home
+	mark   Mark // is sent with each round
 }
 
 func openStores(tb testing.TB, beforeStart func(Deps)) Deps {
@@ -181,7 +182,7 @@ func (p *pair) send(r *Round, cutAfter int) {
 		defer far.Close()
 		NewConn(far).Receive(p.tb.Context(), p.holder.d, p.holder)
 	}()
-	NewConn(&cutConn{Conn: near, left: cutAfter, sent: &p.sent}).Send([]*Round{r})
+	NewConn(&cutConn{Conn: near, left: cutAfter, sent: &p.sent}).Send([]*Round{r}, p.mark)
 	near.Close()
 	<-done
 }

@@ -107,7 +107,7 @@ func (c *Conn) Receive(ctx context.Context, d Deps, h Holder) error {
 	if err := c.receiveAll(ctx, d, accepted); err != nil {
 		return err
 	}
-	return c.send(&reply{Answers: saveAll(ctx, h, accepted, began)})
+	return c.send(&reply{Answers: saveAll(ctx, h, accepted, began, q.Mark)})
 }
 
 // begin answers a plan, and starts the update if it has a delta.
@@ -317,12 +317,16 @@ func unexpected(err error) error {
 }
 
 // saveAll stores the checkpoints of the rounds that succeeded, and returns the result of each round.
-func saveAll(ctx context.Context, h Holder, rounds []*incoming, began time.Time) []answer {
+func saveAll(ctx context.Context, h Holder, rounds []*incoming, began time.Time, mark Mark) []answer {
 	var saved []Saved
 	for _, in := range rounds {
+		if errors.Is(in.err, mailstore.ErrDiverged) {
+			in.err = in.diverge(ctx, h)
+		}
 		if in.err != nil {
 			continue
 		}
+		in.checkpoint.Mark = cmp.Or(mark, in.checkpoint.Mark)
 		if in.checkpoint = in.checkpoint.after(in.Delta); !in.Delta.IsPartial {
 			in.checkpoint.AsOf = began.Unix()
 		}

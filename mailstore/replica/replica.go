@@ -26,6 +26,22 @@ type Deps struct {
 	Journal *journal.Journal
 	// RowPrefixes returns the key prefixes of a mailbox's rows. Each is also the space in which they are changed.
 	RowPrefixes func(mesh.MailboxID) []string
+	// History is needed only at a home that sends marks.
+	History History
+}
+
+// Mark is a random point in the history of a home's disk. A copy of the disk lacks all later marks. The zero value means none.
+type Mark struct {
+	Seq    uint64 `cbor:"1,keyasint"`
+	Random uint64 `cbor:"2,keyasint"`
+}
+
+// History is what a home knows about its own marks.
+type History interface {
+	// Contains reports whether a mark is part of this disk's history.
+	Contains(Mark) bool
+	// ReportFork is called if a replica is from another history, and the mailbox has not been renewed since. It must not block.
+	ReportFork()
 }
 
 // Checkpoint is the state of a replica after its last finished round.
@@ -40,6 +56,11 @@ type Checkpoint struct {
 	IsDiverged bool `cbor:"4,keyasint,omitempty"`
 	// AsOf is when the replica last had every change, in Unix seconds by its own node's clock.
 	AsOf int64 `cbor:"5,keyasint,omitempty"`
+	// Mark follows the last round in the home's history. It means nothing to another home. It is older, or zero, if the home
+	// sent none with that round.
+	Mark Mark `cbor:"6,keyasint,omitzero"`
+	// Incarnation counts the home's rollbacks before the last round. The Holder sets it; an older version does not.
+	Incarnation *uint64 `cbor:"7,keyasint,omitempty"`
 }
 
 // MaxRounds is the number of rounds that one exchange can carry.
@@ -61,6 +82,8 @@ type request struct {
 	// gets no reply.
 	IsHeartbeat bool             `cbor:"2,keyasint,omitempty"`
 	Behind      []mesh.MailboxID `cbor:"3,keyasint,omitempty"`
+	// Mark becomes the Checkpoint.Mark of each round that succeeds.
+	Mark Mark `cbor:"4,keyasint,omitzero"`
 }
 
 // plan describes one round. Without a delta, it asks for the checkpoint.

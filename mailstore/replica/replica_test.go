@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -256,23 +257,17 @@ func TestVerificationRepairsTheReplica(t *testing.T) {
 	must(t, err)
 	_, _, err = inbox.SetFlags(ctx, []mailstore.UID{3}, mailstore.FlagsAdd, []mailstore.Flag{"wrong"}, 0)
 	must(t, err)
-	_, err = inbox.Copy(ctx, []mailstore.UID{1}, "Sent")
-	must(t, err)
 	must(t, d.Rows.Update(ctx, rowPrefix, func(t *rows.Tx) error {
 		t.Put(rowPrefix+"kept", []byte("2"))
 		t.Put(rowPrefix+"surplus", nil)
 		return nil
 	}))
-	position := p.holder.checkpoint.Position
-	u, err := d.Store.BeginUpdate(ctx, testMailbox, &position, &mailstore.Delta{Epoch: position.Epoch, Counter: position.Counter,
-		IsPartial: true, Messages: []mailstore.DeltaMessage{{Folder: 1, UID: 4, ModSeq: 5, Created: 5}}})
-	must(t, err)
-	draft, structure := newDraft(t, d, "Subject: other bytes\r\n\r\n")
-	must(t, errors.Join(u.Add(ctx, 0, draft, structure, deliveryID(0)), u.Finish(ctx)))
-	u.Close()
+	m, err := folderOf(t, p.box, "INBOX").Message(4)
+	altered := strings.Replace(textOf(t, m, err), "xx", "xy", 1)
+	p.plant(4, m.Info.Received, altered)
 
-	if n := p.verify(); n != 6 {
-		t.Errorf("%d repairs, want a missing, an altered, a flagged and a surplus message, and two rows", n)
+	if n := p.verify(); n != 5 {
+		t.Errorf("%d repairs, want a missing, an altered and a flagged message, and two rows", n)
 	}
 	p.checkEqual()
 	if n := p.verify(); n != 0 {

@@ -11,9 +11,10 @@ import (
 )
 
 // Send performs up to MaxRounds rounds for different mailboxes in one exchange, and sets their results.
-// After an error the connection cannot be used again, and every round has failed.
-func (c *Conn) Send(rounds []*Round) error {
-	answers, err := c.exchange(rounds)
+// mark is zero, or was taken after the rounds were prepared. After an error the connection cannot be used
+// again, and every round has failed.
+func (c *Conn) Send(rounds []*Round, mark Mark) error {
+	answers, err := c.exchange(rounds, mark)
 	for i, r := range rounds {
 		if err != nil {
 			r.Err = err
@@ -41,8 +42,8 @@ func (c *Conn) readAnswers(n int) ([]answer, error) {
 	return r.Answers, nil
 }
 
-func (c *Conn) exchange(rounds []*Round) ([]answer, error) {
-	var q request
+func (c *Conn) exchange(rounds []*Round, mark Mark) ([]answer, error) {
+	q := request{Mark: mark}
 	for _, r := range rounds {
 		if d := r.plan.Delta; d != nil {
 			r.source.d.Store.AddSums(d, &r.source.checkpoint.Position)

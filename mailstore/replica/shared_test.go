@@ -112,7 +112,7 @@ func (o *office) exchange(to *office, rounds []*Round) (sent int) {
 		defer far.Close()
 		NewConn(far).Receive(o.t.Context(), to.Deps, to)
 	}()
-	NewConn(&cutConn{Conn: recordingConn{near, &o.writes}, left: o.cutAfter, sent: &sent}).Send(rounds)
+	NewConn(&cutConn{Conn: recordingConn{near, &o.writes}, left: o.cutAfter, sent: &sent}).Send(rounds, Mark{})
 	near.Close()
 	<-done
 	return sent
@@ -311,7 +311,7 @@ func TestBodyWithoutHoldersIsPinnedDuringAnExchange(t *testing.T) {
 	rounds := home.next(home.connect(holder, all[1]))
 	near, far := net.Pipe()
 	done := make(chan error)
-	go func() { done <- NewConn(near).Send(rounds) }()
+	go func() { done <- NewConn(near).Send(rounds, Mark{}) }()
 	must(t, NewConn(&compactingConn{Conn: far, holder: holder}).Receive(t.Context(), holder.Deps, holder))
 	must(t, <-done)
 	if rounds[0].Err != nil || rounds[0].sent != 0 {

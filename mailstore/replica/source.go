@@ -21,6 +21,7 @@ type Source struct {
 
 	checkpoint Checkpoint // as last reported or reached
 	isKnown    bool       // the replica is at checkpoint, as far as this node knows
+	hasForked  bool       // the reported checkpoint has a mark that this node lacks
 	rowsDigest []byte     // of the replica's rows, if they have not changed since it was reported
 }
 
@@ -98,6 +99,9 @@ func (s *Source) Next(ctx context.Context, version uint64, maxBytes int64, lists
 	if !s.isKnown {
 		return &Round{source: s, plan: plan{Mailbox: s.mailbox, Version: version, WantsDigest: s.backlog.hasGap()}}, nil
 	}
+	if s.hasForked {
+		return s.divergedRound(version), nil
+	}
 	mb, err := s.d.Store.Mailbox(s.mailbox)
 	if err != nil {
 		return nil, err
@@ -110,14 +114,18 @@ func (s *Source) Next(ctx context.Context, version uint64, maxBytes int64, lists
 		d, err := s.describe(ctx, r, mb, mailstore.DeltaOptions{MaxBytes: maxBytes, ListsAll: listsAll})
 		switch {
 		case errors.Is(err, mailstore.ErrDiverged):
-			r.plan = plan{Mailbox: s.mailbox, Version: version, Round: s.checkpoint.Round, IsDiverged: true}
-			return r, nil
+			return s.divergedRound(version), nil
 		case err != nil:
 			return nil, err
 		case d.IsPartial || attempt == attempts || !s.backlog.changedSince(r.batch):
 			return s.finishPlan(r, mb, d)
 		}
 	}
+}
+
+// divergedRound returns a round that stops the replica, and ends with an error.
+func (s *Source) divergedRound(version uint64) *Round {
+	return &Round{source: s, plan: plan{Mailbox: s.mailbox, Version: version, Round: s.checkpoint.Round, IsDiverged: true}}
 }
 
 // describe adds the rows to a round and returns its delta.
@@ -185,11 +193,17 @@ type Cursor struct {
 // NextCheck prepares a round that compares about maxBytes of messages by checksum and replaces those that
 // differ, and advances the cursor past them. It returns nil at the end. The checkpoint must be known.
 func (s *Source) NextCheck(version uint64, at *Cursor, maxBytes int64) (*Round, error) {
+	if s.hasForked {
+		return s.divergedRound(version), nil
+	}
 	mb, err := s.d.Store.Mailbox(s.mailbox)
 	if err != nil {
 		return nil, err
 	}
 	d, err := mb.CheckDelta(&s.checkpoint.Position, at.folder, at.uid, maxBytes)
+	if errors.Is(err, mailstore.ErrDiverged) {
+		return s.divergedRound(version), nil
+	}
 	if err != nil || len(d.Messages) == 0 {
 		return nil, err
 	}
@@ -223,9 +237,22 @@ func (r *Round) end(a *answer) {
 		}
 		s.checkpoint, s.isKnown, s.rowsDigest = *a.Checkpoint, true, a.RowsDigest
 		s.checkpoint.Position.ShapeSum = 0 // an interrupted round or a move may have changed the folders
+		s.checkMark()
 		if s.checkpoint.IsDiverged {
 			r.Err, s.isKnown = mailstore.ErrDiverged, false
 		}
+	}
+}
+
+// checkMark looks for a fork in a reported checkpoint. Counters cannot show one, because the mailbox may have grown past them.
+func (s *Source) checkMark() {
+	s.hasForked = s.checkpoint.Mark != Mark{} && !s.d.History.Contains(s.checkpoint.Mark)
+	if !s.hasForked {
+		return
+	}
+	s.Invalidate() // the replica must be stopped even if the mailbox has no changes
+	if mb, err := s.d.Store.Mailbox(s.mailbox); err == nil && mb.Epoch() == s.checkpoint.Position.Epoch {
+		s.d.History.ReportFork()
 	}
 }
 

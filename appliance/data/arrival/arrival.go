@@ -36,12 +36,14 @@ type Record struct {
 }
 
 // WithHome returns a copy of the record in which the replica follows the office home, that is,
-// receives its updates from that office. If that changes From, the position in the previous office's
-// log is reset.
+// receives its updates from that office. If that changes From, the position and the mark in the previous
+// office's log are reset.
 func (a Record) WithHome(home mesh.NodeID) Record {
 	if a.Replica != nil && a.From != home {
 		a.Replica = new(*a.Replica)
 		a.Replica.Position.Record = 0 // it numbers the previous home's log
+		a.Replica.Mark = replica.Mark{}
+		a.Replica.Incarnation = nil
 	}
 	a.From = home
 	return a

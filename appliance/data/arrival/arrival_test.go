@@ -18,11 +18,14 @@ func TestReplicaRecordExtendsThatOfAMove(t *testing.T) {
 }
 
 func TestLogPositionIsForgottenWhenTheHomeChanges(t *testing.T) {
-	old := Record{From: 1, Replica: &replica.Checkpoint{Position: mailstore.Position{Record: 99}}}
+	old := Record{From: 1, Replica: &replica.Checkpoint{Position: mailstore.Position{Record: 99}, Mark: replica.Mark{Seq: 1, Random: 2}}}
 	if same := old.WithHome(1); same != old {
 		t.Errorf("with the same home, the record becomes %+v", same)
 	}
 	if other := old.WithHome(2); other.From != 2 || other.Replica.Position.Record != 0 || old.Replica.Position.Record != 99 {
 		t.Errorf("with another home, the checkpoint becomes %+v, and the original %+v", other.Replica, old.Replica)
+	}
+	if mark := old.WithHome(2).Replica.Mark; mark != (replica.Mark{}) {
+		t.Errorf("another home is asked for the mark %v", mark)
 	}
 }

@@ -26,6 +26,7 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 		add(c)
 	}
 	s.ownConditions(report)
+	s.deletedConditions(report)
 	for _, name := range outdated(state) {
 		report(alerts.Warningf(alerts.ReplicationUnsupported, name,
 			"%s runs a version of Posthouse without replication, so its mailboxes are not replicated "+
@@ -68,6 +69,7 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	var lag time.Duration
 	for _, r := range s.Replicator.Outgoing() {
 		switch {
+		case r.State == replicas.Diverged && s.isDeleted(r.Mailbox): // see deletedConditions
 		case r.State == replicas.Diverged:
 			diverged = append(diverged, s.addressOf(r.Mailbox))
 		case r.State == replicas.NoRoom:
@@ -97,6 +99,28 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 				apitypes.FormatBitRate(limit))
 		}
 		add(c)
+	}
+}
+
+func (s *Service) isDeleted(m mesh.MailboxID) bool {
+	u, ok := s.Company.State().UserByMailbox(m)
+	return ok && u.Deleted != 0
+}
+
+// deletedConditions reports the diverged replicas of this office's deleted users, which can be neither recovered nor reset.
+func (s *Service) deletedConditions(add func(alerts.Condition)) {
+	var deleted []string
+	for _, r := range s.Replicator.Outgoing() {
+		if r.State == replicas.Diverged && s.isDeleted(r.Mailbox) {
+			deleted = append(deleted, s.addressOf(r.Mailbox))
+		}
+	}
+	name := s.Offices.Name()
+	if len(deleted) > 0 {
+		slices.Sort(deleted)
+		add(alerts.Noticef(alerts.ReplicaDiverged, "deleted",
+			"The replicas of these deleted users may contain mail that is missing from their mailboxes: %s.", apitypes.FormatList(deleted)).
+			WithNext("To keep that mail, restore the users and then recover the office %s. Otherwise it is removed with their mailboxes.", name))
 	}
 }
 

@@ -145,6 +145,8 @@ func (s *Service) summarize(x *domain.Node, st *apitypes.ReplicaStatus, p protec
 			formatLag(p.lag))
 	case st.State == apitypes.ReplicasHomeDown:
 		text = fmt.Sprintf("%s is down, and no reachable office has a replica for its remaining users.", name)
+	case st.State == apitypes.ReplicasDiverged:
+		return fmt.Sprintf("Some mailboxes at the office %s and their replicas have diverged, so each may have mail that the other lacks.", name)
 	case p.users > 0 && p.lag == 0:
 		text = fmt.Sprintf("If %s were lost now, %s would fail over to %s and no mail would be missing.", name, users, at)
 	case p.users > 0:
@@ -195,4 +197,18 @@ func hasOtherCandidate(state *domain.Machine, office mesh.NodeID) bool {
 // failedOverFrom returns the users of an office whom a failover has moved to another office.
 func failedOverFrom(state *domain.Machine, office mesh.NodeID) []*domain.User {
 	return slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home == office || state.OfficeOf(u) != office })
+}
+
+// DivergedDeleted returns the addresses of an office's deleted users whose replicas have diverged. No failover can move those.
+func (s *Service) DivergedDeleted(ctx context.Context, office mesh.NodeID) ([]string, error) {
+	users := slices.DeleteFunc(s.Company.State().DeletedUsers(domain.TimeOf(s.Company.Now())),
+		func(u *domain.User) bool { return u.Home != office })
+	if len(users) == 0 {
+		return nil, nil
+	}
+	v, err := s.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return addresses(slices.DeleteFunc(users, func(u *domain.User) bool { return len(v.diverged(u)) == 0 })), nil
 }

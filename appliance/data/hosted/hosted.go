@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/arrival"
+	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -101,11 +102,14 @@ func (ms *Mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error
 }
 
 // epochs returns an upper bound on the UIDVALIDITY epochs that a new mailbox may have used at earlier homes, which may have
-// been rolled back. A revocation during a rollback may use an epoch that is not counted, hence the factor 4.
+// been rolled back. Each home may have added a few of its own, and a revocation may have kept a rollback from being counted.
 func (ms *Mailboxes) epochs(version uint64) uint32 {
 	epochs := 4 * (version - 1)
 	for _, x := range ms.state.Nodes() {
-		epochs += x.Incarnation
+		epochs += x.Incarnation * mailstore.EpochsPerRollback
+		if x.Revoked && version > 1 {
+			epochs += mailstore.EpochsPerRollback
+		}
 	}
 	return uint32(epochs)
 }

@@ -14,6 +14,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/move"
+	"posthouse/mailstore/replica"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -76,6 +77,7 @@ func findSeparation(r rows.Reader, box *mailstore.Mailbox, formerHome mesh.NodeI
 		if move.Continues(state, &theirs.Position) {
 			s := &separation{Record: *theirs, isReversed: true}
 			s.From, s.Position.Record = formerHome, 0 // the record number is not one of the former home's log
+			s.Mark = replica.Mark{}
 			return s, nil
 		}
 	}

@@ -98,6 +98,8 @@ type Deps struct {
 	// References lists the settings that point at a user, address or office, such as forwarding and
 	// shares; see api.References.
 	References func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error)
+	// HasMark reports whether a mark is zero or part of the history of this office's disk.
+	HasMark func(replica.Mark) bool
 	// Machine provides the operations on this host that are needed to restore a lost office onto it.
 	Machine Machine
 }

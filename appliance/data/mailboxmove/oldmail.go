@@ -197,7 +197,9 @@ func (v *Mover) sendOld(ctx context.Context, c *move.Conn, box *mailstore.Mailbo
 	if record == nil {
 		return move.Give(ctx, v.deps(), c, box, progress)
 	}
-	return move.HandOver(ctx, v.deps(), c, box, move.Baseline{Position: record.Position, AsOf: time.Unix(record.AsOf, 0)}, progress)
+	hasForked := record.Epoch != 0 || !v.HasMark(record.Mark)
+	base := move.Baseline{Position: record.Position, AsOf: time.Unix(record.AsOf, 0), HasForked: hasForked}
+	return move.HandOver(ctx, v.deps(), c, box, base, progress)
 }
 
 // merge takes the mail of a mailbox that a user who is hosted here had at the peer.

@@ -38,6 +38,23 @@ type OpenedBackup struct {
 	Rows *rows.Store
 	// Close closes Mail and Rows.
 	Close func() error
+
+	delivered map[mesh.MailboxID][]byte // see deliveries; nil until then
+}
+
+// resendPeriod exceeds the time for which a relay can send a message again.
+const resendPeriod = 40 * 24 * time.Hour
+
+// deliveries returns a mailbox's recent delivery history. It scans the backup once for all mailboxes.
+func (b *OpenedBackup) deliveries(m mesh.MailboxID, now time.Time) ([]byte, error) {
+	if b.delivered == nil {
+		all, err := b.Mail.DeliveriesSince(now.Add(-resendPeriod))
+		if err != nil {
+			return nil, fmt.Errorf("read the backup's delivery history: %w", err)
+		}
+		b.delivered = all
+	}
+	return b.delivered[m], nil
 }
 
 func newRestorer(d dependencies) *restorer {

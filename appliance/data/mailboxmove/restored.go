@@ -235,6 +235,11 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 	if source != nil || q.InPlace && rs.job.get().IsFormer {
 		q.SharedFolders = sharedFolders(u, was)
 	}
+	if q.InPlace {
+		if p.Delivered, err = old.deliveries(from, rs.Now()); err != nil {
+			return err
+		}
+	}
 	before, sent := rs.job.get().Messages, 0
 	for wait, since := time.Second, (time.Time{}); ; wait = min(2*wait, moveRetry) {
 		arrived, there := sent, 0

@@ -31,6 +31,7 @@ type plan struct {
 	successor string         // the name of the machine that continues the office; "" if there is none
 	host      *domain.Node   // hosts the mailboxes without a replica if there is no successor
 	users     []*domain.User // in the order of Mailboxes
+	deleted   []string       // the deleted users of a running office whose replicas may have newer mail
 	diverged  []string       // the mailboxes of an office that is back whose replicas may have newer mail
 	newer     time.Time      // of the backup that is newer than the disk of an office that is back; zero if there is none
 	backups   map[mesh.NodeID]time.Time
@@ -98,6 +99,9 @@ func (p *plan) findMachines(ctx context.Context) error {
 		list, err := api.Replicas.Call(ctx, p.API())
 		if i := slices.IndexFunc(list.Offices, func(o apitypes.ReplicaStatus) bool { return o.Office == member.Name && o.CanFailOver }); i >= 0 {
 			p.diverged = list.Offices[i].Diverged
+		}
+		if err == nil {
+			p.deleted, err = p.Failover.DivergedDeleted(ctx, member.ID)
 		}
 		p.newer, _ = p.NewerBackup(ctx, member.ID) // an office that has only just failed still counts as running
 		p.IsBack = len(p.diverged) > 0 || !p.newer.IsZero() || p.hasUsersAway(member, member.ID)

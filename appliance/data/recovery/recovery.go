@@ -25,6 +25,7 @@ type Failover interface {
 	BestReplicas(ctx context.Context, home *domain.Node) (map[mesh.MailboxID]replicas.Best, error)
 	HostTemporarily(ctx context.Context, old *domain.Node, at mesh.NodeID) error
 	DNSSteps(lost, to *domain.Node) []string
+	DivergedDeleted(ctx context.Context, office mesh.NodeID) ([]string, error)
 }
 
 // Deps holds the dependencies of a Service.
@@ -81,6 +82,8 @@ func (s *Service) checkedPlan(ctx context.Context, r apitypes.RecoveryRequest) (
 	switch {
 	case err != nil:
 		return nil, err
+	case p.IsRehearsal && len(p.deleted) > 0:
+		return nil, p.errDeleted()
 	case p.IsRehearsal:
 		return nil, apitypes.Errorf(apitypes.Conflict, "recovery.reachable", "%s is running, so there is nothing to recover.", p.Office).
 			WithNext("If it has only just failed, try again in a few seconds.")
@@ -91,6 +94,13 @@ func (s *Service) checkedPlan(ctx context.Context, r apitypes.RecoveryRequest) (
 			"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.")
 	}
 	return p, nil
+}
+
+// errDeleted explains why the diverged replicas of deleted users are left out.
+func (p *plan) errDeleted() error {
+	return apitypes.Errorf(apitypes.Conflict, "recovery.deleted",
+		"The replicas of these deleted users may contain mail that is missing from their mailboxes: %s.", apitypes.FormatList(p.deleted)).
+		WithNext("To keep that mail, restore the users and then recover the office %s. Otherwise it is removed with their mailboxes.", p.Office)
 }
 
 func errNeedsPromotion() error {

@@ -60,8 +60,11 @@ func (p *plan) report(ctx context.Context) {
 	}
 }
 
-// adviseOnDeletedUsers names the deleted users who had no replica, because a restore skips them.
+// adviseOnDeletedUsers names the deleted users whose replica has diverged or who had none, because a recovery skips them.
 func (p *plan) adviseOnDeletedUsers(ctx context.Context) {
+	if len(p.deleted) > 0 {
+		p.advise(p.errDeleted().Error())
+	}
 	var addresses []string
 	for _, u := range p.Company.State().DeletedUsers(0) {
 		wasHosted := func(x *domain.Node) bool { return u.Home == x.ID || slices.Contains(u.Before, x.ID) }

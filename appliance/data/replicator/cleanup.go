@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/move"
+	"posthouse/mailstore/replica"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -38,7 +39,13 @@ type query struct {
 	Mailbox mesh.MailboxID `cbor:"1,keyasint"`
 	Epoch   uint32         `cbor:"2,keyasint"`
 	// IsUnwanted reports that the replica is dropped unless it is needed, even if no other one supersedes it.
-	IsUnwanted bool `cbor:"3,keyasint,omitempty"`
+	IsUnwanted bool         `cbor:"3,keyasint,omitempty"`
+	Mark       replica.Mark `cbor:"4,keyasint,omitzero"`
+}
+
+// newQuery returns the query about a user's replica for the user's home.
+func newQuery(u *domain.User, a arrival.Record) query {
+	return query{Mailbox: u.Mailbox, Epoch: a.Replica.Position.Epoch, Mark: a.WithHome(u.Home).Replica.Mark}
 }
 
 type queryAnswer struct {
@@ -131,7 +138,7 @@ func (r *Replicator) isNeeded(ctx context.Context, m mesh.MailboxID, a arrival.R
 	case a.Replica.IsDiverged:
 		return true, true
 	}
-	answer, err := r.ask(ctx, u.Home, query{Mailbox: m, Epoch: a.Replica.Position.Epoch})
+	answer, err := r.ask(ctx, u.Home, newQuery(u, a))
 	if err == nil && answer.IsDiverged {
 		r.markDiverged(ctx, m, u.Home, u.HomeVersion)
 	}
@@ -147,7 +154,9 @@ func (r *Replicator) isNeededForRepair(ctx context.Context, u *domain.User, a ar
 	if home, ok := r.Company.State().Node(u.Home); !ok || home.Level < repairLevel {
 		return false
 	}
-	answer, err := r.ask(ctx, u.Home, query{Mailbox: u.Mailbox, Epoch: a.Replica.Position.Epoch, IsUnwanted: true})
+	q := newQuery(u, a)
+	q.IsUnwanted = true
+	answer, err := r.ask(ctx, u.Home, q)
 	if err == nil && awaitsReset && answer.IsDiverged {
 		r.markDiverged(ctx, u.Mailbox, u.Home, u.HomeVersion)
 		return true
@@ -191,7 +200,12 @@ func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
 	}
 	answer := queryAnswer{IsNeeded: true} // unless the mailbox is here to be read
 	if mb, err := r.Store.Mail().Mailbox(q.Mailbox); err == nil && !r.Store.Mail().IsLeaving(q.Mailbox) {
-		answer.IsDiverged = mb.Epoch() != q.Epoch
+		isRenewed := mb.Epoch() != q.Epoch
+		hasForked := !r.HasMark(q.Mark)
+		answer.IsDiverged = isRenewed || hasForked
+		if hasForked && !isRenewed && r.Offices.IsCandidate(c.Peer()) { // any other office may be stolen
+			r.ReportFork(c.Peer())
+		}
 		t := r.sender.target.Load()
 		if src := t.sources[q.Mailbox]; src != nil && t.office != c.Peer() && !answer.IsDiverged {
 			r.sender.mu.Lock()

@@ -95,7 +95,11 @@ func (h *holder) Lock(m mesh.MailboxID, version uint64) (checkpoint replica.Chec
 // The caller must have locked them with Lock.
 func (h *holder) Save(ctx context.Context, checkpoints []replica.Saved) error {
 	records := make(map[mesh.MailboxID]arrival.Record, len(checkpoints))
+	incarnation := h.r.incarnationOf(h.home)
 	for _, x := range checkpoints {
+		if !x.Checkpoint.IsDiverged {
+			x.Checkpoint.Incarnation = &incarnation
+		}
 		a := arrival.Record{Version: x.Version + 1, Ready: x.Checkpoint.IsComplete, Replica: &x.Checkpoint, From: h.home}
 		if u, ok := h.r.Company.State().UserByMailbox(x.Mailbox); ok {
 			a.Deleted = u.Deleted

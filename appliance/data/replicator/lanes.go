@@ -75,13 +75,26 @@ func (l *lane) send(t *target, sources []*source, rounds []*replica.Round) error
 	for i, r := range rounds {
 		ends[i] = l.s.track(sources[i], r)
 	}
-	err := l.use(t, func(c *replica.Conn) error { return c.Send(rounds) })
+	err := l.use(t, func(c *replica.Conn) error { return c.Send(rounds, l.s.markFor(t, rounds)) })
 	for i, r := range rounds {
 		r.Err = cmp.Or(r.Err, err)
 		ends[i]()
 		l.s.release(sources[i], r, nil)
 	}
 	return err
+}
+
+// markFor returns the mark for prepared rounds. If none can be stored, as on a full disk, they go without one.
+func (s *sender) markFor(t *target, rounds []*replica.Round) replica.Mark {
+	if !slices.ContainsFunc(rounds, (*replica.Round).HasDelta) {
+		return replica.Mark{}
+	}
+	mark, err := s.TakeMark(t.ctx)
+	if err != nil {
+		s.Log.Debug("cannot store a mark for the replicas", "err", err)
+		return replica.Mark{}
+	}
+	return mark
 }
 
 // runSmall sends the small rounds of all mailboxes together, and the heartbeats.

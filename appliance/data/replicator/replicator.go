@@ -65,6 +65,12 @@ type Deps struct {
 	// IsRolledBack reports whether an office is known to be running on an outdated copy of its disk,
 	// such as an old snapshot.
 	IsRolledBack func(mesh.NodeID) bool
+	// TakeMark returns a mark that is on disk and follows every change to this office's store so far.
+	TakeMark func(context.Context) (replica.Mark, error)
+	// HasMark reports whether a mark is zero or part of the history of this office's disk.
+	HasMark func(replica.Mark) bool
+	// ReportFork starts this office's recovery from a rollback that another office's replica has revealed. It does not block.
+	ReportFork func(mesh.NodeID)
 	// IsInMaintenance reports whether this office has been drained. An administrator then waits for its replicas.
 	IsInMaintenance func() bool
 	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.

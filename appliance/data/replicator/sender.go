@@ -29,6 +29,8 @@ type sender struct {
 
 	// target is read for every change in the store, so it is replaced as a whole and needs no lock.
 	target atomic.Pointer[target]
+	// first is the target at this office's start, or nil before that.
+	first atomic.Pointer[target]
 
 	mu          sync.Mutex // also guards the fields of each source that say so
 	firstCopies copyrate.Meter
@@ -57,6 +59,7 @@ type source struct {
 	isKnown     bool          // a checkpoint is known, and nothing has failed since
 	wasHeard    bool          // the other office has reported a checkpoint
 	isComplete  bool
+	epoch       uint32 // of the replica, if it is complete
 	lastRound   time.Time
 	retryAt     time.Time
 	failures    int // in a row
@@ -135,6 +138,7 @@ func (s *sender) runTracker(ctx context.Context) error {
 			// The mailbox of a deleted user may arrive without a change of the user.
 			s.updateSources(old, append(changes.Users, s.Company.State().DeletedUsers(0)...))
 		}
+		s.first.CompareAndSwap(nil, s.target.Load())
 		seen = changes.Revision
 		select {
 		case <-s.reconfigure.C():
@@ -164,16 +168,27 @@ func (s *sender) updateSources(old *target, users []*domain.User) {
 	t.sources = maps.Clone(old.sources)
 	for _, u := range users {
 		if delete(t.sources, u.Mailbox); old.sources[u.Mailbox] == nil {
-			t.sources[u.Mailbox] = s.newSource(u.Mailbox, u.HomeVersion)
+			t.sources[u.Mailbox] = s.newSource(t.office, u.Mailbox, u.HomeVersion)
 		}
 	}
 	s.target.Store(&t)
 	s.small.Notify()
 }
 
-func (s *sender) newSource(m mesh.MailboxID, version uint64) *source {
-	return &source{Source: replica.NewSource(s.Moves.Stores(), m), mailbox: m, version: version}
+func (s *sender) newSource(office mesh.NodeID, m mesh.MailboxID, version uint64) *source {
+	d := s.Moves.Stores()
+	d.History = history{s.dependencies, office}
+	return &source{Source: replica.NewSource(d, m), mailbox: m, version: version}
 }
+
+// history implements replica.History for the replicas at one office.
+type history struct {
+	d      *dependencies
+	office mesh.NodeID
+}
+
+func (h history) Contains(m replica.Mark) bool { return h.d.HasMark(m) }
+func (h history) ReportFork()                  { h.d.ReportFork(h.office) }
 
 func (s *sender) retarget(ctx context.Context, old *target, office mesh.NodeID) *target {
 	t := &target{office: office, sources: map[mesh.MailboxID]*source{}, class: s.class(), ctx: old.ctx, cancel: old.cancel}
@@ -191,7 +206,7 @@ func (s *sender) retarget(ctx context.Context, old *target, office mesh.NodeID) 
 	}
 	for m, version := range s.hosted() {
 		if t.sources[m] = old.sources[m]; t.sources[m] == nil || t.sources[m].version != version {
-			t.sources[m] = s.newSource(m, version)
+			t.sources[m] = s.newSource(office, m, version)
 		}
 	}
 	return t
@@ -259,6 +274,7 @@ func (s *sender) release(src *source, r *replica.Round, err error) {
 	src.busy, src.isKnown, src.lastRound = nil, isKnown && !src.wasLost, time.Now()
 	if isKnown || checkpoint.IsComplete {
 		src.wasHeard, src.isComplete = true, checkpoint.IsComplete
+		src.epoch = checkpoint.Position.Epoch
 	}
 	switch {
 	case err == nil:
@@ -311,6 +327,27 @@ func (r *Replicator) Outgoing() (all []replicas.Outgoing) {
 		all = append(all, x)
 	}
 	return all
+}
+
+// MayHaveDiverged reports whether the replica of a mailbox hosted here has diverged, or may turn out to have shortly.
+func (r *Replicator) MayHaveDiverged(m mesh.MailboxID) bool {
+	s := r.sender
+	first, t := s.first.Load(), s.target.Load()
+	if first == nil {
+		return true
+	}
+	src := t.sources[m]
+	mb, err := r.Store.Mail().Mailbox(m)
+	if src == nil || err != nil {
+		return false
+	}
+	epoch, isReachable := mb.Epoch(), r.Offices.IsReachable(t.office)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !src.wasHeard { // a mailbox that has arrived since the start was not rolled back
+		return isReachable && first.sources[m] == src
+	}
+	return src.isComplete && (src.epoch != epoch || src.state() == replicas.Diverged)
 }
 
 // state summarizes a source. sender.mu is held.

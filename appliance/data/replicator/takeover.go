@@ -25,6 +25,9 @@ func (r *Replicator) TakeOver(ctx context.Context, m mesh.MailboxID, a arrival.R
 	if err != nil {
 		return fmt.Errorf("record the takeover of %s: %w", m, err)
 	}
+	if err := mb.RaiseEpoch(ctx, record.Epoch); err != nil {
+		return fmt.Errorf("raise the UIDVALIDITYs of %s: %w", m, err)
+	}
 	if err := mb.JumpAhead(ctx, &record.Position); err != nil {
 		return fmt.Errorf("advance the counters of %s: %w", m, err)
 	}
@@ -51,7 +54,8 @@ func (r *Replicator) recordTakeover(
 	if i := slices.IndexFunc(records, func(x takeover.Record) bool { return x.Version == version }); i >= 0 && a.TakingOver == version {
 		return &records[i], nil
 	}
-	record := &takeover.Record{From: a.From, Version: version, At: r.Now().Unix(), AsOf: r.asOf(m, a)}
+	record := &takeover.Record{From: a.From, Version: version, At: r.Now().Unix(), AsOf: r.asOf(m, a), Mark: a.Replica.Mark}
+	record.Epoch = r.epochAfterFork(a)
 	if record.Position, err = mb.Extent(a.Replica.Position); err != nil {
 		return nil, err
 	}
@@ -64,4 +68,29 @@ func (r *Replicator) recordTakeover(
 	}
 	a.TakingOver = version
 	return record, r.Moves.SaveReplicas(ctx, map[mesh.MailboxID]arrival.Record{m: a})
+}
+
+// epochAfterFork returns takeover.Record.Epoch for a replica.
+func (r *Replicator) epochAfterFork(a arrival.Record) uint32 {
+	rollbacks := uint64(0)
+	if now := r.incarnationOf(a.From); a.Replica.Incarnation != nil {
+		rollbacks = now - min(*a.Replica.Incarnation, now)
+	} else if a.Replica.IsDiverged {
+		rollbacks = now
+	}
+	if r.IsRolledBack(a.From) || rollbacks == 0 && a.Replica.IsDiverged { // the domain state does not count this one yet
+		rollbacks++
+	}
+	if rollbacks == 0 {
+		return 0
+	}
+	const margin = 2 // allows for one further renewal
+	return a.Replica.Position.Epoch + mailstore.EpochsPerRollback*uint32(rollbacks) + margin
+}
+
+func (r *Replicator) incarnationOf(office mesh.NodeID) uint64 {
+	if x, ok := r.Company.State().Node(office); ok {
+		return x.Incarnation
+	}
+	return 0
 }

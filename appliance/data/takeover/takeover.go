@@ -12,6 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/replica"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
@@ -30,6 +31,11 @@ type Record struct {
 	// the replica never received: any folder that is not listed, and any message whose UID is at least
 	// its folder's UIDNext. That holds only for a copy of the mailbox with the same Position.Epoch.
 	Position mailstore.Position `cbor:"5,keyasint"`
+	// Mark is the replica's last mark in the history of From, or zero. Position says nothing about a disk that lacks it.
+	Mark replica.Mark `cbor:"6,keyasint,omitzero"`
+	// Epoch is zero unless the mailbox at From had left the replica's history. It is then the mailbox's epoch after the takeover,
+	// which is above any that clients can have seen at From.
+	Epoch uint32 `cbor:"7,keyasint,omitempty"`
 }
 
 // RowPrefix returns the key prefix under which a mailbox's takeover records are stored.

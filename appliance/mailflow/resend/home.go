@@ -110,7 +110,15 @@ func (s *Service) describe(ctx context.Context, m mesh.MailboxID) (hosted, error
 		return hosted{}, err
 	}
 	records, err := takeover.List(s.h.Store.Rows(), m)
-	return hosted{version, ages(records, version, s.h.Now())}, err
+	// No takeover has version 1. This one makes a relay offer all pins with version 0, which an older home might store twice.
+	reopened := takeoverAge{Version: 1, RoundAgeSeconds: math.MaxInt32}
+	h := hosted{Version: version, Takeovers: append(ages(records, version, s.h.Now()), reopened)}
+	if s.d.AwaitsRestore(ctx, m) {
+		h.Awaits = awaitedBackup
+	} else if s.d.MayHaveDiverged(m) {
+		h.Awaits = awaitedReplica
+	}
+	return h, err
 }
 
 // prepare completes any takeover of a mailbox, and returns its home version or mailstore.ErrNotHome.

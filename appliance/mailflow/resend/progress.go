@@ -17,6 +17,8 @@ import (
 const (
 	// maxHold is how long queued mail waits for the resend to its mailbox.
 	maxHold = 30 * time.Second
+	// postponementValidity is how long queued mail passes after a home has postponed the resend. It then has the home asked again.
+	postponementValidity = time.Second
 	// alertAfter is how long a home may defer resent mail before an administrator is alerted.
 	alertAfter = 15 * time.Minute
 )
@@ -30,12 +32,17 @@ type progress struct {
 	released uint64
 	// deferredSince is when the new home first deferred a resent message, or zero if none is waiting.
 	deferredSince time.Time
+	// postponedAt is when the home last postponed the resend.
+	postponedAt time.Time
 }
 
 // versions maps mailboxes to their home versions.
 type versions map[mesh.MailboxID]uint64
 
 func (s *Service) loadProgress() error {
+	if err := s.loadLosses(); err != nil {
+		return err
+	}
 	return eachPage(s.h.Store.Rows(), func(page []*pin) error {
 		for _, p := range page {
 			s.note(p)
@@ -165,6 +172,18 @@ func (s *Service) release(mailboxes versions) {
 	s.update(mailboxes, func(_ mesh.MailboxID, x *progress, version uint64) { x.released = version })
 }
 
+// postpone records that a home wants no resend yet. A mailbox that awaits its backup defers the queued mail too, so that mail
+// can still follow the resend.
+func (s *Service) postpone(mailboxes versions, what awaited) {
+	s.hasPostponed = true
+	s.update(mailboxes, func(_ mesh.MailboxID, x *progress, version uint64) {
+		x.postponedAt = time.Now()
+		if what != awaitedBackup {
+			x.released = version
+		}
+	})
+}
+
 // Ordered wraps a carrier, which delivers the queue's mail, so that mail for a failed-over mailbox
 // waits until the older messages have been resent. Otherwise a meeting's cancellation could overtake
 // its invitation.
@@ -224,7 +243,7 @@ func (s *Service) awaitedHome(leg *transport.Leg) (mesh.NodeID, <-chan struct{})
 	defer s.mu.Unlock()
 	for i := range leg.Rcpts {
 		m := leg.Rcpts[i].Mailbox
-		if x := s.mailboxes[m]; x != nil {
+		if x := s.mailboxes[m]; x != nil && time.Since(x.postponedAt) >= postponementValidity {
 			if office, version, ok := s.d.Home(m); ok && x.oldest < version && x.released < version {
 				return office, s.changed
 			}

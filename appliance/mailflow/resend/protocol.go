@@ -42,7 +42,17 @@ type response struct {
 type hosted struct {
 	Version   uint64        `json:"version"`
 	Takeovers []takeoverAge `json:"takeovers,omitempty"`
+	// Awaits, unless empty, postpones the resend, because another copy knows better what the mailbox has had and what its user deleted.
+	Awaits awaited `json:"awaits,omitempty"`
 }
+
+// awaited is a copy of a mailbox that an administrator is yet to recover or decline.
+type awaited string
+
+const (
+	awaitedBackup  awaited = "backup"
+	awaitedReplica awaited = "replica"
+)
 
 type takeoverAge struct {
 	Version uint64 `json:"version"`

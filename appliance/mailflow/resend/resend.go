@@ -1,5 +1,5 @@
 // Package resend keeps the messages that this office has relayed to other offices, and sends them again
-// after a failover if the replica lacked them.
+// if a mailbox lacks them after a failover, a restore or a rollback.
 //
 // The queue calls Service.Pin when a home confirms a delivery. The package does not use the queue for
 // resending, so a resend causes no delivery report and no tracking entry. DESIGN.md describes the
@@ -33,9 +33,11 @@ const (
 	// margin is how far before a replica's last round the resend starts.
 	margin = time.Hour
 
-	firstRetry    = 250 * time.Millisecond
-	lastRetry     = 10 * time.Minute
-	sweepInterval = time.Hour
+	firstRetry = 250 * time.Millisecond
+	lastRetry  = 10 * time.Minute
+	// postponedRetry replaces lastRetry while a home awaits a backup or a replica.
+	postponedRetry = 20 * time.Second
+	sweepInterval  = time.Hour
 )
 
 // Deps holds what a Service needs from other features.
@@ -52,6 +54,10 @@ type Deps struct {
 	// PrepareMailbox makes a mailbox ready for use at this office, completing any pending failover. It
 	// returns false if this office does not host the mailbox.
 	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
+	// AwaitsRestore reports whether a mailbox at this office defers mail until its backup is restored.
+	AwaitsRestore func(context.Context, mesh.MailboxID) bool
+	// MayHaveDiverged reports whether a mailbox at this office may have a replica that is yet to be recovered or declined.
+	MayHaveDiverged func(mesh.MailboxID) bool
 	// Delivered reports whether a message is or was in a mailbox at this office.
 	Delivered func(transport.MessageID, mesh.MailboxID) (bool, error)
 	// BeforeResend is called after a failover, before any mail is resent. The map lists, for each message,
@@ -68,7 +74,12 @@ type Service struct {
 	started  time.Time
 	wake     task.Signal
 	diskFull task.Signal
-	load     func() error // fills mailboxes from the rows, once
+	load     func() error // fills mailboxes and losses from the rows, once
+
+	// After load, only run uses these.
+	losses          losses // that have been handled
+	areLossesStored bool
+	hasPostponed    bool // a home has postponed a resend in the last attempt
 
 	mu        sync.Mutex
 	mailboxes map[mesh.MailboxID]*progress // those that have pins
@@ -96,7 +107,7 @@ func (s *Service) Part() part.Part {
 		},
 		OnPeerUp: func(mesh.NodeID) { s.wake.Notify() },
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Users|domain.Homes) != 0 {
+			if c.Parts&(domain.Users|domain.Homes|domain.Nodes|domain.Values) != 0 {
 				s.wake.Notify()
 			}
 		},
@@ -122,6 +133,9 @@ func (s *Service) run(ctx context.Context) error {
 	for {
 		var retry <-chan time.Time
 		if !s.settleAll(ctx) {
+			if s.hasPostponed {
+				delay = min(delay, postponedRetry)
+			}
 			retry = time.After(delay)
 		}
 		select {

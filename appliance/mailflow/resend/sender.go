@@ -20,6 +20,11 @@ import (
 
 // settleAll makes one attempt for each unsettled mailbox, and reports whether none is left.
 func (s *Service) settleAll(ctx context.Context) bool {
+	s.hasPostponed = false
+	lossErr := s.handleLosses(ctx)
+	if lossErr != nil && ctx.Err() == nil {
+		s.h.Log.Warn("cannot prepare relayed messages for a resend; will retry", "err", lossErr)
+	}
 	byHome := s.unsettled()
 	for _, office := range slices.Sorted(maps.Keys(byHome)) {
 		err := s.settle(ctx, office, byHome[office])
@@ -30,7 +35,7 @@ func (s *Service) settleAll(ctx context.Context) bool {
 			s.h.Log.Info("cannot resend mail to a new home; will retry", "peer", office.String(), "err", err)
 		}
 	}
-	return len(s.unsettled()) == 0
+	return lossErr == nil && len(s.unsettled()) == 0
 }
 
 // attempt is one pass over the pins for the mailboxes of one home.
@@ -57,7 +62,11 @@ func (s *Service) settle(ctx context.Context, office mesh.NodeID, mailboxes vers
 			return err
 		}
 		for _, m := range batch {
-			if h, ok := r.Hosted[m]; ok && h.Version >= mailboxes[m] { // otherwise that office has not caught up yet
+			switch h, ok := r.Hosted[m]; {
+			case !ok || h.Version < mailboxes[m]: // that office has not caught up yet
+			case h.Awaits != "":
+				s.postpone(versions{m: mailboxes[m]}, h.Awaits)
+			default:
 				a.versions[m], a.takeovers[m] = mailboxes[m], h.Takeovers
 			}
 		}
@@ -154,7 +163,7 @@ func (a *attempt) resend(ctx context.Context, offers []offer) (isFinal []bool, e
 	}
 	err = a.d.Carrier(dest).Carry(ctx, dest, src)
 	if src.resent > 0 {
-		a.h.Log.Info("resent mail after a failover", "peer", a.office.String(), "deliveries", src.resent)
+		a.h.Log.Info("resent mail that a mailbox had lost", "peer", a.office.String(), "deliveries", src.resent)
 	}
 	return src.isFinal, err
 }

@@ -54,14 +54,15 @@ type world struct {
 // view of the homes, so that it can learn of a failover late.
 type office struct {
 	*parttest.Office
-	w        *world
-	s        *Service
-	stop     func()
-	isOlder  atomic.Bool // it runs a release without this package
-	isOff    atomic.Bool // replicas are off
-	isFull   atomic.Bool // its mailboxes defer mail
-	free     atomic.Int64
-	slowness atomic.Int64 // of each reply to a delivery
+	w                          *world
+	s                          *Service
+	stop                       func()
+	isOlder                    atomic.Bool // it runs a release without this package
+	isOff                      atomic.Bool // replicas are off
+	isFull                     atomic.Bool // its mailboxes defer mail
+	free                       atomic.Int64
+	slowness                   atomic.Int64 // of each reply to a delivery
+	awaitsRestore, hasDiverged atomic.Bool
 	// failing is a mailbox whose takeover fails.
 	failing atomic.Pointer[mesh.MailboxID]
 
@@ -128,6 +129,8 @@ func (o *office) startOn(j *journal.Journal) {
 			}
 			return true, nil
 		},
+		AwaitsRestore:   func(context.Context, mesh.MailboxID) bool { return o.awaitsRestore.Load() },
+		MayHaveDiverged: func(mesh.MailboxID) bool { return o.hasDiverged.Load() },
 		Delivered: func(id transport.MessageID, m mesh.MailboxID) (bool, error) {
 			o.mu.Lock()
 			defer o.mu.Unlock()
@@ -231,7 +234,7 @@ func (o *office) deliver(leg *transport.Leg) (results []transport.Result, err er
 		switch {
 		case o.homes[r.Mailbox].office != o.ID:
 			result = transport.Result{Outcome: transport.Moved, Code: 451}
-		case o.isFull.Load():
+		case o.isFull.Load() || o.awaitsRestore.Load():
 			result = transport.Result{Outcome: transport.Deferred, Code: 452}
 		default:
 			o.ids[delivery{leg.Envelope.ID, r.Mailbox}], o.received = true, append(o.received, r.Address+" "+subject)
