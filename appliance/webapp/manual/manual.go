@@ -43,7 +43,7 @@ func contents() []section {
 		{"For users", "webmail calendar contacts mail-clients"},
 		{"Administration", "installation layouts offices users migration renames security domains mailing-lists filtering replicas backup " +
 			"recovery snapshots updates proxies monitoring troubleshooting"},
-		{"Reference", "limits commands configuration api stored"},
+		{"Reference", "limits failover commands configuration api stored"},
 		{"Evaluation and development", "demo flow performance simulator scenarios testing"},
 	}
 	unlisted, _ := fs.Glob(docs.Files, "*.md") // the pattern is valid
