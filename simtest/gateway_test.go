@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -136,9 +137,10 @@ func failOverGateway(t *testing.T, isOriginLate bool) {
 		}
 		w.HealAll()
 		time.Sleep(steady)
-		move := apitypes.MoveRequest{User: "hq@" + Domain, To: "hq"}
-		succeeds(t, api.MoveMailbox.Do(Ctx(), w.Home("hq").API(), move))
-		w.Until("the user is back", time.Minute, func() bool { return w.isHost(w.Office("hq"), "hq") })
+		for _, user := range []string{"hq", "admin"} {
+			succeeds(t, api.MoveMailbox.Do(Ctx(), w.Office("plzen").API(), apitypes.MoveRequest{User: user + "@" + Domain, To: "hq"}))
+			w.Until(user+" is back", time.Minute, func() bool { return w.isHost(w.Office("hq"), user) })
+		}
 		w.Office("praha").Start()
 		w.Until("all offices are connected", time.Minute, w.isHealthy)
 		time.Sleep(time.Second)
@@ -149,23 +151,17 @@ func failOverGateway(t *testing.T, isOriginLate bool) {
 	})
 }
 
-// The mark of a failover outlasts the gateway's return by up to a minute.
+// In this seed, hq returns from a failover and accepts praha's mail. praha loses its line while hq is still marked as lost.
 func TestGatewayThatReturnedFromAFailoverKeepsItsNewMail(t *testing.T) {
-	runMesh(t, three, func(t *testing.T, w *World) {
-		succeeds(t, api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "praha", MX: new(true)}))
-		w.TurnOnReplicas()
-		w.Cut("hq").From("plzen", "praha")
-		w.Until("hq is failed over", time.Minute, func() bool { time.Sleep(time.Second); return w.FailOver("hq") == nil })
-		w.HealAll()
-		succeeds(t, w.MoveBack("hq", time.Minute))
-		w.Until("hq is the master again", time.Minute, func() bool { return w.Office("praha").Status().Master == "hq" })
-		sent := delivery{"outcome unknown", "keep@example.net"}
-		w.submitOutside("praha", sent.to, sent.subject)
-		time.Sleep(time.Second) // the origin asks for the outcome after 2 s
-		w.Cut("praha").For(time.Minute)
-		time.Sleep(time.Minute)
-		if took := w.Outside.acceptances(sent); len(took) != 1 {
-			t.Errorf("it was sent %s", w.deliveredBy(took))
-		}
-	})
+	p := RandomPlan(41355, 0, 5*time.Minute)
+	p.Length = 112 * time.Second
+	p.Events = slices.DeleteFunc(p.Events, func(e Event) bool { return e.At > 100*time.Second })
+	// The origin asks for the outcome after 2 s, which is after the cut.
+	last := Event{At: 94500 * time.Millisecond, Do: EvMail, A: []string{"praha"}, B: []string{"keep@example.net"}, Way: "submission", N: 1}
+	p.Events = slices.Insert(p.Events, slices.IndexFunc(p.Events, func(e Event) bool { return e.At > last.At }), last)
+	r := Run(t, p, Watcher{})
+	report(t, r)
+	if r.Mail.Repeated > 0 {
+		t.Errorf("%d external messages were sent twice", r.Mail.Repeated)
+	}
 }
