@@ -161,11 +161,17 @@ func staggered(attempts context.Context, n int, dial func(attempt context.Contex
 		if err == nil {
 			return nil
 		}
-		if last == nil || !errors.Is(err, context.Canceled) {
+		if last == nil || !errors.Is(err, context.Canceled) && !isKeyRefused(last) {
 			last = err
 		}
 	}
 	return last
+}
+
+// isKeyRefused reports whether the other end has rejected this node's key, which says more than silence at another address.
+func isKeyRefused(err error) bool {
+	alert, ok := errors.AsType[*quic.TransportError](err)
+	return ok && alert.Remote && errors.Is(err, ErrNotAdmitted)
 }
 
 // errWrongNode means that the expected node is not at its address.
