@@ -179,6 +179,9 @@ func (e *edit) accept(rec log.Record, m *acceptMeta) error {
 			if rec.Compacted { // its outcome was lost with the view, so an administrator decides
 				x.State = Held
 			}
+			if len(m.Held) > 0 && slices.Contains(m.Held, rc.Key()) {
+				x.State = Held
+			}
 			if m.Quarantine != "" {
 				x.State, x.Last.Text = Quarantined, m.Quarantine
 			}

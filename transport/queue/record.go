@@ -38,7 +38,8 @@ type acceptMeta struct {
 	Once       bool           `cbor:"6,keyasint,omitempty"`
 	OfferedBy  mesh.NodeID    `cbor:"7,keyasint,omitempty"` // the origin, if this gateway sends for another node
 	Expands    []expandedRcpt `cbor:"8,keyasint,omitempty"`
-	Quarantine string         `cbor:"9,keyasint,omitempty"` // transport.Verdict.Quarantine
+	Quarantine string         `cbor:"9,keyasint,omitempty"`  // transport.Verdict.Quarantine
+	Held       []string       `cbor:"10,keyasint,omitempty"` // Message.Held; ignored before 1.4
 
 	Routes uint64 `cbor:"-"` // Queue.Routes when the message was routed
 }
