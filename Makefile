@@ -81,15 +81,16 @@ APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
 PACKAGE = ^TestPartPackageInstallsAndUpgrades$$
 MOZILLA = ^TestPart.*(Thunderbird|Firefox)
 ROUTERS = ^TestPart(OfficesBehindRouters|RelayServerForOfficesWithoutOpenPorts|OfficeWithoutUDP)$$
+TWINS = ^TestPartConsoleChoosesATwin$$
 FROZEN = ^TestPartFrozenMasterIsReplacedAndResumes$$
-HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)|$(ROUTERS)|$(FROZEN)
+HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)|$(ROUTERS)|$(FROZEN)|$(TWINS)
 PARTS = ./simtest/processes ./appliance/webapp/webmail $(call packages-with,TestPart[A-Z])
 
 parts: ## run tests with Chromium, other third-party programs and real disks (as root; installs the programs)
 	@.ci/tools parts
 	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)|$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
-heavy-parts: ## run the tests with Thunderbird, Firefox, NAT routers, a frozen disk and the package (as root; installs the programs)
+heavy-parts: ## run the tests with Thunderbird, Firefox, NAT routers, a frozen disk, a clone and the package (as root; installs the programs)
 	@.ci/tools parts
 	$(GOTEST) -p 3 -parallel 3 -run '$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 

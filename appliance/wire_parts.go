@@ -37,6 +37,7 @@ func makeParts(n *Node) (parts, error) {
 		manual.Part(n.logger("web")),
 		newSettings(n).Part(),
 		meshPart(n),
+		n.cluster.Members.TwinsPart(),
 		n.accounts.Part(),
 		n.logins.Part(),
 		n.security.credentials.Part(),

@@ -130,10 +130,15 @@ func (w *World) machineConfig(machine, name string, addr netip.Addr) *config.Con
 	return cfg
 }
 
-// Office returns an office by name.
+// Office returns an office or a clone by name.
 func (w *World) Office(name string) *Office {
 	w.tb.Helper()
 	for _, o := range w.Offices {
+		if o.Name == name {
+			return o
+		}
+	}
+	for _, o := range w.clones {
 		if o.Name == name {
 			return o
 		}

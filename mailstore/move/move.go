@@ -173,6 +173,18 @@ func (c *Conn) Write(v any) error { return errors.Join(Write(c.w, v), c.w.Flush(
 // Read reads a value.
 func (c *Conn) Read(v any) error { return Read(c.r, v) }
 
+// WriteBody sends a body whose size the other end knows.
+func (c *Conn) WriteBody(body io.Reader) error {
+	_, err := io.Copy(c.w, body)
+	return errors.Join(err, c.w.Flush())
+}
+
+// ReadBody copies what WriteBody has sent to w.
+func (c *Conn) ReadBody(w io.Writer, sizeBytes int64) error {
+	_, err := io.CopyN(w, c.r, sizeBytes)
+	return err
+}
+
 // Progress is called with the progress of a round.
 type Progress func(messages int, bytes, ofBytes int64)
 

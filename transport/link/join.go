@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -34,6 +35,7 @@ type JoinConn struct {
 	Exporter []byte         // 32 bytes, equal at both ends and unique to this session (RFC 8446 section 7.5)
 	isDialer bool
 	lifetime time.Duration
+	isKept   atomic.Bool // see KeepOpen
 	closed   chan struct{}
 	once     sync.Once
 }
@@ -49,20 +51,28 @@ func (j *JoinConn) Close() error {
 	return nil
 }
 
+// KeepOpen exempts the connection from Config.JoinLifetime, for a caller that has authorized the other side.
+func (j *JoinConn) KeepOpen() { j.isKept.Store(true) }
+
 // supervise closes the connection when the join ends or exceeds its lifetime.
 func (j *JoinConn) supervise(ctx context.Context) {
 	defer j.conn.CloseWithError(codeBye, "")
 	defer j.Close()
 	lifetime := time.NewTimer(j.lifetime)
 	defer lifetime.Stop()
-	select {
-	case <-lifetime.C:
-		return
-	case <-j.conn.Context().Done():
-		return
-	case <-ctx.Done():
-		return
-	case <-j.closed:
+	for isOpen := true; isOpen; {
+		select {
+		case <-lifetime.C:
+			if !j.isKept.Load() {
+				return
+			}
+		case <-j.conn.Context().Done():
+			return
+		case <-ctx.Done():
+			return
+		case <-j.closed:
+			isOpen = false
+		}
 	}
 	if j.isDialer {
 		return

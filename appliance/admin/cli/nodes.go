@@ -106,6 +106,7 @@ unreachable, even if they are running.`,
 		`  posthouse office list
   posthouse office list --json`),
 		show, a.setNode(), a.leave(), a.failover(), a.revoke(), a.acceptRisk(), a.stolen(), a.acknowledge(), pending, approve,
+		a.chooseTwin(), a.declineTwin(),
 		withHelp(a.one("reject ID|NAME|CODE", "Reject a join request", "Rejected the join request from %s.\n", api.RejectJoin.Do),
 			`Rejects a join request. The office can send a new request after an hour, or join with a
 token.`,

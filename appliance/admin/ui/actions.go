@@ -200,6 +200,7 @@ func (s *Server) acts() map[string]action {
 		"old-mail-accept": s.acceptCutoverItem,
 		"office-new":      s.changeNewPeople, "office-set": s.changeOffice, "office-name": s.nameOffice,
 		"office-stolen": s.sayStolen, "stolen-letters": s.stolenLetters, "office-replace": s.replaceOffice,
+		"twin-choose": s.chooseTwin, "twin-decline": simple(s, "/system", api.DeclineTwin),
 		"node-drain": s.drainOffice, "node-resume": s.resumeOffice, "recover": s.recoverOffice,
 		"node-lead":   simple(s, "/system", api.TransferMaster),
 		"acknowledge": s.acknowledgeAlert,

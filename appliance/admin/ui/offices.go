@@ -171,6 +171,15 @@ func (s *Server) changeOffice(ctx context.Context, r *http.Request) (done, error
 	return d, api.ChangeNode.Do(ctx, s.node, c)
 }
 
+// chooseTwin chooses one of two machines that run as an office.
+func (s *Server) chooseTwin(ctx context.Context, r *http.Request) (done, error) {
+	choice := apitypes.TwinChoice{Office: r.PostFormValue("name"), Address: r.PostFormValue("address")}
+	if err := api.ChooseTwin.Do(ctx, s.node, choice); err != nil {
+		return done{Back: "/system"}, err // the office has no page until its machine has rejoined
+	}
+	return done{Back: officePath(choice.Office)}, nil
+}
+
 // stolenPage shows the remaining steps after a theft.
 func (s *Server) stolenPage(ctx context.Context, x *frame, r *http.Request) error {
 	name := r.FormValue("name")

@@ -43,20 +43,23 @@ func (f *Failure) Unwrap() error { return f.Cause }
 // CodeKeyTaken is the Failure code for a key that belongs to a member with another name.
 const CodeKeyTaken = "join.key-taken"
 
+// CodeNameTaken is the Failure code for a name or host name that a member has.
+const CodeNameTaken = "join.name-taken"
+
 // failures maps the codes that a Server returns to the next step, and to whether a retry is pointless.
 var failures = map[string]struct {
 	next  string
 	final bool
 }{
-	"join.token":      {"Ask an administrator to create a new token: posthouse token add.", true},
-	"join.clock":      {"Synchronize this server's clock with a time server.", false},
-	"join.version":    {"Install the same version of Posthouse as the other offices.", true},
-	"join.pending":    {"An administrator must verify the code and then run at the other office: posthouse office approve NAME.", false},
-	"join.no-master":  {"No action is needed. This office keeps retrying automatically.", false},
-	"join.name-taken": {"Choose a different name in the configuration, or first revoke access for the existing office with that name.", true},
-	"join.refused":    {"Ask the company administrator for the reason, or for a join token.", true},
-	"join.password":   {"Check the administrator name and password.", true},
-	"join.not-here":   {"Run the join command again with one of those host names.", true},
+	"join.token":     {"Ask an administrator to create a new token: posthouse token add.", true},
+	"join.clock":     {"Synchronize this server's clock with a time server.", false},
+	"join.version":   {"Install the same version of Posthouse as the other offices.", true},
+	"join.pending":   {"An administrator must verify the code and then run at the other office: posthouse office approve NAME.", false},
+	"join.no-master": {"No action is needed. This office keeps retrying automatically.", false},
+	CodeNameTaken:    {"Choose a different name in the configuration, or first revoke access for the existing office with that name.", true},
+	"join.refused":   {"Ask the company administrator for the reason, or for a join token.", true},
+	"join.password":  {"Check the administrator name and password.", true},
+	"join.not-here":  {"Run the join command again with one of those host names.", true},
 }
 
 // Intent holds the join parameters that the joining node's administrator entered.
@@ -82,6 +85,8 @@ type Session struct {
 	Conn io.ReadWriteCloser
 	// SetDeadline sets the read and write deadline of Conn.
 	SetDeadline func(time.Time) error
+	// KeepOpen lifts the limit on the session's duration.
+	KeepOpen func()
 	// PeerKey is the hash of the other side's public key.
 	PeerKey mesh.KeyHash
 	// Exporter is 32 bytes of keying material exported from the TLS session. Token and password

@@ -67,6 +67,8 @@ type Server struct {
 	// encoded answer or a refusal. If Merge is nil, such nodes are told that this server is too
 	// old.
 	Merge func(ctx context.Context, caller Caller, message []byte) (answer []byte, refusal *Verdict)
+	// Twin answers a machine whose key is refused. If takeMail is not nil, it is called with the rest of the session.
+	Twin func(ctx context.Context, key mesh.KeyHash, q *Request) (answer TwinAnswer, takeMail func(*Session) error, err error)
 }
 
 // Serve handles one join attempt and closes the session.
@@ -76,6 +78,9 @@ func (d *Server) Serve(ctx context.Context, s *Session, from netip.AddrPort) err
 	var q Request
 	if err := readFrame(s.Conn, &q); err != nil {
 		return err
+	}
+	if q.Version == twinVersion && d.Twin != nil {
+		return d.serveTwin(ctx, s, &q)
 	}
 	a := d.decide(ctx, s, &q, from)
 	a.Version, a.Name, a.SoftwareVersion, a.Clock = ProtocolVersion, d.Name, d.SoftwareVersion, d.Now()

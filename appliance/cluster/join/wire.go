@@ -60,6 +60,8 @@ type Request struct {
 	// DisplayName is the office name that users see, if one was entered. Servers running the first
 	// release ignore it.
 	DisplayName string `cbor:"14,keyasint,omitempty"`
+	// HasHandedOver is true if a twin that was not chosen has handed over all of its mail.
+	HasHandedOver bool `cbor:"15,keyasint,omitempty"`
 }
 
 // Response is a Server's reply to a Request or to a password proof.
@@ -93,6 +95,8 @@ type Response struct {
 	// Merge is the encoded answer to a node's request to join with its own users. Package merge
 	// defines the format.
 	Merge []byte `cbor:"14,keyasint,omitempty"`
+	// Twin is the reply to Joiner.AskAboutTwin.
+	Twin *TwinAnswer `cbor:"15,keyasint,omitempty"`
 }
 
 // Peer is an office in the mesh that the node has joined.

@@ -36,7 +36,7 @@ func (ms *Members) acceptJoins(ctx context.Context) error {
 			return nil // the link or the node is stopping
 		}
 		g.Go("joining", func(ctx context.Context) error {
-			s := &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}
+			s := &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter, KeepOpen: c.KeepOpen}
 			if err := panics.Catch(cl.logger("join"), "join request", func() error { return server.Serve(ctx, s, c.Addr) }); err != nil {
 				cl.logger("join").Info("a node did not complete its join", "from", c.Addr.String(), "err", err)
 			}
@@ -90,7 +90,7 @@ func (ms *Members) newJoinServer() *join.Server {
 			return v
 		},
 		FillResponse: ms.fillResponse,
-		Company:      cl.identifyCompany, Merge: cl.d.Merges.HandleOffer,
+		Company:      cl.identifyCompany, Merge: cl.d.Merges.HandleOffer, Twin: ms.answerTwin,
 	}
 }
 
@@ -172,7 +172,7 @@ func verdict(r domain.Result, err error) join.Verdict {
 	case domain.TokenUnknown, domain.TokenExpired, domain.TokenUsed, domain.TokenRevoked, domain.TokenName:
 		v.Code = "join.token"
 	case domain.NameTaken:
-		v.Code = "join.name-taken"
+		v.Code = join.CodeNameTaken
 	}
 	return v
 }

@@ -8,6 +8,7 @@ package membership
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -101,6 +102,8 @@ type Deps struct {
 		CheckPromotion() error
 		IsRestoredOffice() bool
 		MarkReadmitted() error
+		HandOverAsTwin(ctx context.Context, open func() (io.ReadWriteCloser, error)) error
+		ServeTwin(ctx context.Context, office mesh.NodeID, twin io.ReadWriteCloser) error
 	}
 	Reachability interface {
 		BestJoinAddress(others []*domain.Node) string

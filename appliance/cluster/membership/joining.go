@@ -33,6 +33,10 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	if in.Target == "" {
 		return ErrNoJoinTarget
 	}
+	if ms.unchosen.Load() != nil { // its ID is taken, and only its present key can hand over its mail
+		c := ms.RejectedCondition()
+		return apitypes.Errorf(apitypes.Conflict, "twins.unchosen", "%v", c.TextPhrase()).WithNext("%v", c.NextPhrase())
+	}
 	if phase == mesh.Serving && !revoked && cl.Record.Get().Member && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
 		return ms.refreshMembers(ctx, in)
 	}
@@ -51,29 +55,44 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	if err := cl.saveIdentity(); err != nil {
 		return err
 	}
-	kept := in
-	kept.Password = ""
-	if in.Admin != "" {
-		kept = join.Intent{} // the password is not stored, so this join cannot resume after a restart
+	if revoked {
+		return ms.rejoin(in)
 	}
 	ms.ClearProgress()
-	if err := cl.Record.Update(func(rec *record.Record) {
-		rec.Intent = kept
-		if revoked {
-			rec.Member, rec.Rejoining, rec.Peers = false, true, nil
-		}
-	}); err != nil {
+	if err := cl.Record.Update(func(rec *record.Record) { rec.Intent = storable(in) }); err != nil {
 		return err
-	}
-	if revoked {
-		ms.ReportProgress("this office was revoked; it restarts with a new key and keeps its mail")
-		cl.Peers.SetPhase(mesh.Joining)
-		cl.d.Restart(in)
-		return nil
 	}
 	cl.Peers.SetPhase(mesh.Joining)
 	ms.StartJoin(in)
 	return nil
+}
+
+// rejoin restarts a revoked node, which then joins with a new key.
+func (ms *Members) rejoin(in join.Intent) error {
+	cl := ms.cl
+	ms.ClearProgress()
+	err := cl.Record.Update(func(rec *record.Record) {
+		rec.Intent = storable(in)
+		rec.Member, rec.Rejoining, rec.Peers = false, true, nil
+		rec.TwinTokens = nil
+		rec.HasHandedOver = false
+	})
+	if err != nil {
+		return err
+	}
+	ms.ReportProgress("this office was revoked; it restarts with a new key and keeps its mail")
+	cl.Peers.SetPhase(mesh.Joining)
+	cl.d.Restart(in)
+	return nil
+}
+
+// storable returns what node.json holds of an intent. A password is not stored, so such a join cannot resume after a restart.
+func storable(in join.Intent) join.Intent {
+	if in.Admin != "" {
+		return join.Intent{}
+	}
+	in.Password = ""
+	return in
 }
 
 // The errors for an incomplete join request.
@@ -173,6 +192,10 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 		if f.Code == join.CodeKeyTaken && ms.replaceTakenKey(in) {
 			return
 		}
+		if f.Code == join.CodeNameTaken && cl.Record.Get().Domain != "" && !cl.d.IsArriving() { // that office may be its replacement
+			f.NextStep = "If that office has replaced this machine, leave it running. " +
+				"Set another name and host name in the configuration here, and restart Posthouse. This machine then hands over its mail."
+		}
 		cl.Alerts.Set(alerts.Criticalf(f.Code, "join", "This office has not joined yet: %s", f.Text).WithNext("%s", f.NextStep))
 		ms.ReportProgress(f.Error())
 		ms.clearJoinAlerts(f.Code)
@@ -251,7 +274,7 @@ func (ms *Members) dialJoin(ctx context.Context, addr string, https join.HTTPS, 
 	if err != nil {
 		return nil, err
 	}
-	return &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}, nil
+	return &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter, KeepOpen: c.KeepOpen}, nil
 }
 
 // CancelJoin stops the attempts to join and discards the stored intent.

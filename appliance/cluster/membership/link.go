@@ -43,7 +43,8 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 				LogEnd: f.LogEnd, Mark: f.Mark}, f.Lacks)
 		},
 		HasMark: cl.Recovery.Trail.Contains, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.IsCandidate,
-		Unknown: cl.Members.keyRefused,
+		TwinMessage: cl.Members.storeTwinToken,
+		Unknown:     cl.Members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {
 			cl.tryUpdateRecord(func(r *record.Record) {
 				next := map[mesh.NodeID]netip.AddrPort{}

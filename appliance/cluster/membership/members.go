@@ -24,6 +24,7 @@ type Members struct {
 	Resumed     join.Intent                 // the join that was in progress before an in-process restart
 	fetched     atomic.Pointer[[]join.Peer] // see fetchedMembers
 	lastRefusal atomic.Pointer[refusal]
+	unchosen    atomic.Pointer[unchosen] // nil unless another machine was chosen for this office
 	codes       join.CodeCache
 
 	mu        sync.Mutex // guards what follows

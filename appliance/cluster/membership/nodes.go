@@ -6,6 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
@@ -133,6 +134,9 @@ func (ms *Members) RevokeNode(ctx context.Context, name string) error {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.self",
 			"%s is the master. Transfer the master role first (posthouse mesh transfer), then revoke this office's access from another office.",
 			name)
+	}
+	if err := ms.cancelChoice(ctx, twins.Setting(x.ID).Get(cl.state)); err != nil {
+		return err
 	}
 	if err := ms.withdraw(ctx, x); err != nil {
 		return err

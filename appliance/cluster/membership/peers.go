@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
+	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -332,6 +333,9 @@ func (ps *Peers) IsRejected() bool {
 	if cl.Lifecycle.CheckReady() != nil || cl.Link.Connected() { // the fast path, because this runs for each message
 		return false
 	}
+	if cl.Members.unchosen.Load() != nil { // it may have the only vote in its own domain state
+		return true
+	}
 	if e := cl.Elections.Election(); e != nil && e.State().Master == cl.id() {
 		return false
 	}
@@ -364,7 +368,7 @@ const gatewayLostAfter = 4 * time.Hour
 // another one is reachable.
 func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
 	if x, ok := ps.cl.state.Node(id); ok && !x.Member() {
-		return true
+		return !twins.IsRejoining(ps.cl.state, x, ps.cl.Now())
 	}
 	away, other := false, false
 	for _, m := range ps.View.Load().Members {

@@ -63,6 +63,10 @@ func (ms *Members) PendingNodes(context.Context) ([]apitypes.PendingJoin, error)
 		if old, ok := ms.cl.state.NodeByName(p.Name); ok {
 			x.NameConflict = fmt.Sprintf("An office named %s already exists. If the new office replaces it, revoke the existing one first.",
 				old.Name)
+			if former, ok := ms.cl.state.Node(p.Node); ok && !former.Member() {
+				x.NameConflict = fmt.Sprintf("The office %s has replaced this machine. To hand over its mail, it must join under another name.",
+					old.Name)
+			}
 		}
 		out = append(out, x)
 	}

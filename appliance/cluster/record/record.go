@@ -39,6 +39,10 @@ type Record struct {
 	// Rejoining is set when a revoked node joins again. At its next start, the node creates a new
 	// key and discards its copy of the replicated company configuration.
 	Rejoining bool `json:"rejoins,omitempty"`
+	// TwinTokens holds the latest join tokens of administrators who chose this machine instead of its twin.
+	TwinTokens []string `json:"twin_tokens,omitempty"`
+	// HasHandedOver is set at a machine that was not chosen, once its mail has been recovered.
+	HasHandedOver bool `json:"handed_over,omitempty"`
 	// Peers is the member list received when joining. It is used until the company configuration
 	// has been replicated to this node.
 	Peers []join.Peer `json:"peers,omitempty"`

@@ -31,6 +31,11 @@ var (
 	// ReportStolen revokes the access of an office whose machine was stolen and starts the recovery
 	// steps that can be automated. The request is the office name.
 	ReportStolen = newOp[string, apitypes.TheftReport]("mesh/stolen", companyAdmin, destructive)
+	// ChooseTwin chooses one of two machines that run as the same office, and returns when that machine has joined with
+	// a new key. The other one is locked out and keeps its mail for Recover. Repeat the request if it is interrupted.
+	ChooseTwin = newOp[apitypes.TwinChoice, apitypes.ChosenTwin]("mesh/choose", companyAdmin, destructive)
+	// DeclineTwin gives up the mail on the machine that ChooseTwin has locked out. The request is the office name.
+	DeclineTwin = newOp[string, None]("mesh/decline-twin", companyAdmin, destructive)
 	// TransferMaster transfers the master role to another office that is eligible for it. The
 	// request is the name of that office.
 	TransferMaster = newOp[string, None]("mesh/transfer", companyAdmin, harmless)

@@ -198,6 +198,10 @@ type Member struct {
 	// ClientName is the host name that the office's users enter in mail clients. If it is empty,
 	// they use the host name that all offices share.
 	ClientName string `json:"client_name,omitempty"`
+	// Twins lists the addresses of the machines that run as this office, if the responding office sees more than one.
+	Twins []string `json:"twins,omitempty"`
+	// UnrecoveredTwins lists the addresses of the machines that were not chosen, until their mail is recovered or declined.
+	UnrecoveredTwins []string `json:"unrecovered_twins,omitempty"`
 	// Reachability is the result of a test, run by another office, of whether this office can be
 	// reached from the Internet. It is omitted if no test has run.
 	Reachability *Reachability `json:"reach,omitempty"`

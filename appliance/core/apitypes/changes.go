@@ -47,6 +47,7 @@ var SettingLabels = []ChangeLabel{
 	{"admin.factors.", "", nil},
 	{"alerts.webhook", "alert webhook", nil},
 	{"api-tokens.", "", nil}, // each change has its own entry
+	{"twins.", "", nil},      // a choice has its own entry
 	{"two-factor.key", "", nil},
 	{"two-factor", "two-factor policy", map[string]string{"none": "Turned off two-factor authentication",
 		"optional": "Two-factor authentication is now optional", "required": "Two-factor authentication is now required everywhere",

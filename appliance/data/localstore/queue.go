@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
@@ -33,7 +34,10 @@ func (s *Store) NewQueue(d queue.Deps) *queue.Queue {
 	h, state := s.h, s.h.Company.State()
 	d.Self, d.Zone, d.Rand, d.Clock = h.Offices.Self(), h.Company.TimeZone, h.Env.Random, queueClock{h.Env.Now, h.Lifecycle.Began}
 	d.Host = func() string { return h.Config.Host }
-	d.Member = func(id mesh.NodeID) bool { x, ok := state.Node(id); return ok && x.Member() }
+	d.Member = func(id mesh.NodeID) bool {
+		x, ok := state.Node(id)
+		return ok && (x.Member() || twins.IsRejoining(state, x, h.Now()))
+	}
 	d.Translate = func(reader, text string) string {
 		if u, ok := state.Login(reader); ok {
 			return h.Notify.Language(u.Mailbox).Translate(text)

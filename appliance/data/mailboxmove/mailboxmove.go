@@ -122,6 +122,8 @@ type Mover struct {
 	// hasNoOld means that returnOld has last found none, so that deleting a user changes nothing for it.
 	hasNoOld atomic.Bool
 
+	sentAsTwin sync.Map // the mailboxes that HandOverAsTwin has finished
+
 	coming  iolock.Mutex // held while a copy becomes the mailbox, or is removed
 	merging iolock.Mutex // held while an old mailbox is received
 

@@ -27,6 +27,9 @@ const (
 	// Older versions reject the following requests.
 	askHas      = "has"      // is the mailbox stored at its home office?
 	askHandOver = "handover" // send the mailboxes of all deleted users to the requesting node
+	// A candidate passes these on for the machine that was not chosen for the office in Home.
+	askTwinMailbox = "twin-mailbox"
+	askTwinQueue   = "twin-queue"
 )
 
 type moveQuestion struct {
@@ -116,6 +119,9 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 	}
 	if err := v.Lifecycle.CheckStarted(); err != nil {
 		return errors.Join(err, c.Write(&moveReply{Error: "the office is starting"}))
+	}
+	if (q.Kind == askTwinMailbox || q.Kind == askTwinQueue) && v.Offices.IsCandidate(s.Peer()) {
+		return v.takeFromTwin(ctx, c, q)
 	}
 	u, ok := v.Company.State().UserByMailbox(q.Mailbox)
 	if !ok {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
@@ -34,6 +35,7 @@ type plan struct {
 	deleted   []string       // the deleted users of a running office whose replicas may have newer mail
 	diverged  []string       // the mailboxes of an office that is back whose replicas may have newer mail
 	newer     time.Time      // of the backup that is newer than the disk of an office that is back; zero if there is none
+	twin      string         // the address of the machine that was not chosen for the office, if it has mail to recover
 	backups   map[mesh.NodeID]time.Time
 	work      []func(context.Context) error // in the order of Steps
 
@@ -105,6 +107,10 @@ func (p *plan) findMachines(ctx context.Context) error {
 		}
 		p.newer, _ = p.NewerBackup(ctx, member.ID) // an office that has only just failed still counts as running
 		p.IsBack = len(p.diverged) > 0 || !p.newer.IsZero() || p.hasUsersAway(member, member.ID)
+		if c, ok := twins.Unrecovered(state, member); ok {
+			p.twin = apitypes.FormatList(c.Others)
+			p.IsBack = true
+		}
 		if p.IsBack || err != nil {
 			p.successor, p.machines, p.request.Cause = member.Name, nil, apitypes.LineCut
 			return err
@@ -161,7 +167,7 @@ func (p *plan) findHosts() (err error) {
 			return err
 		}
 	}
-	if !p.newer.IsZero() { // no mailbox needs a host, and there may be no other office
+	if !p.newer.IsZero() || p.twin != "" { // no mailbox needs a host, and there may be no other office
 		return nil
 	}
 	if r.To == "" && state.IsRelay(p.Offices.Self()) {
@@ -418,6 +424,10 @@ func (p *plan) addSteps(ctx context.Context) error {
 		add(phrase.New("Restore the backup of %s (backup time: %s), which is newer than the office's disk.", name, at), p.restoreNewer)
 		p.warn(phrase.New("The restore only adds what is missing, so mail that has arrived since is kept. " +
 			"It does not repeat deletions or changes to existing items."))
+	}
+	if p.twin != "" {
+		add(phrase.New("Add the mail that exists only on the machine at %s, which was not chosen.", p.twin), p.recoverTwin)
+		p.warn(phrase.New("Rules, forwarding and deletions on that machine are not taken over. External mail from its queue is put on hold."))
 	}
 	p.addWarnings(len(replicated) > 0)
 	return nil

@@ -99,6 +99,7 @@ func (p *plan) adviseOnDNS() {
 	successor, hasSuccessor := p.joinedSuccessor()
 	switch away := p.awayFrom(p.lost.ID); {
 	case len(p.diverged) > 0, !p.newer.IsZero() && len(p.Steps) == 1: // its users have kept their server
+	case p.twin != "" && len(p.Steps) == 1:
 	case p.IsBack:
 		p.advise(phrase.New("Undo the changes that you made to the DNS and to mail clients while %s was cut off.", p.Office).String())
 	case hasSuccessor:

@@ -74,6 +74,14 @@ const (
 	OfficeRevoked = "node.revoked"
 )
 
+// After a choice between two machines with one key. Package cluster/membership raises these alerts.
+const (
+	// TwinNotChosen reports that another machine continues this office.
+	TwinNotChosen = "node.not-chosen"
+	// TwinMail reports that the machine that was not chosen for the office in the subject may have mail to recover.
+	TwinMail = "node.twin-mail"
+)
+
 // Requests from servers that want to join this company. Package appliance raises JoinRequested, and
 // cluster/merge raises the others. In a merge, the joining server brings its existing users.
 const (

@@ -39,7 +39,7 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 		return out
 	}
 	if m.IsRejected {
-		c := RevokedCondition
+		c := m.RejectedCondition
 		c.Since = s.AsOf
 		add(c)
 		return out // it explains why the other offices are unreachable

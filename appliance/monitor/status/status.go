@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/membership"
+	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -36,6 +37,8 @@ type meshSnapshot struct {
 	// IsRejected is true if the mesh appears to have excluded this office. That means that no office is
 	// connected to it, and that an office that can become the master has rejected it as a nonmember.
 	IsRejected bool
+	// RejectedCondition is the alert to show in that case.
+	RejectedCondition alerts.Condition
 	// Election is the state of the master election, or nil while this office does not take part in
 	// it.
 	Election *election.State
@@ -204,7 +207,11 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		if d, ok := state.Node(m.ID); ok {
 			x.Priority, x.Candidate, x.MX, x.ClientName = d.Priority, d.Candidate(), d.MX, d.ClientName
 			x.Relay = state.IsRelay(d.ID)
+			if c, ok := twins.Unrecovered(state, d); ok {
+				x.UnrecoveredTwins = c.Others
+			}
 		}
+		x.Twins = paths[m.ID].Twins
 		if port := o.d.Cluster.Peers.MeshPort(m.ID); port != join.DefaultPort {
 			x.MeshPort = port
 		}
@@ -251,6 +258,7 @@ func (o *Monitor) refreshMesh(now time.Time) meshSnapshot {
 	m := meshSnapshot{Links: c.Link.Peers(), IsRejected: c.Peers.IsRejected(), ReachableCandidate: c.Elections.ReachableCandidate(),
 		IsUnreadable: c.Elections.DataError() != nil}
 	m.HubCondition, m.Spokes = o.d.Reachability.Hub(now)
+	m.RejectedCondition = c.Members.RejectedCondition()
 	m.OutdatedCondition, _ = c.Members.Behind(now)
 	if e := c.Elections.Election(); e != nil {
 		es := e.State()
