@@ -154,7 +154,7 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 
 func newBackups(n *Node) *backup.Backups {
 	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
-		Archives: n.archives, Record: n.record})
+		Archives: n.archives, Record: n.record, CheckSingle: n.cluster.CheckSingle})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {

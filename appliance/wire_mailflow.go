@@ -178,6 +178,9 @@ func newRouter(n *Node) *routing.Router {
 			if maintenance.IsOn(n.state, n.record.NodeID) {
 				return maintenance.ErrNotAccepting
 			}
+			if n.cluster.CheckSingle() != nil { // this machine may be the one that is deleted
+				return transport.Faultf(451, "4.3.2", "Two machines are running as this server, try another MX or try again later")
+			}
 			return nil
 		},
 		Verify: verifier.Verify, CheckDisk: n.diskWatch.Err,

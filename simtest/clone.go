@@ -151,6 +151,7 @@ func (x *player) runClone(o *Office, hasMemory bool, d time.Duration) {
 		w.note("%s is not cloned: it was never connected to all other offices", o.Name)
 		return
 	}
+	x.allowLateMail(o, d+3*time.Minute) // twins defer mail from the Internet
 	witness := others[0].process()
 	clone := w.clone(o.Name, hasMemory)
 	discard := sync.OnceFunc(func() { w.Discard(clone) })

@@ -62,6 +62,9 @@ func TestCloneBesideItsOriginalGetsNoMail(t *testing.T) {
 			if other.sees(o.Name).QueuedRecipients == 0 {
 				t.Error("no mail is queued while two machines answer")
 			}
+			if err := w.Submit(o.Name, "somebody@example.net", o.Name+"@"+Domain, "direct"); !strings.Contains(fmt.Sprint(err), "451") {
+				t.Errorf("mail from the Internet to a twin: %v", err)
+			}
 			w.Discard(clone)
 			w.Until("the original has all mail", time.Minute, func() bool { return w.got(o.Name, subject, 12) })
 			w.works("after " + subject)
@@ -94,17 +97,19 @@ func TestCloneContinuesAsAForkWhenItsOriginalIsGone(t *testing.T) {
 	})
 }
 
-// Both machines have the same queue.
-func TestCloneDoesNotSendExternalMailAgain(t *testing.T) {
+// Both machines have the same queue and the same backup.
+func TestCloneSendsNoExternalMailAndNoBackup(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		to := "keep@" + outsideDomain
+		backups := newBackupStory(t, w)
 		w.Outside.Shut()
 		w.Send(1).By("hq").To(to)
 		clone := w.Clone("hq")
 		w.Outside.Open()
-		time.Sleep(10 * time.Minute)
+		time.Sleep(5 * time.Minute)
+		backups.wantBackup(clone, "Two machines")
 		w.Discard(clone)
-		w.Until("it is sent", 20*time.Minute, func() bool { return len(w.Outside.acceptances(delivery{"c1-0", to})) > 0 })
+		w.Until("it is sent", 90*time.Second, func() bool { return len(w.Outside.acceptances(delivery{"c1-0", to})) > 0 })
 		time.Sleep(time.Minute)
 		if took := w.Outside.acceptances(delivery{"c1-0", to}); len(took) != 1 || took[0].from == clone.Addr {
 			t.Errorf("the external server accepted %+v", took)

@@ -122,6 +122,10 @@ func (b *Backups) checkNewer(ctx context.Context) (time.Duration, error) {
 
 // claimDestination must be called before a backup with the given time writes to a destination.
 func (b *Backups) claimDestination(ctx context.Context, at time.Time, dial Dial) error {
+	if b.isTwin() {
+		return apitypes.Errorf(apitypes.Conflict, "backup.twins", "Two machines are running as %s.", b.Offices.Name()).
+			WithNext("Switch off the copy. The other machine then continues by itself within a minute.")
+	}
 	err := b.findNewer(ctx, dial)
 	if err := cmp.Or(b.checkNotHeld(), err); err != nil {
 		return err
@@ -129,6 +133,9 @@ func (b *Backups) claimDestination(ctx context.Context, at time.Time, dial Dial)
 	b.isKnownAssumed.Store(false)
 	return b.markKnown(at)
 }
+
+// isTwin reports whether this machine must not write backups. A folder or a bucket cannot refuse twins, as an office does.
+func (b *Backups) isTwin() bool { return b.CheckSingle != nil && b.CheckSingle() != nil }
 
 // checkNotHeld returns an error while there is a newer backup.
 func (b *Backups) checkNotHeld() error {

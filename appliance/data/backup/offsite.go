@@ -216,6 +216,8 @@ func (b *Backups) updateBucket(ctx context.Context) (time.Duration, error) {
 		return task.UntilWoken, nil
 	} else if wait > 0 {
 		return wait, nil
+	} else if b.isTwin() {
+		return time.Minute, nil
 	}
 	b.editOffsite(func(s *offsiteState) { s.running, s.due = true, time.Now().Add(interval) })
 	b.recordTakeover(ctx)
