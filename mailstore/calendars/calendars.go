@@ -147,7 +147,7 @@ type Deps struct {
 	Send func(context.Context, Mail) error
 	// Changed, if not nil, is called when a user's free/busy information may have changed. It must not block.
 	Changed func(mesh.MailboxID)
-	// ComparisonDue, if not nil, is called by RequestComparison. It must not block.
+	// ComparisonDue, if not nil, is called when a comparison may have become due. It must not block.
 	ComparisonDue func()
 	// SharesRestored, if not nil, is called after RestoreSettings, so that ShowMembers is called again.
 	SharesRestored func()
@@ -574,12 +574,14 @@ func (s *Store) ShowMembers(ctx context.Context, m mesh.MailboxID, id string, me
 const maxBatchChanges = 5000
 
 // Drop removes a collection and its objects. Attendees and organizers are not notified, because deleting a calendar does not
-// decline its meetings. A large collection takes several transactions, so part of it may remain after an error.
+// decline its meetings. A comparison then releases their rooms.
+// A large collection takes several transactions, so part of it may remain after an error.
 func (s *Store) Drop(ctx context.Context, m mesh.MailboxID, id string) error {
 	if id == DefaultCalendar || id == InboxID {
 		return ErrDefault
 	}
 	defer s.d.Changed(m)
+	defer s.d.ComparisonDue()
 	for left := true; left; {
 		if err := s.update(ctx, m, func(t *rows.Tx) (err error) {
 			t.Removal()
@@ -599,23 +601,29 @@ func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, er
 		return false, err
 	}
 	c.Rev++
-	n := 0
+	n, namesRoom := 0, false
 	err = scan(t, in(m).object(id, ""), func(name string, o Object) bool {
 		if n++; n > maxBatchChanges {
 			left = true
 			return false
 		}
 		t.Delete(in(m).object(id, name))
-		if c.Kind == Calendar && c.Feed == nil {
+		at, _, _ := get[place](t, in(m).uid("u", o.UID))
+		isMoved := at.Collection != "" && at.Collection != id // a client has written it to another calendar
+		if c.Kind == Calendar && c.Feed == nil && !isMoved {
 			t.Delete(in(m).uid("u", o.UID))
 			t.Delete(in(m).uid("b", o.UID))
 			t.Delete(in(m).uid("w", o.UID))
 			t.Delete(in(m).uid("r", o.UID))
 			t.Delete(in(m).uid("t", o.UID))
+			namesRoom = namesRoom || slices.ContainsFunc(ical.ParticipantAddresses(o.Data), s.d.IsResource)
 		}
 		put(t, in(m).gone(id, name), c.Rev)
 		return true
 	})
+	if err == nil && namesRoom {
+		err = changeHistoryIn(t, m, func(h *History) { h.Requests++ })
+	}
 	if err != nil {
 		return false, err
 	}

@@ -53,14 +53,16 @@ func (s *Store) FinishComparison(ctx context.Context, m mesh.MailboxID, began Hi
 }
 
 func (s *Store) changeHistory(ctx context.Context, m mesh.MailboxID, change func(*History)) error {
-	return s.update(ctx, m, func(t *rows.Tx) error {
-		row, err := t.Get(in(m).compared())
-		h := decodeOrZero[History](row)
-		change(&h)
-		t.Removal()
-		put(t, in(m).compared(), h)
-		return err
-	})
+	return s.update(ctx, m, func(t *rows.Tx) error { return changeHistoryIn(t, m, change) })
+}
+
+func changeHistoryIn(t *rows.Tx, m mesh.MailboxID, change func(*History)) error {
+	row, err := t.Get(in(m).compared())
+	h := decodeOrZero[History](row)
+	change(&h)
+	t.Removal()
+	put(t, in(m).compared(), h)
+	return err
 }
 
 // HeldBooking describes a room's booking to the office of the calendar that has the meeting.
