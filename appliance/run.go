@@ -107,6 +107,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return ignoreCanceled(n.arriveInCompany(ctx))
 	}
 	n.cluster.Recovery.WaitChecked(ctx)
+	n.cluster.Recovery.SkipNumbersIfUnconfirmed(ctx)
 	if err := n.cluster.Recovery.ResumeAfterRestore(ctx); err != nil {
 		return ignoreCanceled(fmt.Errorf("resume after restoring from a backup: %w", err))
 	}

@@ -206,6 +206,7 @@ func newStatus(n *Node) *status.Monitor {
 			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
 		AcknowledgeRestore: n.mailboxes.Moves.AcknowledgeRestore,
+		AcknowledgeRevert:  n.mailboxes.Moves.AcknowledgeRevert,
 		AcknowledgeDamagedMail: func(ctx context.Context, name, subject string) error {
 			if n.mailboxes.Moves.AcknowledgeLoss(subject) {
 				return nil

@@ -56,6 +56,7 @@ func meshPart(n *Node) Part {
 		LocalAddress:       func(listen string) (netip.Addr, error) { return dnscheck.LocalAddress(n.env, listen) },
 		IsInternetDown:     n.sending.Line.IsDown,
 		Disk:               n.diskWatch,
+		SkipLostNumbers:    n.mailboxes.Repairs.SkipLostNumbers,
 		ProtectBackup:      n.backups.NoteRollback,
 		HoldOutbound:       n.queueAdmin.HoldOutbound, DescribeChange: tracking.DescribeChange, RevokedCondition: status.RevokedCondition,
 		Calls: map[string]membership.CallHandler{

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/data/offline"
 	"posthouse/appliance/data/recovery"
 	"posthouse/appliance/data/repair"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/data/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/data/takeover"
@@ -125,6 +126,10 @@ func newMailboxes(n *Node) *mailboxes {
 		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
 		NewerBackup: n.backups.Newer, ReleaseNewerBackup: n.backups.ReleaseNewer,
+		HeldBackup: n.backups.HeldFor, OutgoingReplicas: func() []replicas.Outgoing { return n.replicas.Outgoing() },
+		ReviewList: func(ctx context.Context, u *domain.User) (apitypes.ReviewedList, error) {
+			return n.lists.Review(ctx, u)
+		},
 		BackupDialer: n.backups.Dialer, BackupMayExist: n.backups.MayExist, RetryDeferred: n.space.RetryDeferred,
 		NotifyUser: n.mailer.NotifyOnce, HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {

@@ -120,7 +120,7 @@ func (f *Folder) Reinstate(ctx context.Context, m AppendMessage, damaged UID) er
 }
 
 // SkipLostNumbers makes the UIDs, mod-sequences and folder IDs continue beyond any that lost log records can have
-// assigned. It must be called before clients are served.
+// assigned. The mailbox may be in use.
 func (mb *Mailbox) SkipLostNumbers(ctx context.Context) error {
 	mb.mu.Lock()
 	p := Position{Counter: mb.counter}

@@ -84,6 +84,8 @@ func (mb *Mailbox) jumpCounters(ctx context.Context, extent *Position) (folders 
 			if i, ok := extent.find(f.id); ok {
 				from := extent.Folders[i]
 				x.UIDNext, x.ModSeq = UID(max(uint64(from.UIDNext), min(uint64(from.UIDNext)+uidJump, 1<<30))), from.ModSeq+modSeqJump
+				f.nextUID = max(f.nextUID, x.UIDNext) // for changes that are logged before this record is applied
+				f.nextMod = max(f.nextMod, x.ModSeq+1)
 			}
 			r.All = append(r.All, x)
 		}

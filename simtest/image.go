@@ -344,6 +344,18 @@ func (w *World) onlyVoter(o *Office) *Office {
 	return other
 }
 
+// reportsNewRevert reports whether an office has an alert about a revert that no earlier call has seen. An image may
+// contain the alert about an earlier one.
+func (o *Office) reportsNewRevert() bool {
+	for _, c := range o.Status().Conditions {
+		if c.Name == "node.rolled-back" {
+			_, isKnown := o.reverts.LoadOrStore(c.Since.UnixNano(), true)
+			return !isKnown
+		}
+	}
+	return false
+}
+
 // has reports whether an office's status includes a condition.
 func (o *Office) has(condition string) bool {
 	for _, c := range o.Status().Conditions {

@@ -229,6 +229,7 @@ func TestEveryPackageHasDocComment(t *testing.T) {
 var shared = []string{
 	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/rollback", "cluster/twins",
+	"cluster/stateorder",
 	"data/arrival", "data/backup", "data/copyrate", "data/replicas", "data/takeover",
 	"mailflow/connectivity", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall",
 	"mailflow/routing", "mailflow/sendmail", "mailflow/sizelimit", "mailflow/sourceip", "mailflow/tracking",

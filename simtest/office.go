@@ -65,6 +65,7 @@ type Office struct {
 	nextNonce   []byte        // the start nonce of the next process, or nil for a new one
 	clock       atomic.Int64  // offset of its wall clock
 	rolledBack  atomic.Bool   // it was restored from an image
+	reverts     sync.Map      // see reportsNewRevert
 	gateway     bool          // may send mail directly to the external server
 
 	isBranchOnly   bool         // set before it starts

@@ -67,7 +67,7 @@ func (x *player) restore(o *Office, isolation time.Duration) {
 		x.mustPromote(alone)
 	}
 	w.checked(MeshRules, 1)
-	if took, ok := w.within(x.patience(), func() bool { return o.has(alerts.RolledBack) || !o.Up() && isolation == 0 }); ok {
+	if took, ok := w.within(x.patience(), func() bool { return o.reportsNewRevert() || !o.Up() && isolation == 0 }); ok {
 		w.note("%s detects after %v that its disk was rolled back", o.Name, took)
 	} else {
 		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)

@@ -94,8 +94,8 @@ normally. Any changes that they made after the connection was lost would be disc
 If the other offices do reconnect, they accept the new master, and users created there are
 recovered with their mail. posthouse mesh discarded lists the discarded changes.
 
-An office that was restored from a backup is refused if another master candidate's backup
-has newer users and settings. Restore and promote that office instead.
+After a restore from a backup or a revert to a snapshot, the promotion is refused if another
+master candidate has newer users and settings. Promote that office instead.
 
 To confirm, you must enter the names of the lost offices. In a script, the command only
 reports what could be lost, unless --yes is specified.`,
@@ -125,6 +125,6 @@ reports what could be lost, unless --yes is specified.`,
 	c.Flags().BoolVar(&r.Confirm, "yes", false, "promote without asking for confirmation")
 	c.Flags().StringSliceVar(&r.Revoke, "revoke", nil, "offices to revoke, for example because they were stolen")
 	c.Flags().StringSliceVar(&r.Forget, "forget", nil, "offices that will not return, for example because they were destroyed")
-	c.Flags().BoolVar(&r.DiscardsNewer, "discard-newer", false, "promote a restored office although another backup has newer settings")
+	c.Flags().BoolVar(&r.DiscardsNewer, "discard-newer", false, "promote a restored or reverted office although another has newer settings")
 	return c
 }

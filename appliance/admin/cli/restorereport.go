@@ -15,10 +15,12 @@ import (
 )
 
 func (a *app) restoreReport() *cobra.Command {
-	return a.listing(&cobra.Command{Use: "report", Short: "Show what a restore brought back and what is missing", Args: usage(cobra.NoArgs),
+	return a.listing(&cobra.Command{Use: "report", Short: "Show what a restore or a revert brought back and what is missing",
+		Args: usage(cobra.NoArgs),
 		Long: `Shows the outcome of each restore of an office: mailboxes that were taken from other
-backups or are still missing, and the external forwarding, shares and public links of the
-restored mailboxes. A report is kept until you run posthouse office acknowledge.`,
+backups or are still missing, and the external forwarding, shares, public links and mailing
+list members of the restored mailboxes. An office that was reverted to a snapshot has such
+a report too. A report is kept until you run posthouse office acknowledge.`,
 		Example: `  posthouse backup report`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			list, err := api.RestoreReports.Call(c.Context(), n)
@@ -48,8 +50,8 @@ func (a *app) acknowledge() *cobra.Command {
 	return &cobra.Command{Use: "acknowledge [OFFICE]", Short: "End an office's alerts about past events, such as a restore",
 		Args: usage(cobra.MaximumNArgs(1)),
 		Long: `Ends the alerts that report a past event at an office: a restore, a start from an older
-disk image, a repaired file, or a read error in the archive. The report of a restore is
-deleted. Alerts about ongoing problems are not affected. The default is this office.`,
+disk image, a repaired file, or a read error in the archive. The report of a restore or
+revert is deleted. Alerts about ongoing problems are not affected. The default is this office.`,
 		Example: `  posthouse office acknowledge plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			count, err := api.AcknowledgeAlerts.Call(c.Context(), n, apitypes.AlertAcknowledgment{Office: strings.Join(args, "")})
@@ -89,10 +91,17 @@ func (a *app) printRestoreReport(r apitypes.RestoreReport, skipped []string) {
 	for _, advice := range r.Order.Advise(r.Office) {
 		line("%s", advice)
 	}
-	if len(r.Review) > 0 {
-		line("Review these entries. Any that were removed after the backup may be in effect again:")
+	if len(r.Review)+len(r.Lists) > 0 {
+		source := "backup"
+		if r.IsRevert {
+			source = "copy"
+		}
+		line("Review these entries. Any that were removed after the %s may be in effect again:", source)
 		for _, ref := range r.Review {
 			line("  %s", ref.Describe())
+		}
+		for _, list := range r.Lists {
+			line("  %s", list.Describe())
 		}
 	} else if len(r.Unreachable) == 0 {
 		line("The restored mailboxes have no external forwarding, shares or public links.")
@@ -113,6 +122,7 @@ func findRestoreReport(ctx context.Context, n *api.Client, office string, backup
 	if errors.Is(err, api.ErrUnknownPath) { // the running node is older than this command
 		return report, false, nil
 	}
+	list.Reports = slices.DeleteFunc(list.Reports, func(r apitypes.RestoreReport) bool { return r.IsRevert })
 	isOther := func(r apitypes.RestoreReport) bool { return !r.BackupTime.Equal(backupTime) }
 	if same := slices.DeleteFunc(slices.Clone(list.Reports), isOther); len(same) > 0 {
 		list.Reports = same

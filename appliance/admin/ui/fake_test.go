@@ -275,6 +275,8 @@ func (f *fakeOps) served() []api.Route {
 				Missing:   []apitypes.MissingMailbox{{User: evil, PreviousOffices: []string{evil}}},
 				Recovered: []apitypes.RecoveredMailbox{{User: evil, Office: evil}},
 				Review:    []apitypes.Reference{{ReferenceKey: apitypes.ReferenceKey{Kind: apitypes.RefForwarding, Holder: evil}, Target: evil}},
+			}, {Office: evil, ReportedBy: evil, IsRevert: true, BackupTime: time.Now(),
+				Lists: []apitypes.ReviewedList{{Address: evil, Members: []string{evil}, Omitted: 2}},
 			}}}, nil
 		}),
 		api.ChangeBackup.Handle(func(_ context.Context, r apitypes.BackupChange) (apitypes.Backup, error) {

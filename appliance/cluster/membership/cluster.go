@@ -104,6 +104,7 @@ type Deps struct {
 		MarkReadmitted() error
 		HandOverAsTwin(ctx context.Context, open func() (io.ReadWriteCloser, error)) error
 		ServeTwin(ctx context.Context, office mesh.NodeID, twin io.ReadWriteCloser) error
+		NoteRevert(copiedAfter time.Time) error
 	}
 	Reachability interface {
 		BestJoinAddress(others []*domain.Node) string
@@ -142,6 +143,8 @@ type Deps struct {
 	HoldOutbound func(context.Context) error
 	// ProtectBackup keeps this node from replacing a backup that is newer than its rolled-back disk.
 	ProtectBackup func() error
+	// SkipLostNumbers makes the mailboxes' counters continue beyond any that lost log records can have assigned.
+	SkipLostNumbers func(context.Context) error
 	// DescribeChange rewords the text of a command, which the given office made, for administrators.
 	DescribeChange func(text, office string) string
 	// RevokedCondition is the alert of an office that was removed from the mesh.

@@ -29,13 +29,15 @@ type Elections struct {
 	reseal   task.Signal   // secrets may be sealed to the wrong nodes
 	// becomeMember closes admitted, which lets the election start. It is idempotent.
 	becomeMember func()
+	promoted     sync.Map // from mesh.NodeID to uint64; see acceptPromotions
 
 	mu               sync.Mutex // guards what follows
 	election         *election.Election
 	loggedMaster     mesh.NodeID
 	loggedTerm       uint64
 	loggedUnreadable bool
-	followed         map[mesh.NodeID]bool // branch-only offices that an administrator has accepted as master
+	followed         map[mesh.NodeID]bool        // branch-only offices that an administrator has accepted as master
+	reports          map[mesh.NodeID]stateReport // replaced, never changed; see compareStates
 }
 
 // run takes part in the election once the node is a member. A panic in it, or in the state machine, is not recovered.
@@ -269,7 +271,7 @@ func (el *Elections) onMaster(ctx context.Context, c Call, f func() error) error
 			return apitypes.Errorf(apitypes.Unavailable, masterFailed, "The master could not complete the request: %v.", err)
 		}
 		if !await(ctx, changed) { // that node has just lost the master role
-			return ErrNoMaster
+			return el.withForks(ErrNoMaster)
 		}
 	}
 }
@@ -299,7 +301,7 @@ func (el *Elections) noMasterError(cause *election.NoMaster) *apitypes.Error {
 		e = e.WithText("%s are unreachable.", apitypes.FormatList(names)).
 			WithNext("Mail is not affected. You can change users and settings when enough offices are reachable again.")
 	}
-	return e
+	return el.withForks(e)
 }
 
 // DataError returns an error with recovery instructions if a newer version has written company data that this one
@@ -346,7 +348,7 @@ func (el *Elections) Master(ctx context.Context) (mesh.NodeID, error) {
 	}
 	var master mesh.NodeID
 	if !el.waitMaster(ctx, func(m mesh.NodeID) bool { master = m; return m != 0 }) {
-		return 0, ErrNoMaster
+		return 0, el.withForks(ErrNoMaster)
 	}
 	return master, nil
 }

@@ -53,7 +53,7 @@ func (ms *Members) Part() part.Part {
 			api.DismissDiscardedChanges.Handle(api.NoResult(cl.Elections.ClearDiscardedChanges)),
 		},
 		Services: cl.Services(),
-		Run:      []func(context.Context) error{ms.acceptJoins},
+		Run:      []func(context.Context) error{ms.acceptJoins, cl.Elections.compareStates, cl.Recovery.watchUnconfirmed},
 		Conditions: func(now time.Time, add func(alerts.Condition)) {
 			ms.joinRequestConditions(now, add)
 			ms.twinConditions(now, add)

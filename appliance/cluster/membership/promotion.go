@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -108,7 +110,8 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 			"%s is the master and is reachable, so manual promotion is not needed.", cl.state.NodeName(s.Master)).
 			WithNext("To transfer the master role, run: posthouse mesh transfer.")
 	}
-	if err := cl.d.Moves.CheckPromotion(); err != nil && !r.DiscardsNewer {
+	order := el.compare(el.fetchReports(ctx))
+	if err := cmp.Or(cl.d.Moves.CheckPromotion(), order.checkPromotion()); err != nil && !r.DiscardsNewer {
 		return apitypes.PromoteResult{}, err
 	}
 	known, others := "has them now, with no contact with other offices since it started", "the other offices"
@@ -122,16 +125,20 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 		}
 		others = apitypes.FormatList(names)
 	}
+	mail := "Mail is not affected: messages queued at the other offices are delivered when they reconnect."
+	if len(order.forked) > 0 {
+		mail = phrase.New("Mail that is queued between the offices is delivered after the promotion.").String()
+	}
 	res := apitypes.PromoteResult{Generation: s.Authority.Generation + 1, PossibleLosses: []string{
 		fmt.Sprintf("Users, groups and settings are kept as %s %s (change %d).", cl.Config.Name, known, s.Applied),
 		fmt.Sprintf("Later changes made at %s are discarded. When those offices reconnect, posthouse mesh discarded lists the discarded changes.",
 			others),
 		"Only two kinds of change are then reapplied: users added there are restored with their mail, and users deleted there stay deleted.",
-		fmt.Sprintf("Mail is not affected: messages queued at the other offices are delivered when they reconnect. "+
-			"Currently reachable: %d of %d voting offices.",
-			s.Reached, len(s.Voters)),
+		fmt.Sprintf("%s Currently reachable: %d of %d voting offices.", mail, s.Reached, len(s.Voters)),
 	}}
-	if other := el.ReachableCandidate(); s.Waits && other != "" {
+	if advice := order.advise(); advice != nil {
+		res.PossibleLosses = append(res.PossibleLosses, advice.String())
+	} else if other := el.ReachableCandidate(); s.Waits && other != "" {
 		res.PossibleLosses = append(res.PossibleLosses,
 			fmt.Sprintf("This office was restored from a backup. Unless %s was also restored, it has newer data, so run this command there instead.",
 				other))
@@ -140,8 +147,10 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	if !r.Confirm {
 		return res, nil
 	}
+	cl.Recovery.keepsState.Store(s.Stopped != "" && cl.Recovery.awaitsReadmission())
 	p, err := e.Promote(ctx)
 	if err != nil {
+		cl.Recovery.keepsState.Store(false)
 		return res, apitypes.Errorf(apitypes.Conflict, "mesh.promote", "%s", apitypes.FormatSentence(err.Error()))
 	}
 	for _, c := range p.Uncommitted {

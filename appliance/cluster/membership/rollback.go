@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,8 +15,8 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/iolock"
 	"posthouse/transport/link"
-	"posthouse/transport/queue"
 )
 
 // A node that was restored from an older disk image has forgotten the UIDs that it assigned, its votes and the mail
@@ -76,7 +75,7 @@ func newRecovery(cl *Cluster) *Recovery {
 
 func (r *Recovery) incarnation(id mesh.NodeID) uint64 {
 	if x, ok := r.cl.state.Node(id); ok {
-		return x.Incarnation
+		return max(x.Incarnation, r.cl.Elections.promotedIncarnation(id))
 	}
 	return 0
 }
@@ -101,6 +100,12 @@ type Recovery struct {
 	cutSessions  func() // see SetCut; nil until the listeners are open
 	// acknowledgedDamage is the damage to the election files that an administrator has seen.
 	acknowledgedDamage string
+
+	// keepsState is set when an administrator promotes this node while its election is stopped; see refetchState.
+	keepsState atomic.Bool
+
+	skipping   iolock.Mutex // held during SkipNumbersIfUnconfirmed; guards hasSkipped
+	hasSkipped bool
 }
 
 // SetCut sets the function that ends all local users' IMAP sessions after their mailboxes were renewed.
@@ -204,7 +209,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	if !cl.d.Moves.IsRestoredOffice() { // a restore has its own notice
 		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
-		r.alertRollback()
+		r.reportRollback(a)
 		if err := cl.d.ProtectBackup(); err != nil {
 			log.Warn("could not record the rollback for the backups", "err", err)
 		}
@@ -266,16 +271,18 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	r.mu.Unlock()
 }
 
-// alertRollback sets the alert, which mentions held mail only if there is any.
-func (r *Recovery) alertRollback() {
-	c := alerts.Condition{Name: alerts.RolledBack, Severity: alerts.SeverityCritical,
-		Text: "This office is running on an older copy of its disk. Mail clients will download their mailboxes again. " +
-			"Data stored at this office after the copy was made is missing, but a replica or a newer backup may still have it."}
-	if queues, err := r.cl.Store.Queue().List(); err != nil || slices.ContainsFunc(queues, func(q queue.DestRow) bool { return q.Held > 0 }) {
-		c.NextStep = "Outgoing external mail that may already have been sent is on hold. Review it with posthouse queue list, then release " +
-			"or delete it."
+// reportRollback starts the report and the alert about this node's rollback, which a peer has described in a.
+func (r *Recovery) reportRollback(a rollback.Status) {
+	lastSeen := r.cl.Lifecycle.Began
+	if a.MarkedAt != 0 {
+		lastSeen = time.Unix(a.MarkedAt, 0)
 	}
-	r.cl.Alerts.Set(c)
+	if err := r.cl.d.Moves.NoteRevert(r.Trail.LastTimeUpTo(lastSeen)); err != nil {
+		r.cl.logger("mesh").Warn("could not store the report about the rollback", "err", err)
+		r.cl.Alerts.Set(alerts.Criticalf(alerts.RolledBack, "", "This office is running on an older copy of its disk. "+
+			"Mail clients will download their mailboxes again. "+
+			"Data stored at this office after the copy was made is missing, but a replica or a newer backup may still have it."))
+	}
 }
 
 // ReportableDamage returns the election's description of damage, or "" if it needs no alert. The
@@ -300,8 +307,11 @@ func (r *Recovery) AcknowledgeDamage() {
 }
 
 // refetchState discards the Raft log and fetches it again. If this node was the only voter, an administrator must
-// promote the other office first.
+// promote an office first. If that is this one, its state is the valid one.
 func (r *Recovery) refetchState(ctx context.Context) error {
+	if r.keepsState.Swap(false) {
+		return nil
+	}
 	e := r.cl.Elections.Election()
 	if e == nil {
 		return errNoMesh

@@ -31,6 +31,7 @@ const (
 	CallLearn    = "learn"       // train the spam filter with a message; see package filtering
 	CallReach    = "reach"       // probe the caller from the Internet; see package reachability
 	callStanding = "standing"    // return the rollback.Status of Call.Node, or of the caller if that is 0
+	callState    = "state"       // return the node's stateReport
 
 	maxCallBytes = 2 << 20 // for a request or a reply
 	callLimit    = 15 * time.Second
@@ -100,10 +101,15 @@ func (cl *Cluster) Ask(ctx context.Context, to mesh.NodeID, c Call) ([]byte, err
 		return nil, err
 	}
 	if r.Error != "" {
-		return nil, errors.New(r.Error)
+		return nil, remoteError(r.Error)
 	}
 	return r.Body, nil
 }
+
+// remoteError is an error that the other node has returned, as opposed to a failure to reach it.
+type remoteError string
+
+func (e remoteError) Error() string { return string(e) }
 
 // answer serves one Call from another node.
 func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
@@ -139,6 +145,8 @@ func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte
 		return cbor.Marshal(cl.Recovery.Status(c.Node))
 	case c.Method == callStanding:
 		return cbor.Marshal(cl.Recovery.Status(peer))
+	case c.Method == callState:
+		return cbor.Marshal(cl.Elections.reportState())
 	case cl.d.Calls[c.Method] != nil:
 		return cl.d.Calls[c.Method](ctx, peer, c.Body)
 	case e == nil:

@@ -23,6 +23,8 @@ const publishInterval = 10 * time.Second
 type Position struct {
 	// Mark is the latest mark of the node's Trail. It is zero for a node that has only run older versions.
 	Mark Mark `json:"mark,omitzero"`
+	// MarkedAt is the Unix time at which the node last announced a mark, or 0.
+	MarkedAt int64 `json:"marked_at,omitempty"`
 	// BootCount is the number of times the node has started.
 	BootCount uint64 `json:"boots"`
 	// BootNonce is the random value, in hexadecimal, that identifies the node's latest start.
@@ -46,6 +48,8 @@ type Status struct {
 	// Incarnation counts how often the node was readmitted after a rollback. The responding node
 	// takes the value from its own copy of the company configuration.
 	Incarnation uint64 `cbor:"4,keyasint"`
+	// MarkedAt is Position.MarkedAt. A rolled-back node has made any later mark after its rollback.
+	MarkedAt int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // Deps holds the dependencies of a History. All fields are required.
@@ -119,6 +123,7 @@ func (h *History) ObserveHandshake(id mesh.NodeID, reported Position, lacks Mark
 	if !isUnknown { // handshakes can arrive out of order, and an older version reports no mark
 		reported.LogEnd = max(reported.LogEnd, old.LogEnd)
 		reported.Mark = later(old.Mark, reported.Mark)
+		reported.MarkedAt = old.MarkedAt
 	}
 	delete(h.suspects, id)
 	h.dirty = h.dirty || old != reported
@@ -157,6 +162,7 @@ func (h *History) ObserveMark(id mesh.NodeID, m Mark) {
 	}
 	now := h.seen[id]
 	now.Mark = later(now.Mark, m)
+	now.MarkedAt = time.Now().Unix()
 	now.Incarnation = max(now.Incarnation, incarnation) // another peer may have found a rollback that this one could not
 	h.seen[id] = now
 	h.dirty = true
@@ -206,6 +212,7 @@ func (h *History) Status(id mesh.NodeID) Status {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a.BootCount, a.LogEnd = h.seen[id].BootCount, h.seen[id].LogEnd
+	a.MarkedAt = h.seen[id].MarkedAt
 	return a
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"time"
 
 	"posthouse/mailstore/rows"
 	"posthouse/transport/link"
@@ -15,11 +16,12 @@ import (
 type Mark = link.Mark
 
 const (
-	// markRows is the prefix of the rows that hold a Trail. Each value is a Mark as two big-endian numbers.
+	// markRows is the prefix of the rows that hold a Trail. Each value is a Mark and its Unix time, as three big-endian numbers.
 	markRows  = "marks/"
 	latestRow = markRows + "latest"
 	// keptMarks is the length of a Trail: 45 hours of change at one mark in 10 seconds.
 	keptMarks = 1 << 14
+	markBytes = 24
 )
 
 // Progress is how far an office has come. A change of it makes a new mark due.
@@ -48,7 +50,7 @@ func slotRow(seq uint64) string { return fmt.Sprintf("%s%04x", markRows, seq%kep
 
 func readMark(r rows.Reader, key string) (Mark, error) {
 	value, err := r.Get(key)
-	if err != nil || len(value) != 16 {
+	if err != nil || len(value) != markBytes {
 		return Mark{}, err
 	}
 	return Mark{Seq: binary.BigEndian.Uint64(value), Random: binary.BigEndian.Uint64(value[8:])}, nil
@@ -73,6 +75,21 @@ func (t *Trail) Contains(m Mark) bool {
 	return stored.Seq != m.Seq || stored == m
 }
 
+// LastTimeUpTo returns the time of the last mark that was made no later than limit, or zero if the Trail has none.
+func (t *Trail) LastTimeUpTo(limit time.Time) time.Time {
+	latest := t.Latest().Seq
+	for seq := latest; seq > 0 && latest-seq < keptMarks; seq-- {
+		value, err := t.rows().Get(slotRow(seq))
+		if err != nil || len(value) != markBytes {
+			break
+		}
+		if at := time.Unix(int64(binary.BigEndian.Uint64(value[16:])), 0); !at.After(limit) {
+			return at.UTC()
+		}
+	}
+	return time.Time{}
+}
+
 // Extend returns a mark that is on disk and follows everything that was applied before the call. It writes only if
 // something has changed since the last mark.
 func (t *Trail) Extend(ctx context.Context) (Mark, error) {
@@ -86,8 +103,9 @@ func (t *Trail) Extend(ctx context.Context) (Mark, error) {
 	if now == t.covered {
 		return readMark(t.rows(), latestRow)
 	}
-	value := make([]byte, 16)
-	if _, err := io.ReadFull(t.random, value[8:]); err != nil {
+	value := make([]byte, markBytes)
+	binary.BigEndian.PutUint64(value[16:], uint64(time.Now().Unix()))
+	if _, err := io.ReadFull(t.random, value[8:16]); err != nil {
 		return Mark{}, fmt.Errorf("generate a mark: %w", err)
 	}
 	next := Mark{Random: binary.BigEndian.Uint64(value[8:])}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"posthouse/appliance/cluster/rollback"
@@ -58,12 +59,29 @@ func TestTrailContainsOnlyItsOwnMarks(t *testing.T) {
 }
 
 func TestTrailKeepsItsFormat(t *testing.T) {
-	m := newMachine(t, bytes.NewReader([]byte("abcdefgh")))
-	m.extend(t, 1)
-	for _, key := range []string{"marks/latest", "marks/0001"} {
-		value, err := m.rows.Get(key)
-		if got := hex.EncodeToString(value); err != nil || got != "00000000000000016162636465666768" {
-			t.Errorf("%s is %s, %v", key, got, err)
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, bytes.NewReader([]byte("abcdefgh")))
+		m.extend(t, 1)
+		for _, key := range []string{"marks/latest", "marks/0001"} {
+			value, err := m.rows.Get(key)
+			if got := hex.EncodeToString(value); err != nil || got != "0000000000000001616263646566676800000000386d4380" {
+				t.Errorf("%s is %s, %v", key, got, err)
+			}
 		}
-	}
+	})
+}
+
+func TestTrailFindsTheLastMarkUpToATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, began := newMachine(t, rand.Reader), time.Now()
+		for range 3 {
+			m.extend(t, 1)
+			time.Sleep(time.Hour)
+		}
+		for limit, want := range map[time.Duration]time.Time{-time.Second: {}, 0: began, 90 * time.Minute: began.Add(time.Hour)} {
+			if got := m.LastTimeUpTo(began.Add(limit)); !got.Equal(want) {
+				t.Errorf("up to %v after the first mark: got %v, want %v", limit, got, want)
+			}
+		}
+	})
 }

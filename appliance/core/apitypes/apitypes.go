@@ -881,8 +881,8 @@ type PromoteRequest struct {
 	// Forget names the offices to remove from the company because they will never return, for example
 	// because their machines were destroyed. If an office's key may be compromised, use Revoke instead.
 	Forget []string `json:"forget,omitempty"`
-	// DiscardsNewer allows the promotion of a restored office although another master candidate's backup has newer users
-	// and settings. Set it if that backup is unusable or may be forged.
+	// DiscardsNewer allows the promotion of a restored or reverted office although another master candidate, or its
+	// backup, has newer users and settings. Set it if those are unusable or may be forged.
 	DiscardsNewer bool `json:"discard_newer,omitempty"`
 }
 

@@ -2,11 +2,14 @@ package apitypes
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"posthouse/appliance/core/i18n/phrase"
 )
 
-// RestoreReport is the outcome of restoring an office. It is kept until an administrator
-// acknowledges it.
+// RestoreReport is the outcome of restoring an office, or of reverting it to an older copy of its disk. It is kept
+// until an administrator acknowledges it.
 type RestoreReport struct {
 	// Office is the name of the office whose backup was restored.
 	Office string `json:"office"`
@@ -15,7 +18,10 @@ type RestoreReport struct {
 	Machine string `json:"machine,omitempty"`
 	// ReportedBy is the name of the office at which the restore ran.
 	ReportedBy string `json:"reported_by"`
-	// BackupTime is when the backup was made.
+	// IsRevert is true if the office was not restored from a backup, but found to run on an older copy of its disk.
+	IsRevert bool `json:"revert,omitempty"`
+	// BackupTime is when the backup was made. After a revert, it is the earliest time at which the copy can have been
+	// made, or the zero time if that is unknown.
 	BackupTime time.Time `json:"backup_time"`
 	// LostAt is when the office was lost or, if that is not known exactly, the latest possible
 	// time. A mailbox that is missing from the office's backup is recovered only from a backup made
@@ -38,9 +44,30 @@ type RestoreReport struct {
 	// Review lists the external forwarding, shares and public links of the restored mailboxes, for
 	// an administrator to review. Any that were removed after the backup may be in effect again.
 	Review []Reference `json:"review,omitempty"`
+	// Lists holds the restored mailing lists that have members. Members who were removed after the backup may be back.
+	Lists []ReviewedList `json:"lists,omitempty"`
 	// Unreachable names the offices that could not be asked for their forwarding, shares and public
-	// links. Review lacks the entries for their mailboxes.
+	// links. Review and Lists lack the entries for their mailboxes.
 	Unreachable []string `json:"unreachable,omitempty"`
+}
+
+// ReviewedList names the members of a mailing list that was restored or reverted.
+type ReviewedList struct {
+	// Address is the address of the mailing list.
+	Address string `json:"address"`
+	// Members holds the addresses of up to 100 members, external ones first.
+	Members []string `json:"members"`
+	// Omitted is the number of further members.
+	Omitted int `json:"omitted,omitempty"`
+}
+
+// Describe returns the sentences that name the members.
+func (l ReviewedList) Describe() string {
+	text := phrase.New("The mailing list %s has these members: %s.", l.Address, strings.Join(l.Members, ", "))
+	if l.Omitted > 0 {
+		text = phrase.New("%v Further members: %d.", text, l.Omitted)
+	}
+	return text.String()
 }
 
 // RestoreReportList holds the unacknowledged restore reports of all offices.
@@ -86,6 +113,13 @@ type AlertAcknowledgment struct {
 // Describe returns a sentence that names the restored office and the time of the backup. The time
 // is formatted in the time zone of the argument now.
 func (r RestoreReport) Describe(now time.Time) string {
+	switch {
+	case r.IsRevert && r.BackupTime.IsZero():
+		return fmt.Sprintf("%s is running on an older copy of its disk, so mail and changes from after that copy may be missing.", r.Office)
+	case r.IsRevert:
+		return fmt.Sprintf("%s is running on an older copy of its disk, so mail and changes from after %s may be missing.",
+			r.Office, FormatTime(r.BackupTime, now))
+	}
 	return fmt.Sprintf("%s was restored from the backup of %s.", r.Office, FormatTime(r.BackupTime, now))
 }
 

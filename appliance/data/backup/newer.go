@@ -20,8 +20,8 @@ import (
 // The disk therefore records when each backup began. A backup with a later time is a *newer backup*, and the office makes
 // no other until an administrator has restored or declined it.
 
-// heldFor returns the time of the newer backup, or zero if there is none.
-func (b *Backups) heldFor() time.Time {
+// HeldFor returns the time of the newer backup, or zero if there is none.
+func (b *Backups) HeldFor() time.Time {
 	if r := b.Record.Get(); r.NewerBackup.After(r.KnownBackup) {
 		return r.NewerBackup
 	}
@@ -139,7 +139,7 @@ func (b *Backups) isTwin() bool { return b.CheckSingle != nil && b.CheckSingle()
 
 // checkNotHeld returns an error while there is a newer backup.
 func (b *Backups) checkNotHeld() error {
-	newer := b.heldFor()
+	newer := b.HeldFor()
 	if newer.IsZero() {
 		return nil
 	}
@@ -164,11 +164,11 @@ var newerCall = peer.Call[newerQuery, time.Time]{Path: "/offices/backup/newer", 
 	Timeout: api.OfficeTimeout}
 
 func (b *Backups) serveNewer(_ context.Context, _ peer.Caller, q newerQuery) (time.Time, error) {
-	wasHeld := !b.heldFor().IsZero()
+	wasHeld := !b.HeldFor().IsZero()
 	if err := b.markKnown(q.Releases); err != nil {
 		return time.Time{}, err
 	}
-	newer := b.heldFor()
+	newer := b.HeldFor()
 	if wasHeld && newer.IsZero() {
 		b.set(func(is *apitypes.OfficeBackup) { is.Error = "" })
 	}

@@ -212,7 +212,7 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 // conditions warns while this office's backups go to an office that deletes restore points, or the bucket is behind.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
 	b.bucketConditions(add)
-	if newer := b.heldFor(); !newer.IsZero() {
+	if newer := b.HeldFor(); !newer.IsZero() {
 		add(b.heldCondition(newer))
 	}
 	if x, ok := b.keeper(); ok && x.Level < requiredLevel && !b.retention().IsOff() {

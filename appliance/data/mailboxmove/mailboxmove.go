@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/replica"
@@ -85,6 +86,8 @@ type Deps struct {
 	// NewerBackup and ReleaseNewerBackup are backup.Backups.Newer and ReleaseNewer.
 	NewerBackup        func(ctx context.Context, office mesh.NodeID) (time.Time, error)
 	ReleaseNewerBackup func(ctx context.Context, office mesh.NodeID, at time.Time) error
+	// HeldBackup returns the result of NewerBackup for this office. It does not block.
+	HeldBackup func() time.Time
 	// RetryDeferred makes all offices retry the mail that this office has deferred. It does not block.
 	RetryDeferred func()
 	// OpenBackup opens the backup that was downloaded into dir on disk.
@@ -100,6 +103,10 @@ type Deps struct {
 	References func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error)
 	// HasMark reports whether a mark is zero or part of the history of this office's disk.
 	HasMark func(replica.Mark) bool
+	// ReviewList returns the members of a mailing list, and none for any other user.
+	ReviewList func(context.Context, *domain.User) (apitypes.ReviewedList, error)
+	// OutgoingReplicas returns the state of the replication of each local mailbox.
+	OutgoingReplicas func() []replicas.Outgoing
 	// Machine provides the operations on this host that are needed to restore a lost office onto it.
 	Machine Machine
 }
@@ -174,6 +181,7 @@ func (v *Mover) Part() part.Part {
 		OnTakeover:     v.recordRows,
 		Run:            []func(context.Context) error{v.run, v.settleAll, v.returnOld, v.runHandovers, v.restorer.job.run},
 		Tasks: []task.Task{{Name: "check of restored mailboxes", Step: v.restorer.findMissing},
+			{Name: "review after a revert", Wake: &v.restorer.revert.noted, Step: v.restorer.watchRevert},
 			{Name: "check of mailboxes that await a restore", Wake: &v.restorer.waits.changed, Step: v.restorer.watchWaiting}},
 	}
 }

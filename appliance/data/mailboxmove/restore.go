@@ -26,6 +26,7 @@ type restorer struct {
 	dependencies
 	job     *job[apitypes.RestoreState]
 	records *recordStore
+	revert  *revertState
 	waits   waitState
 	taking  sync.Mutex // held while restored mail is received
 }
@@ -58,8 +59,9 @@ func (b *OpenedBackup) deliveries(m mesh.MailboxID, now time.Time) ([]byte, erro
 }
 
 func newRestorer(d dependencies) *restorer {
-	return &restorer{dependencies: d, records: &recordStore{d: d.Host},
-		job: newJob(d.Log, func(s *apitypes.RestoreState) *apitypes.Progress { return &s.Progress })}
+	return &restorer{dependencies: d, records: &recordStore{d: d.Host, file: recordsFile},
+		revert: &revertState{records: recordStore{d: d.Host, file: revertFile}},
+		job:    newJob(d.Log, func(s *apitypes.RestoreState) *apitypes.Progress { return &s.Progress })}
 }
 
 func (rs *restorer) ops() []api.Route {

@@ -63,12 +63,12 @@ func TestRestoreRecordsSurviveARestart(t *testing.T) {
 		`"backup_time":"2027-01-01T19:50:00Z","restored_at":"2027-01-02T08:00:00Z","lost_at":"2027-01-02T08:00:00Z","mailboxes":{},` +
 		`"missing":["` + karel.String() + `"]}]}`)
 	h := parttest.NewOffice(t).Host()
-	if err := h.Env.Files.Write((&recordStore{d: h}).path(), file, 0o600); err != nil {
+	if err := h.Env.Files.Write((&recordStore{d: h, file: recordsFile}).path(), file, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	start := func(id mesh.NodeID) *recordStore {
 		h.Offices = fixedOffice{id: id}
-		return &recordStore{d: h}
+		return &recordStore{d: h, file: recordsFile}
 	}
 	if got := start(8).list(); len(got) > 0 {
 		t.Errorf("a machine that did not become the office has records: %v", got)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"posthouse/appliance/cluster/stateorder"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
@@ -15,19 +16,6 @@ import (
 // If all offices were lost, the promoted one decides which users and settings the company has. A change that only
 // another office's backup holds, such as an offboarding, is discarded.
 
-// isNewerState compares two copies of a company's state by their position in its history, because clocks may differ.
-func isNewerState(a, b *domain.Machine) bool {
-	position := func(m *domain.Machine) []uint64 {
-		var generation uint64
-		for _, l := range m.Lineages() {
-			generation = max(generation, l.Generation)
-		}
-		index, _ := m.Applied()
-		return []uint64{generation, index}
-	}
-	return slices.Compare(position(a), position(b)) > 0
-}
-
 // findOrder compares the company state in a lost office's backup with that in the other offices' backups in the
 // request's folder. It returns nil if there are no other offices.
 func (rs *restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lost *lostOffice) *apitypes.RestoreOrder {
@@ -36,8 +24,8 @@ func (rs *restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lo
 		return nil
 	}
 	order := new(apitypes.RestoreOrder)
-	var first *domain.Machine // the newest state of a master candidate
-	newest, isSeen := lost.company, map[mesh.NodeID]bool{}
+	var claims []stateorder.Claim
+	isSeen := map[mesh.NodeID]bool{}
 	for queue := append([]*domain.Node{lost.self}, others...); len(queue) > 0; queue = queue[1:] {
 		x, state := queue[0], lost.company
 		if isSeen[x.ID] {
@@ -50,16 +38,12 @@ func (rs *restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lo
 			order.Unchecked = append(order.Unchecked, x.Name)
 			continue
 		}
-		if isNewerState(state, newest) {
-			newest, order.NewerBranch = state, x.Name
-		}
-		if x.Candidate() && (first == nil || isNewerState(state, first)) {
-			first, order.First = state, x.Name
+		claims = append(claims, stateorder.Claim{Position: stateorder.PositionOf(state), Office: x.Name, IsCandidate: x.Candidate()})
+		first, newerBranch := stateorder.Rank(claims)
+		order.First, order.NewerBranch = first.Office, newerBranch
+		if first.Office == x.Name {
 			queue = append(queue, placement.Offices(state)...) // offices may have joined since
 		}
-	}
-	if first != nil && !isNewerState(newest, first) {
-		order.NewerBranch = ""
 	}
 	return order
 }

@@ -56,12 +56,13 @@ type recordsContent struct {
 // recordStore holds the restore records. Readers never wait for a write.
 type recordStore struct {
 	d       part.Host
+	file    string // in the data directory
 	load    sync.Once
 	writing iolock.Mutex
 	current atomic.Pointer[[]restoreRecord]
 }
 
-func (s *recordStore) path() string { return filepath.Join(s.d.Config.DataDir, recordsFile) }
+func (s *recordStore) path() string { return filepath.Join(s.d.Config.DataDir, s.file) }
 
 // list returns this node's records. Their maps and slices must not be changed.
 func (s *recordStore) list() []restoreRecord {
@@ -93,7 +94,7 @@ func (s *recordStore) update(f func([]restoreRecord) []restoreRecord) error {
 		err = s.d.Env.Files.Write(s.path(), b, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", recordsFile, err)
+		return fmt.Errorf("write %s: %w", s.file, err)
 	}
 	s.current.Store(&records)
 	return nil

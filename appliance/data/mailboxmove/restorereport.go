@@ -63,7 +63,7 @@ func (rs *restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
 	return out
 }
 
-// report describes a record with current names and addresses. It leaves Review empty.
+// report describes a record with current names and addresses. It leaves Review and Lists empty.
 func (rs *restorer) report(r restoreRecord) apitypes.RestoreReport {
 	out := apitypes.RestoreReport{Office: rs.officeName(r), ReportedBy: rs.Offices.Name(), BackupTime: r.BackupTime, LostAt: r.LostAt,
 		IsPending: r.IsPending, Machine: backup.MachineOf(rs.Company.State(), r.Node)}
@@ -100,32 +100,60 @@ func needsReview(r apitypes.Reference) bool {
 	return r.Kind == apitypes.RefCalendarLink
 }
 
-// localReports implements api.OfficeRestoreReports. Review is computed on each call, so an entry
-// disappears from it once it has been removed.
+// localReports implements api.OfficeRestoreReports.
 func (rs *restorer) localReports(ctx context.Context) ([]apitypes.RestoreReport, error) {
 	out := []apitypes.RestoreReport{}
 	for _, r := range rs.records.list() {
-		report := rs.report(r)
-		isRestored, homes := map[string]bool{}, map[string]bool{}
-		for _, u := range rs.users(slices.AppendSeq(slices.Collect(maps.Keys(r.Mailboxes)), maps.Keys(r.Recovered))) {
-			isRestored[u.Address], homes[rs.Company.State().NodeName(u.Home)] = true, true
-		}
-		for _, home := range slices.Sorted(maps.Keys(homes)) {
-			list, err := rs.References(ctx, apitypes.ReferenceQuery{Office: home})
-			if err != nil {
-				rs.Log.Warn("cannot list the forwarding and shares of restored mailboxes", "peer", home, "err", err)
-				list.Unreachable = []string{home}
-			}
-			report.Unreachable = append(report.Unreachable, list.Unreachable...)
-			for _, ref := range list.References {
-				if isRestored[ref.Holder] && needsReview(ref) {
-					report.Review = append(report.Review, ref)
-				}
-			}
-		}
+		out = append(out, rs.review(ctx, r))
+	}
+	if report, ok := rs.reviewRevert(ctx); ok {
 		out = append(out, report)
 	}
 	return out, nil
+}
+
+// review returns the report with Review and Lists. They are computed on each call, so an entry disappears once it has
+// been removed.
+func (rs *restorer) review(ctx context.Context, r restoreRecord) apitypes.RestoreReport {
+	report := rs.report(r)
+	isRestored, byHome := map[string]bool{}, map[string][]*domain.User{}
+	for _, u := range rs.users(slices.AppendSeq(slices.Collect(maps.Keys(r.Mailboxes)), maps.Keys(r.Recovered))) {
+		if home := rs.Company.State().NodeName(u.Home); !isRestored[u.Address] {
+			isRestored[u.Address] = true
+			byHome[home] = append(byHome[home], u)
+		}
+	}
+	for _, home := range slices.Sorted(maps.Keys(byHome)) {
+		list, err := rs.References(ctx, apitypes.ReferenceQuery{Office: home})
+		for _, ref := range list.References {
+			if isRestored[ref.Holder] && needsReview(ref) {
+				report.Review = append(report.Review, ref)
+			}
+		}
+		if err == nil && len(list.Unreachable) == 0 {
+			err = rs.addLists(ctx, &report, byHome[home])
+		}
+		if err != nil {
+			rs.Log.Warn("cannot list the forwarding, shares and list members of restored mailboxes", "peer", home, "err", err)
+			list.Unreachable = []string{home}
+		}
+		report.Unreachable = append(report.Unreachable, list.Unreachable...)
+	}
+	return report
+}
+
+// addLists adds the mailing lists among users to a report.
+func (rs *restorer) addLists(ctx context.Context, report *apitypes.RestoreReport, users []*domain.User) error {
+	for _, u := range users {
+		list, err := rs.ReviewList(ctx, u)
+		if err != nil {
+			return err
+		}
+		if len(list.Members) > 0 {
+			report.Lists = append(report.Lists, list)
+		}
+	}
+	return nil
 }
 
 // allReports implements api.RestoreReports.
@@ -138,7 +166,7 @@ func (rs *restorer) allReports(ctx context.Context) (out apitypes.RestoreReportL
 				out.Reports = append(out.Reports, r)
 			}
 		})
-	slices.SortFunc(out.Reports, func(a, b apitypes.RestoreReport) int {
+	slices.SortStableFunc(out.Reports, func(a, b apitypes.RestoreReport) int {
 		return cmp.Or(cmp.Compare(a.Office, b.Office), cmp.Compare(a.ReportedBy, b.ReportedBy))
 	})
 	return out, err
@@ -147,6 +175,7 @@ func (rs *restorer) allReports(ctx context.Context) (out apitypes.RestoreReportL
 // conditions adds one alert for each restore that has not been acknowledged, and for each one that is awaited.
 func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 	rs.waitConditions(add)
+	rs.revertConditions(add)
 	for _, r := range rs.records.list() {
 		report := rs.report(r)
 		c := alerts.Condition{Name: alerts.OfficeRestored, Subject: report.Office, Severity: alerts.SeverityNotice, Since: r.RestoredAt.UTC(),

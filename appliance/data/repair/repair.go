@@ -145,6 +145,14 @@ func (s *Service) Open(ctx context.Context) error {
 }
 
 func (s *Service) skipLostNumbers(ctx context.Context) error {
+	if err := s.SkipLostNumbers(ctx); err != nil {
+		return err
+	}
+	return s.save(ctx)
+}
+
+// SkipLostNumbers calls the method of that name in all mailboxes except incoming copies.
+func (s *Service) SkipLostNumbers(ctx context.Context) error {
 	var all []mesh.MailboxID
 	if err := s.Store.Mail().Mailboxes(func(m mesh.MailboxID) bool { all = append(all, m); return true }); err != nil {
 		return err
@@ -158,7 +166,7 @@ func (s *Service) skipLostNumbers(ctx context.Context) error {
 			return err
 		}
 	}
-	return s.save(ctx)
+	return nil
 }
 
 func (s *Service) save(ctx context.Context) error {

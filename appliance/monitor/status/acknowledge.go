@@ -53,6 +53,11 @@ func (o *Monitor) acknowledge(ctx context.Context, r apitypes.AlertAcknowledgmen
 			if err := o.d.AcknowledgeRestore(c.Subject); err != nil {
 				return count, err
 			}
+		case alerts.RolledBack:
+			if err := o.d.AcknowledgeRevert(); err != nil {
+				return count, err
+			}
+			o.h.Alerts.Clear(c.Name, c.Subject)
 		case alerts.MailLost, alerts.MailRepaired:
 			if err := o.d.AcknowledgeDamagedMail(ctx, c.Name, c.Subject); err != nil {
 				return count, err

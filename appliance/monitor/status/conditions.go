@@ -173,7 +173,7 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *meshSnapshot, add func
 	es := m.Election
 	switch {
 	case es.Stopped != "":
-		add(m.FrozenCondition)
+		add(m.explainFrozen())
 	case es.Apart:
 		add(alerts.Condition{Name: alerts.CompanySplit, Severity: alerts.SeverityCritical, Since: s.AsOf,
 			Text: "Two offices were promoted manually while disconnected from each other, and each side now has its own users and settings.",
@@ -186,7 +186,7 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *meshSnapshot, add func
 			break
 		}
 		text, next := o.noMaster(m)
-		add(alerts.Condition{Name: alerts.NoMaster, Severity: alerts.SeverityWarning, Since: s.AsOf, Text: text, NextStep: next})
+		add(m.explainForks(alerts.Condition{Name: alerts.NoMaster, Severity: alerts.SeverityWarning, Since: s.AsOf, Text: text, NextStep: next}))
 	}
 	if es.Damaged != "" {
 		add(alerts.Condition{Name: alerts.MeshDamaged, Severity: alerts.SeverityWarning, Since: o.h.Lifecycle.Began.UTC(),
@@ -198,6 +198,29 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *meshSnapshot, add func
 		add(alerts.Condition{Name: alerts.ChangesDiscarded, Severity: alerts.SeverityWarning, Since: s.AsOf, Text: forkedText(len(es.Forked)),
 			NextStep: "List the discarded changes with posthouse mesh discarded, redo the ones that you still need, then run: posthouse mesh " +
 				"discarded --dismiss."})
+	}
+}
+
+// explainForks replaces the texts of an alert about the lack of a master with what is known about reverted offices.
+func (m *meshSnapshot) explainForks(c alerts.Condition) alerts.Condition {
+	if m.Forks.Text != nil {
+		c = c.WithText("%v", m.Forks.Text)
+	}
+	if m.Forks.Next != nil {
+		c = c.WithNext("%v", m.Forks.Next)
+	}
+	return c
+}
+
+// explainFrozen is explainForks for a reverted only voter, whose own text advises promoting the other office.
+func (m *meshSnapshot) explainFrozen() alerts.Condition {
+	switch c := m.FrozenCondition; {
+	case m.IsUnreadable || m.Forks.Next == nil:
+		return c
+	case m.Forks.IsNewest:
+		return m.explainForks(c)
+	default:
+		return c.WithNext("%v", m.Forks.Next)
 	}
 }
 

@@ -45,6 +45,8 @@ type meshSnapshot struct {
 	// ReachableCandidate is the name of another reachable office that can become the master, or ""
 	// if there is none.
 	ReachableCandidate string
+	// Forks explains the lack of a master after reverts. It is empty if there is a master.
+	Forks membership.ForkExplanation
 	// FrozenCondition is the alert that explains why this office's copy of the replicated company
 	// configuration is no longer being updated.
 	FrozenCondition alerts.Condition
@@ -92,6 +94,8 @@ type Deps struct {
 	AcknowledgeDamagedMail func(ctx context.Context, name, subject string) error
 	// AcknowledgeRestore ends the alerts.OfficeRestored alert with the given subject.
 	AcknowledgeRestore func(subject string) error
+	// AcknowledgeRevert deletes the report behind the alerts.RolledBack alert.
+	AcknowledgeRevert func() error
 	// SetupPage returns the URL of a new node's setup page and the code that grants access to it.
 	// pageURL is "" if there is no setup page.
 	SetupPage func() (pageURL, code string)
@@ -263,6 +267,9 @@ func (o *Monitor) refreshMesh(now time.Time) meshSnapshot {
 	if e := c.Elections.Election(); e != nil {
 		es := e.State()
 		es.Damaged = c.Recovery.ReportableDamage(es.Damaged)
+		if es.Master == 0 {
+			m.Forks = c.Elections.ExplainForks()
+		}
 		if m.Election = &es; es.Stopped != "" {
 			m.FrozenCondition = c.Elections.Frozen(es.Stopped, now)
 		}
