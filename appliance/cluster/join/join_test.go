@@ -109,8 +109,8 @@ func newWorld(t *testing.T) *world {
 				return nil, err
 			}
 			a, b := net.Pipe()
-			go w.door.Serve(ctx, &Session{b, b.SetDeadline, joinKey.Hash(), []byte("exporter"), ""}, netip.MustParseAddrPort("10.0.0.2:44337"))
-			return &Session{a, a.SetDeadline, k, []byte("exporter"), ""}, nil
+			go w.door.Serve(ctx, &Session{b, b.SetDeadline, nil, joinKey.Hash(), []byte("exporter"), ""}, netip.MustParseAddrPort("10.0.0.2:44337"))
+			return &Session{a, a.SetDeadline, nil, k, []byte("exporter"), ""}, nil
 		},
 		OnProgress: func(l string) { w.lines = append(w.lines, l) }, OnFailure: func(f *Failure) { w.failures = append(w.failures, f) },
 		SaveAddresses: func(string, []string) {}, LoadAddresses: func(string) []string { return nil }}
@@ -337,8 +337,9 @@ func TestJoinSkipsBranchOnlyOffice(t *testing.T) {
 				return dial(ctx, addr, HTTPS{}, expect)
 			}
 			a, b := net.Pipe()
-			go plain.Serve(ctx, &Session{b, b.SetDeadline, w.joiner.Key.Hash(), []byte("exporter"), ""}, netip.MustParseAddrPort("10.0.0.2:44337"))
-			return &Session{a, a.SetDeadline, w.door.Key.Hash(), []byte("exporter"), ""}, nil
+			go plain.Serve(ctx, &Session{b, b.SetDeadline, nil, w.joiner.Key.Hash(), []byte("exporter"), ""},
+				netip.MustParseAddrPort("10.0.0.2:44337"))
+			return &Session{a, a.SetDeadline, nil, w.door.Key.Hash(), []byte("exporter"), ""}, nil
 		}
 		if _, err := w.joiner.Run(t.Context(), Intent{Target: "company.test"}); err != nil || len(w.failures) > 0 {
 			t.Errorf("%v, %v", err, w.failures)
