@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/netip"
 	"path/filepath"
@@ -162,6 +163,14 @@ func (o movingOutbox) Drain(ctx context.Context, m mesh.MailboxID, to mesh.NodeI
 
 func (o movingOutbox) TransferUnsent(ctx context.Context, m mesh.MailboxID, home mesh.NodeID) error {
 	return o.n.outbox.ReturnUnsent(ctx, m, home)
+}
+
+func (o movingOutbox) SendUnsent(home io.ReadWriter, m mesh.MailboxID) error {
+	return o.n.outbox.TransferUnsent(home, m)
+}
+
+func (o movingOutbox) ReceiveUnsent(ctx context.Context, twin io.ReadWriter, office mesh.NodeID, isTrusted bool) error {
+	return o.n.outbox.ReceiveUnsent(ctx, twin, outbox.Peer{ID: office, IsCandidate: isTrusted})
 }
 
 func (movingOutbox) MarkRestored(m mesh.MailboxID, key string, value []byte) ([]byte, error) {

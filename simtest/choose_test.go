@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/webapp/outbox"
 )
 
 // startTwin clones an office and waits until all other offices see both machines.
@@ -218,6 +219,31 @@ func TestRecoveringATwinRepeatsNothing(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		if n := w.timesSent("both"); n != 1 {
 			t.Errorf("mail from the queue of both machines was sent %d times", n)
+		}
+	})
+}
+
+// Either machine may have sent a scheduled message, so the chosen one treats its own as it does after a restore.
+func TestScheduledMailOfATwinReturnsToDrafts(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		hq := w.Office("hq")
+		a, due := startScheduling(t, w, 0), time.Now().Add(10*time.Minute)
+		a.schedule("twin both", plzenUser, hqUser, due)
+		clone := w.startTwin("plzen")
+		a.schedule("twin other", plzenUser, hqUser, due)
+		if err := choose(hq, "plzen", clone); err != nil {
+			t.Fatal(err)
+		}
+		w.recoverTwin(hq, "plzen")
+		time.Sleep(time.Until(due) + time.Minute)
+		if sent := (uidLog{}).read(w, hq, "hq"); len(sent) > 0 {
+			t.Errorf("%q was sent", sent)
+		}
+		if drafts := bySubject(t, w, clone.Name, "plzen", "Drafts"); len(drafts["twin both"]) != 1 || len(drafts["twin other"]) != 1 {
+			t.Errorf("Drafts has %v", drafts)
+		}
+		if scheduled := bySubject(t, w, clone.Name, "plzen", outbox.ScheduledFolder); len(scheduled) != 0 {
+			t.Errorf("%s has %v", outbox.ScheduledFolder, scheduled)
 		}
 	})
 }

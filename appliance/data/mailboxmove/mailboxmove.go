@@ -7,6 +7,7 @@ package mailboxmove
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,10 @@ type Outbox interface {
 	// before a failover, to its new home office. The mailbox's other mail must have been transferred
 	// first, so that the new home office can remove its copies of the scheduled messages.
 	TransferUnsent(ctx context.Context, m mesh.MailboxID, home mesh.NodeID) error
+	// SendUnsent and ReceiveUnsent are the two ends of TransferUnsent, on a stream from the machine that was not chosen
+	// for an office. Unless isTrusted, the mailbox must have been failed over from that office.
+	SendUnsent(home io.ReadWriter, m mesh.MailboxID) error
+	ReceiveUnsent(ctx context.Context, twin io.ReadWriter, office mesh.NodeID, isTrusted bool) error
 	// MarkRestored marks a scheduled message that is restored from a backup so that it returns to
 	// Drafts, because it may have been sent or canceled since. It is called for each restored key-value
 	// record and returns the value to store. Other records are returned unchanged.

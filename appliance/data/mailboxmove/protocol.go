@@ -121,7 +121,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 		return errors.Join(err, c.Write(&moveReply{Error: "the office is starting"}))
 	}
 	if (q.Kind == askTwinMailbox || q.Kind == askTwinQueue) && v.Offices.IsCandidate(s.Peer()) {
-		return v.takeFromTwin(ctx, c, q)
+		return v.takeFromTwin(ctx, s, q)
 	}
 	u, ok := v.Company.State().UserByMailbox(q.Mailbox)
 	if !ok {

@@ -34,36 +34,38 @@ func noSharedPosition() mailstore.Position { return mailstore.Position{Counter: 
 // HandOverAsTwin sends this machine's queue and mailboxes, each on a stream from open. It deletes nothing, and leaves the
 // finished mailboxes read-only. After an error, the next call sends the rest.
 func (v *Mover) HandOverAsTwin(ctx context.Context, open func() (io.ReadWriteCloser, error)) error {
-	send := func(q moveQuestion, transfer func(*move.Conn, *moveReply) error) error {
+	send := func(q moveQuestion, transfer func(io.ReadWriter, *moveReply) error) error {
 		s, err := open()
 		if err != nil {
 			return err
 		}
 		defer s.Close()
 		defer context.AfterFunc(ctx, func() { s.Close() })()
-		c := move.NewConn(s)
 		var reply moveReply
-		if err := errors.Join(c.Write(&q), c.Read(&reply)); err != nil {
+		if err := errors.Join(move.Write(s, &q), move.Read(s, &reply)); err != nil {
 			return err
 		}
 		if reply.Error != "" {
 			return &move.Refusal{Text: reply.Error}
 		}
-		return transfer(c, &reply)
+		return transfer(s, &reply)
 	}
 	// The queue goes first, because it may still deliver to the mailboxes.
-	failure := send(moveQuestion{Kind: askTwinQueue}, func(c *move.Conn, _ *moveReply) error { return v.sendQueue(ctx, c) })
+	failure := send(moveQuestion{Kind: askTwinQueue}, func(s io.ReadWriter, _ *moveReply) error { return v.sendQueue(ctx, move.NewConn(s)) })
 	for _, u := range v.Company.State().Users() {
 		_, isSent := v.sentAsTwin.Load(u.Mailbox)
 		if isSent || !v.Store.Mail().Has(u.Mailbox) || v.IsIncomingCopy(u.Mailbox) || ctx.Err() != nil {
 			continue
 		}
-		err := send(moveQuestion{Kind: askTwinMailbox, Mailbox: u.Mailbox}, func(c *move.Conn, reply *moveReply) error {
+		err := send(moveQuestion{Kind: askTwinMailbox, Mailbox: u.Mailbox}, func(s io.ReadWriter, reply *moveReply) error {
 			box, err := v.Store.Mail().Mailbox(u.Mailbox)
 			if err != nil || reply.Takeover == nil { // the user has been deleted
 				return err
 			}
-			return v.sendOld(ctx, c, box, reply.Takeover, func(int, int64, int64) {})
+			if err := v.sendOld(ctx, move.NewConn(s), box, reply.Takeover, func(int, int64, int64) {}); err != nil {
+				return err
+			}
+			return v.Outbox.SendUnsent(s, u.Mailbox)
 		})
 		if err != nil {
 			v.Release(u.Mailbox)
@@ -115,7 +117,7 @@ func (v *Mover) ServeTwin(ctx context.Context, office mesh.NodeID, twin io.ReadW
 		to = u.Home
 	}
 	if to == v.Offices.Self() {
-		return v.takeFromTwin(ctx, move.NewConn(twin), q)
+		return v.takeFromTwin(ctx, twin, q)
 	}
 	s, err := v.dial(ctx, to, link.Bulk)
 	if err != nil {
@@ -137,9 +139,10 @@ func (v *Mover) ServeTwin(ctx context.Context, office mesh.NodeID, twin io.ReadW
 	return nil
 }
 
-// takeFromTwin receives a stream of HandOverAsTwin.
-func (v *Mover) takeFromTwin(ctx context.Context, c *move.Conn, q moveQuestion) error {
+// takeFromTwin receives a stream of HandOverAsTwin. The sender awaits an answer after each stage, so no buffer holds part of the next.
+func (v *Mover) takeFromTwin(ctx context.Context, s io.ReadWriter, q moveQuestion) error {
 	state := v.Company.State()
+	c := move.NewConn(s)
 	refuse := func(err error) error { return errors.Join(err, c.Write(&moveReply{Error: err.Error()})) }
 	choice := twins.Setting(q.Home).Get(state)
 	if choice.Stage != twins.Accepted {
@@ -149,6 +152,7 @@ func (v *Mover) takeFromTwin(ctx context.Context, c *move.Conn, q moveQuestion) 
 		return v.takeQueue(ctx, c)
 	}
 	u, ok := state.UserByMailbox(q.Mailbox)
+	isTrusted := q.Home == v.Offices.Self() || v.Offices.IsCandidate(q.Home)
 	switch {
 	case !ok:
 		return refuse(errors.New("the user is unknown at that office"))
@@ -156,7 +160,7 @@ func (v *Mover) takeFromTwin(ctx context.Context, c *move.Conn, q moveQuestion) 
 		return c.Write(&moveReply{})
 	case u.Home != v.Offices.Self():
 		return refuse(errors.New("the offices do not yet agree on the user's current and previous home offices"))
-	case u.Home != q.Home && !slices.Contains(u.Before, q.Home) && !v.Offices.IsCandidate(q.Home):
+	case !isTrusted && !slices.Contains(u.Before, q.Home):
 		return refuse(errors.New("the user is not known to have been hosted here; make this office a master candidate"))
 	}
 	v.merging.Lock()
@@ -178,7 +182,10 @@ func (v *Mover) takeFromTwin(ctx context.Context, c *move.Conn, q moveQuestion) 
 	if err := c.Write(&moveReply{Takeover: &record}); err != nil {
 		return err
 	}
-	return v.acceptHandover(ctx, c, box, &separation{Record: record})
+	if err := v.acceptHandover(ctx, c, box, &separation{Record: record}); err != nil {
+		return err
+	}
+	return v.Outbox.ReceiveUnsent(ctx, s, q.Home, isTrusted)
 }
 
 // takeQueue receives what sendQueue sends, until the stream ends.
