@@ -16,7 +16,7 @@ import (
 // An office that is rolled back or revoked loses mail that it has confirmed, and no takeover says so.
 
 // lossesRow holds the losses for which the pins have been reopened.
-const lossesRow = "resend-losses"
+const lossesRow = "resend-losses/handled"
 
 // losses counts the rollbacks and revocations of each office that has had any.
 type losses map[mesh.NodeID]uint64
