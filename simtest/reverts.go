@@ -96,7 +96,7 @@ func (x *player) restoreAll() {
 	}
 	for _, o := range offices {
 		x.allowLateMail(o, 2*x.patience())
-		defer w.ledger.awaitRenewal(o)()
+		w.ledger.awaitRenewal(o) // until the end, because an office that no peer recognizes as reverted never renews
 	}
 	x.revertTogether(offices)
 	w.checked(MeshRules, 1)
@@ -111,7 +111,6 @@ func (x *player) restoreAll() {
 		w.explain()
 		w.violation(MeshRules, "the company did not recover after all offices were restored")
 	}
-	time.Sleep(steady) // for the last office to learn of its rollback
 }
 
 // revertTogether reverts offices while none of them runs, and forgets what only they knew.
