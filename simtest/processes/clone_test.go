@@ -43,7 +43,7 @@ func (m *Mesh) clone(original *Proc) *Proc {
 		m.tb.Fatal(err)
 	}
 	m.spares = map[string]demo.Node{n.Name: n}
-	m.hosts = map[string]string{n.Address: like.Address}
+	m.hosts = map[string]string{n.Address: like.Name + ".company.test"}
 	p := &Proc{m: m, Office: n.Name}
 	m.tb.Cleanup(p.Kill)
 	p.Exec()
@@ -75,10 +75,16 @@ func TestCloneBesideItsOriginalLosesNoMail(t *testing.T) {
 	original := m.Adopt("plzen")
 	m.serves("plzen", 3, 10*time.Second)
 	user, ledger := m.User("plzen", 0), NewLedger()
+	open := func(machine string) (*Sender, error) {
+		if strings.HasPrefix(machine, "plzen") { // twins defer mail from the Internet
+			return m.Submit(m.User("plzen", 1), machine)
+		}
+		return m.FromOutside("somebody@example.net", machine)
+	}
 	send := func(n int, machines ...string) {
 		t.Helper()
 		for i := range n {
-			s, err := m.FromOutside("somebody@example.net", machines[i%len(machines)])
+			s, err := open(machines[i%len(machines)])
 			if err != nil {
 				t.Fatal(err)
 			}
