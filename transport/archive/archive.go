@@ -52,6 +52,8 @@ type Record struct {
 	Text []byte `cbor:"12,keyasint,omitempty"` // deflated
 	Seq  uint64 `cbor:"13,keyasint,omitempty"` // of the message log
 	Note string `cbor:"14,keyasint,omitempty"` // for Reading, the search; for Unreadable, the error
+	// MovedFrom is the chained hash that the record had in an earlier chain, if it was moved from there; see fork.go.
+	MovedFrom []byte `cbor:"15,keyasint,omitempty"`
 }
 
 // The kinds of records.

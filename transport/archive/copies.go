@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -113,7 +114,8 @@ func (a *Archive) synced() (names []string, end int64, err error) {
 var ErrReplaced = errors.New("the archive is not a continuation of its copy")
 
 // Fetch updates the copy in dir from the archive that dial reaches, and returns the number of bytes received. Files
-// that the source has removed stay until Expire, and files that have expired here are not fetched again.
+// that the source has removed stay until Expire, and files that have expired here are not fetched again. After
+// ErrReplaced for one chain, it still updates the later chains.
 func Fetch(ctx context.Context, fs log.FS, dir string, dial Dial) (n int64, err error) {
 	if err := fs.MkdirAll(dir); err != nil {
 		return 0, err
@@ -129,8 +131,18 @@ func Fetch(ctx context.Context, fs log.FS, dir string, dial Dial) (n int64, err 
 	if err != nil {
 		return 0, err
 	}
+	var replaced error
+	isSkipping := false // the rest of a chain that differs
 	for i, name := range order {
 		path := filepath.Join(dir, name)
+		if isSkipping {
+			if isStart, err := remoteStartsChain(ctx, name, dial); err != nil {
+				return n, errors.Join(replaced, err)
+			} else if !isStart {
+				continue
+			}
+			isSkipping = false
+		}
 		// An office may have got earlier chains back after the copy began.
 		if len(have) > 0 && name < have[0] && !startsChain(fs, filepath.Join(dir, have[0])) {
 			if _, same := sizes[have[0]]; !same {
@@ -145,12 +157,68 @@ func Fetch(ctx context.Context, fs log.FS, dir string, dial Dial) (n int64, err 
 				continue
 			}
 		}
-		k, err := fetchFile(ctx, fs, path, sizes[name], dial)
-		if n += k; err != nil {
-			return n, fmt.Errorf("copy %s: %w", name, err)
+		var k int64
+		var err error
+		if endsBefore(fs, dir, have, name, sizes[name]) {
+			err = ErrReplaced
+		} else if i > 0 && len(have) > 0 && order[i-1] == have[len(have)-1] {
+			err = checkSuccessor(ctx, fs, filepath.Join(dir, order[i-1]), name, dial)
+		}
+		if err == nil {
+			k, err = fetchFile(ctx, fs, path, sizes[name], dial)
+		}
+		n += k
+		if errors.Is(err, ErrReplaced) {
+			replaced = fmt.Errorf("copy %s: %w", name, err)
+			isSkipping = true
+		} else if err != nil {
+			return n, errors.Join(replaced, fmt.Errorf("copy %s: %w", name, err))
 		}
 	}
-	return n, fs.SyncDir(dir)
+	return n, errors.Join(replaced, fs.SyncDir(dir))
+}
+
+// checkSuccessor returns ErrReplaced if the source's file with the given name continues the numbers of the intact file
+// at path, but not its hash. fetchFile does not notice a fork whose branches have the same size.
+func checkSuccessor(ctx context.Context, fs log.FS, path, name string, dial Dial) error {
+	f, err := fs.OpenFile(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	places, size, err := offsets(f)
+	if err != nil || len(places) == 0 || firstNumber(filepath.Base(path))+uint64(len(places)) != firstNumber(name) {
+		return err
+	}
+	var last [sha256.Size]byte
+	if _, err := f.ReadAt(last[:], size-sha256.Size); err != nil {
+		return err
+	}
+	before, err := remote{dial: dial}.hashBefore(ctx, name, header)
+	if err != nil || before == last || isChainStart(firstNumber(name), before) || intactEnd(f, size) < size {
+		return err
+	}
+	return ErrReplaced
+}
+
+// endsBefore reports whether a file is shorter than size and cannot grow, because the next one in names continues it.
+func endsBefore(fs log.FS, dir string, names []string, name string, size int64) bool {
+	i, isFound := slices.BinarySearch(names, name)
+	if !isFound || i+1 == len(names) {
+		return false
+	}
+	f, err := fs.OpenFile(filepath.Join(dir, name))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	have, err := f.Size()
+	if err != nil || have < header || have >= size {
+		return false
+	}
+	var last [sha256.Size]byte
+	_, err = f.ReadAt(last[:], have-sha256.Size)
+	return err == nil && follows(fs, filepath.Join(dir, names[i+1]), last)
 }
 
 // list returns the names of the files that dial reaches, in order, and their sizes.

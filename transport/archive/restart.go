@@ -118,7 +118,8 @@ func (a *Archive) recount() {
 	a.skipped = nil
 }
 
-// Retrieve adds the records that the archive lacks from the copy that dial reaches. It must not be called concurrently.
+// Retrieve adds the records that the archive lacks from the copy that dial reaches, after it has moved those that conflict
+// with them (fork.go). It must not be called concurrently.
 func (a *Archive) Retrieve(ctx context.Context, dial Dial) error {
 	names, sizes, err := list(ctx, dial)
 	if err != nil || len(names) == 0 {
@@ -129,6 +130,9 @@ func (a *Archive) Retrieve(ctx context.Context, dial Dial) error {
 		return err
 	}
 	defer a.recount()
+	if err := a.resolveForks(ctx, remote{names, sizes, dial}); err != nil {
+		return err
+	}
 	delete(sizes, current)
 	return complete(ctx, a.d.FS, a.d.Dir, names, sizes, dial)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,9 @@ func Search(ctx context.Context, fs log.FS, dir string, q Query) (out []Record, 
 	}
 	return out, nil
 }
+
+// fileName returns the name of the file whose first record has the given number.
+func fileName(first uint64) string { return fmt.Sprintf("%012d.arc", first) }
 
 // firstNumber returns the number of a file's first record, which is the file's name.
 func firstNumber(name string) uint64 {

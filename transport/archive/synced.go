@@ -99,10 +99,15 @@ func keepTail(f log.File, synced, end int64) error {
 	return f.Truncate(end)
 }
 
+// markTail lets Recover repair a file if a power failure interrupts a change after end.
+func markTail(fs log.FS, path string, f log.File, end int64) error {
+	m := mark{End: end, Saved: uint16(end % blockBytes)}
+	return errors.Join(m.write(fs, path+tailSuffix, f), fs.SyncDir(filepath.Dir(path)))
+}
+
 // appendFetched appends n bytes to a file of have bytes. It also syncs a part, so that an interrupted transfer can resume.
 func appendFetched(fs log.FS, path string, f log.File, have int64, r io.Reader, n int64) (written int64, err error) {
-	m := mark{End: have, Saved: uint16(have % blockBytes)}
-	if err := errors.Join(m.write(fs, path+tailSuffix, f), fs.SyncDir(filepath.Dir(path))); err != nil {
+	if err := markTail(fs, path, f, have); err != nil {
 		return 0, err
 	}
 	written, err = io.CopyN(io.NewOffsetWriter(f, have), r, n)

@@ -278,7 +278,7 @@ func (a *Archive) beginAt(first uint64, before [sha256.Size]byte) error {
 		a.file.Close()
 		a.file = nil
 	}
-	f, err := a.d.FS.Create(filepath.Join(a.d.Dir, fmt.Sprintf("%012d.arc", first)))
+	f, err := a.d.FS.Create(filepath.Join(a.d.Dir, fileName(first)))
 	if err != nil {
 		return err
 	}
