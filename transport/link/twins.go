@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -70,6 +71,9 @@ type witness struct {
 	addresses []string
 	heard     time.Time
 	isTrusted bool
+	nonce     []byte // of the peer's start
+	// hasRestarted means that the peer has forgotten its report, which counts until it is repeated or expires.
+	hasRestarted bool
 }
 
 type twinMessage struct {
@@ -317,10 +321,11 @@ func (e *Endpoint) twinsSeenFrom(p *peer, conn *quic.Conn) []string {
 	return all
 }
 
-// twinsExcept returns the addresses that a trusted peer other than p sees with this node's key. The caller holds e.mu.
+// twinsExcept returns the addresses that a trusted peer has seen with this node's key, unless that is p's current start.
+// The caller holds e.mu.
 func (e *Endpoint) twinsExcept(p *peer) (addresses []string) {
 	for by, w := range e.witnesses {
-		if by != p && w.isTrusted && len(w.addresses) > len(addresses) {
+		if (by != p || w.hasRestarted) && w.isTrusted && len(w.addresses) > len(addresses) {
 			addresses = w.addresses
 		}
 	}
@@ -359,16 +364,22 @@ func (e *Endpoint) observeTwins(p *peer, conn *quic.Conn, h *hello) {
 	if !p.isFenced() {
 		p.sightings = nil
 	}
-	_, wasWitness := e.witnesses[p]
-	delete(e.witnesses, p)
-	if len(h.YourTwins) > 0 && !p.removed {
-		e.witnesses[p] = witness{addresses: h.YourTwins, heard: time.Now(), isTrusted: isTrusted}
+	earlier, wasWitness := e.witnesses[p]
+	switch {
+	case len(h.YourTwins) > 0 && !p.removed:
+		e.witnesses[p] = witness{addresses: h.YourTwins, heard: time.Now(), isTrusted: isTrusted, nonce: h.Nonce}
+	case wasWitness && earlier.isTrusted && !bytes.Equal(earlier.nonce, h.Nonce):
+		earlier.hasRestarted = true
+		e.witnesses[p] = earlier
+	default:
+		delete(e.witnesses, p)
 	}
+	_, isWitness := e.witnesses[p]
 	if addresses := e.twinsExcept(nil); addresses != nil {
 		e.lastTwins = addresses
 	}
 	isFenced := e.isFenced(p)
-	if isFenced != wasFenced || wasWitness != (len(h.YourTwins) > 0) {
+	if isFenced != wasFenced || wasWitness != isWitness {
 		e.notify.event(Event{Peer: p.id, Up: p.up && !isFenced})
 	}
 	e.mu.Unlock()

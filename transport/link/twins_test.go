@@ -95,6 +95,30 @@ func TestOnlyATrustedPeerFencesATwinFromOthers(t *testing.T) {
 	}
 }
 
+func TestRestartedWitnessAcceptsNeitherTwin(t *testing.T) {
+	run(t, 2, func(t *testing.T, w *world) {
+		c := w.nodes[1]
+		clone := w.clone(c)
+		defer clone.stop()
+		c.deps.IsTrusted = trustAll
+		clone.deps.IsTrusted = trustAll
+		clone.echo(t.Context(), "echo/1")
+		w.startAll()
+		w.connected()
+		clone.start()
+		time.Sleep(twinMemory)
+		a := w.reboot(0, w.nodes[0].addr, 2)
+		w.cutBetween(a, c) // so that the clone is the first to dial
+		for range 10 {
+			time.Sleep(time.Second)
+			if _, _, err := a.call(c.id, "echo/1", Control, "x"); err == nil {
+				t.Fatal("the clone answers")
+			}
+		}
+		w.until("the machine that is left is accepted", 2*twinMemory, func() bool { return a.up(c.id) })
+	})
+}
+
 func TestRestartAtANewAddressIsNoTwin(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		w.startAll()
