@@ -54,6 +54,7 @@ func (x *player) restore(o *Office, isolation time.Duration) {
 	if isolation > 0 {
 		cuts = []*Lines{w.Cut(o.Name).FromAll(), w.Cut(o.Name).From("outside")}
 		defer w.ledger.awaitRenewal(o)()
+		o.isUnaware.Store(true)
 	}
 	if err := w.Resume(o.Name); err != nil {
 		w.violation(MeshRules, "%v", err)
@@ -73,8 +74,9 @@ func (x *player) restore(o *Office, isolation time.Duration) {
 		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
 	}
 	x.allowLateMail(o, 10*time.Second)
-	w.ledger.noteHeld(o)
 	w.within(time.Minute, func() bool { return o.has(alerts.MeshFrozen) || w.isHealthy() })
+	w.ledger.noteHeld(o)
+	o.isUnaware.Store(false)
 	if others := w.members(); o.has(alerts.MeshFrozen) && len(others) == 2 { // it was the only voter when the image was taken
 		other := others[0]
 		if other == o {

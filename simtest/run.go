@@ -513,7 +513,7 @@ func (x *player) watch(stop chan struct{}) {
 				o.noteEmptyQueues(s)
 				x.checkAlarms(o, s)
 			}
-			if s.Master == o.Name && s.Master != "" {
+			if s.Master == o.Name && s.Master != "" && !o.isUnaware.Load() {
 				x.leads(o.Name, s.Generation, s.Term)
 			}
 		}

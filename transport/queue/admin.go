@@ -230,6 +230,16 @@ func (q *Queue) Hold(ctx context.Context, ids ...ID) (int, error) {
 	})
 }
 
+// HoldExternal is Hold for the external recipients alone.
+func (q *Queue) HoldExternal(ctx context.Context, ids ...ID) (int, error) {
+	return q.changeMessages(ctx, ids, Event{}, func(now time.Duration, x *rcpt) *change {
+		if x.State != Waiting || x.R.Mailbox != (mesh.MailboxID{}) {
+			return nil
+		}
+		return &change{N: x.N, State: Held}
+	})
+}
+
 // Unhold resumes delivery to held and undeliverable recipients.
 func (q *Queue) Unhold(ctx context.Context, ids ...ID) (int, error) {
 	return q.release(ctx, ids, Event{}, func(x *rcpt) bool { return x.State == Held || x.State == Undeliverable })

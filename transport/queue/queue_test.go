@@ -481,6 +481,21 @@ func TestHoldUnholdAndDelete(t *testing.T) {
 	})
 }
 
+func TestHoldExternalLeavesOtherRecipients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.start()
+		id := w.accept(1, anna, transport.OriginSubmission, one(local, user(bob)), one(toFar, far("x@far.example")))
+		synctest.Wait()
+		n, err := w.q.HoldExternal(t.Context(), id)
+		want(t, []any{n, err}, []any{1, nil})
+		w.carry(local, w.mailstore(nil))
+		synctest.Wait()
+		want(t, w.boxes(), []string{bob + " 0001"})
+		w.crash()
+	})
+}
+
 func TestUnholdResetsMessageAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

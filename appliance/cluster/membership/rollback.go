@@ -137,6 +137,7 @@ func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) er
 					r.unanswered.Add(-1)
 				}
 				switch {
+				case err != nil && r.cl.Peers.IsReachable(id) && !errors.As(err, new(remoteError)): // there may be no further event
 				case err != nil:
 					return nil
 				case !a.RolledBack:
@@ -203,9 +204,6 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		return
 	}
 	log := cl.logger("mesh")
-	if err := cl.d.HoldOutbound(ctx); err != nil {
-		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
-	}
 	if !cl.d.Moves.IsRestoredOffice() { // a restore has its own notice
 		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
@@ -231,6 +229,10 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		cut()
 	}
 	cl.Peers.PublishTags() // announces the rows' new epoch
+	// This waits for the deliveries in progress, so it follows the renewal.
+	if err := cl.d.HoldOutbound(ctx); err != nil {
+		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
+	}
 	err = r.refetchState(ctx)
 	if err != nil {
 		log.Warn("could not fetch the domain state again", "err", err)

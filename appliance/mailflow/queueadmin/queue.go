@@ -263,7 +263,7 @@ func (m *Manager) HoldOutbound(ctx context.Context) error {
 			ids = append(ids, w.ids...)
 		}
 	}
-	_, err = m.h.Store.Queue().Hold(ctx, ids...)
+	_, err = m.h.Store.Queue().HoldExternal(ctx, ids...)
 	return err
 }
 
