@@ -111,6 +111,7 @@ func (rs *restorer) revertConditions(add func(alerts.Condition)) {
 	}
 	text = append(text, phrase.New("Mail clients will download their mailboxes again."))
 	next = append(next, phrase.New("Review the forwarding, shares and list members: posthouse backup report."))
+	next = append(next, phrase.New("Then end this alert: posthouse office acknowledge %s.", report.Office))
 	add(alerts.Criticalf(alerts.RolledBack, "", "%v", joinSentences(text)).WithNext("%v", joinSentences(next)).WithSince(report.LostAt.UTC()))
 }
 
