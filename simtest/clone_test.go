@@ -162,3 +162,22 @@ func TestForkIsFoundWhateverTheCountersSay(t *testing.T) {
 		}
 	})
 }
+
+func TestRevertedOfficeWaitsForDiskSpace(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		plzen := w.Office("plzen")
+		succeeds(t, w.Image("plzen"))
+		w.works("before the revert")
+		time.Sleep(steady)
+		plzen.Fill(0)
+		succeeds(t, w.Restore("plzen"))
+		first := plzen.process()
+		time.Sleep(time.Minute)
+		plzen.Fill(-1)
+		w.Until("it says so", time.Minute, func() bool { return plzen.has(alerts.RolledBack) })
+		w.works("after the revert")
+		if plzen.process() != first {
+			t.Error("the node has restarted")
+		}
+	})
+}

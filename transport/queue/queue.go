@@ -527,6 +527,7 @@ func (q *Queue) RoomHere() {
 		}
 		q.wakeLocked(d.key)
 	}
+	q.poke(q.maintenance) // reports may have waited too
 }
 
 // lockedRand is a source of jitter that is safe for concurrent use.

@@ -16,6 +16,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/iolock"
+	"posthouse/transport"
 	"posthouse/transport/link"
 )
 
@@ -212,9 +213,9 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 			log.Warn("could not record the rollback for the backups", "err", err)
 		}
 	}
-	err := cl.Store.Mail().RenewAt(ctx, uint32(a.Incarnation)+1)
+	err := r.whileDiskIsFull(ctx, func(ctx context.Context) error { return cl.Store.Mail().RenewAt(ctx, uint32(a.Incarnation)+1) })
 	if err == nil {
-		err = cl.Store.Rows().Renew(ctx)
+		err = r.whileDiskIsFull(ctx, cl.Store.Rows().Renew)
 	}
 	if err != nil {
 		if ctx.Err() == nil {
@@ -230,7 +231,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	}
 	cl.Peers.PublishTags() // announces the rows' new epoch
 	// This waits for the deliveries in progress, so it follows the renewal.
-	if err := cl.d.HoldOutbound(ctx); err != nil {
+	if err := r.whileDiskIsFull(ctx, cl.d.HoldOutbound); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
 	err = r.refetchState(ctx)
@@ -271,6 +272,18 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	r.mu.Lock()
 	r.isRecovering = false
 	r.mu.Unlock()
+}
+
+// whileDiskIsFull repeats a step of the recovery until it succeeds or fails for another reason.
+func (r *Recovery) whileDiskIsFull(ctx context.Context, step func(context.Context) error) error {
+	err := step(ctx)
+	if errors.Is(err, transport.ErrNoSpace) {
+		r.cl.logger("mesh").Error("the recovery from the rollback waits for free disk space", "err", err)
+	}
+	for errors.Is(err, transport.ErrNoSpace) && sleep(ctx, recheckInterval) {
+		err = step(ctx)
+	}
+	return err
 }
 
 // reportRollback starts the report and the alert about this node's rollback, which a peer has described in a.
