@@ -445,7 +445,7 @@ func (l *Ledger) isReplyLost(subject string, took []acceptance) bool {
 }
 
 // twoGateways reports whether two gateways delivered a message because one of them stopped or was failed over before it reported the
-// result, or the origin stopped before it recorded the result. The caller holds l.mu.
+// result, its confirmation was lost, or the origin stopped before it recorded the result. The caller holds l.mu.
 func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
 	if !slices.ContainsFunc(took, func(t acceptance) bool { return t.from != took[0].from }) {
 		return false
@@ -455,6 +455,9 @@ func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
 		return false
 	}
 	a, last := l.attempts[i], took[len(took)-1].at
+	if l.w.hasLostConfirmation(a.at, took[0].at, last) {
+		return true
+	}
 	for _, f := range l.failovers { // a gateway that is cut off cannot know that the origin has given up on it
 		isAway := func(t time.Time) bool { return f.returned.IsZero() || t.Before(f.returned) }
 		if f.isDone && f.address == userAddress(f.from.Name, 1) && last.After(f.asOf) &&

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -87,4 +88,29 @@ func (o *Office) noteLostMemory(from time.Time) {
 	if !m.full.IsZero() && (m.room.Before(m.full) || from.Before(m.room.Add(repeatTime))) {
 		l.noteAmnesia(o, m.full.Add(-lag), m.full.Add(transactionTime))
 	}
+}
+
+// unansweredOffer records that an office lost its connection to a gateway before that had confirmed a message.
+type unansweredOffer struct {
+	origin string
+	at     time.Time
+}
+
+// offerWait is the least time for which an origin then waits for that gateway: half a minute, less the queue's jitter.
+const offerWait = 24 * time.Second
+
+func (w *World) noteUnansweredOffer(origin string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unanswered = append(w.unanswered, unansweredOffer{origin, time.Now()})
+}
+
+// hasLostConfirmation reports whether an origin may have had no reply from the gateway that sent a message at first,
+// and has waited for it before another one sent the message at last.
+func (w *World) hasLostConfirmation(origin string, first, last time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.unanswered, func(x unansweredOffer) bool {
+		return x.origin == origin && x.at.Sub(first).Abs() < offerWait && last.Sub(x.at) >= offerWait
+	})
 }

@@ -591,6 +591,9 @@ func (h *recorder) Handle(_ context.Context, r slog.Record) error {
 		}
 		return true
 	})
+	if r.Message == "deferred" && strings.Contains(b.String(), "has not confirmed receipt") {
+		h.to.w.noteUnansweredOffer(h.to.name)
+	}
 	h.to.add(b.String())
 	return nil
 }

@@ -88,6 +88,7 @@ type World struct {
 	promoted       atomic.Uint64        // the generation of the latest promotion
 	promoting      atomic.Bool          // a promotion was attempted, so either side may accept writes
 	membershipLock chan struct{}        // held while changing the membership or an office's disk
+	unanswered     []unansweredOffer    // guarded by mu
 	clones         []*Office            // added to under membershipLock, or by a story
 	hasReplicas    bool                 // set before the faults begin
 	mailboxIDs     map[string]string    // by local part; set with hasReplicas

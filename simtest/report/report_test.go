@@ -37,6 +37,19 @@ func run() *record.Record {
 	return r
 }
 
+func TestALostReplyIsNamed(t *testing.T) {
+	r := run()
+	r.Mail.Repeated = 2
+	var b bytes.Buffer
+	if err := Write(&b, r); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(b.String(), "2 messages reached an external server twice because a reply was lost") ||
+		strings.Contains(b.String(), "each was delivered exactly once") {
+		t.Error("the page does not name the repeated messages")
+	}
+}
+
 func TestAFailoverIsShown(t *testing.T) {
 	r := run()
 	r.Periods = append(r.Periods, record.Period{Office: "hq", Host: "plzen", At: 22 * time.Minute, Until: 50 * time.Minute})
