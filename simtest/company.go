@@ -168,6 +168,9 @@ func (p *Plan) company(r *rand.Rand) {
 	})
 	for i, name := range p.Offices {
 		site := Site{Users: 1 + r.IntN(4), IsBranchOnly: keepsMembers && i > 0 && r.IntN(2) == 0 && !slices.Contains(p.Gateways, name)}
+		if p.Replicas && i == 1 { // the first office's replicas need another candidate
+			site.IsBranchOnly = false
+		}
 		if i == 0 || r.IntN(3) == 0 {
 			site.Rooms, rooms = 1, append(rooms, Room(name, 1))
 		}
