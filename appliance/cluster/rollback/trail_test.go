@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/rollback"
+	"posthouse/mailstore/journal"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 )
@@ -17,13 +18,18 @@ import (
 // machine is a Trail on its own disk.
 type machine struct {
 	*rollback.Trail
+	journal *journal.Journal
 	rows    *rows.Store
 	changes uint64
 }
 
 func newMachine(t *testing.T, random io.Reader) *machine {
-	j := journaltest.NewDisk(t).Open(t)
-	m := &machine{rows: rows.New(j, time.Now)}
+	return startMachine(t, journaltest.NewDisk(t), random)
+}
+
+func startMachine(t *testing.T, disk *journaltest.Disk, random io.Reader) *machine {
+	j := disk.Open(t)
+	m := &machine{journal: j, rows: rows.New(j, time.Now)}
 	if err := j.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -84,4 +90,27 @@ func TestTrailFindsTheLastMarkUpToATime(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCompactionAndAPowerFailureKeepEveryMark(t *testing.T) {
+	disk := journaltest.NewDisk(t)
+	m := startMachine(t, disk, rand.Reader)
+	var marks []rollback.Mark
+	for range 200 {
+		marks = append(marks, m.extend(t, 1))
+	}
+	disk.Close(t) // completes the segment
+	m = startMachine(t, disk, rand.Reader)
+	if tidied, err := m.journal.Tidy(t.Context(), journal.TidyOptions{Force: true}); err != nil || tidied.Segments == 0 {
+		t.Fatalf("the compaction: %+v, %v", tidied, err)
+	}
+	marks = append(marks, m.extend(t, 1))
+	disk.Crash(t)
+	disk.DropView(t)
+	m = startMachine(t, disk, rand.Reader)
+	for _, mark := range marks {
+		if other := (rollback.Mark{Seq: mark.Seq, Random: mark.Random + 1}); !m.Contains(mark) || m.Contains(other) {
+			t.Fatalf("the mark %v is lost", mark)
+		}
+	}
 }
