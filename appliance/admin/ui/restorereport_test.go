@@ -22,7 +22,7 @@ func TestPagesOfferToAcknowledgeAlertsAndToUseFormerOffices(t *testing.T) {
 	for path, wants := range map[string][]string{
 		"/": {"plzen was restored from the backup of 19:50.", `href="` + restoreReportPath, `action="/act/acknowledge"`,
 			`name="office" value="brno"`},
-		restoreReportPath: {`action="/act/acknowledge"`, "--missing"},
+		restoreReportPath: {`name="name" value="office.restored"`, `name="name" value="node.rolled-back"`, "--missing"},
 		"/people/mail?address=" + url.QueryEscape(evil): {`<option value="closed">`},
 		backupsPath: {"kept until 2027-04-01"},
 	} {
