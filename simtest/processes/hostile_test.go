@@ -255,8 +255,8 @@ func TestIntegrationBadInputIsRejectedWithoutDisruption(t *testing.T) {
 	t.Logf("before %+v, peak %+v, after %+v; %d messages of others, p50 %v, p99 %v", before, peak, after, len(people.took),
 		slices.Sorted(slices.Values(people.took))[len(people.took)/2].Round(time.Millisecond), p99(people.took).Round(time.Millisecond))
 	for _, name := range m.tree() {
-		// The node creates view/listing when it first saves a folder's listing.
-		if !slices.Contains(names, name) && !strings.HasSuffix(name, "/view/listing") {
+		// The node creates view/listing when it first saves a folder's listing, and disk-probe ten seconds after its start.
+		if !slices.Contains(names, name) && !strings.HasSuffix(name, "/view/listing") && filepath.Base(name) != "disk-probe" {
 			t.Errorf("a name that clients chose is on the disk: %s", name)
 		}
 	}
