@@ -113,6 +113,9 @@ func (x *player) restoreAll() {
 		w.explain()
 		w.violation(MeshRules, "the company did not recover after all offices were restored")
 	}
+	for _, o := range offices {
+		w.ledger.noteHeld(o)
+	}
 }
 
 // revertTogether reverts offices while none of them runs, and forgets what only they knew.
@@ -144,18 +147,21 @@ func (w *World) haveSoundDisks() bool {
 	})
 }
 
-// namedCandidate returns the office that all offices advise promoting, or nil.
+// namedCandidate returns the office that all offices without a master advise promoting, or nil.
 func (w *World) namedCandidate() *Office {
+	const advice = " has the newest users and settings"
 	var names []string
 	for _, o := range w.members() {
-		for _, c := range o.Status().Conditions {
-			if name, _, ok := strings.Cut(c.NextStep, " has the newest users and settings"); ok && c.Office == "" {
-				names = append(names, name)
-				break
-			}
+		s := o.Status()
+		i := slices.IndexFunc(s.Conditions, func(c alerts.Condition) bool { return c.Office == "" && strings.Contains(c.NextStep, advice) })
+		if i >= 0 {
+			name, _, _ := strings.Cut(s.Conditions[i].NextStep, advice)
+			names = append(names, name)
+		} else if s.Master == "" {
+			return nil
 		}
 	}
-	if len(names) < len(w.members()) || len(slices.Compact(names)) > 1 {
+	if names = slices.Compact(names); len(names) != 1 || !slices.Contains(w.Names(), names[0]) {
 		return nil
 	}
 	return w.Office(names[0])
