@@ -20,7 +20,12 @@ const (
 
 func (r *Recovery) progress() rollback.Progress {
 	index, _ := r.cl.state.Applied()
-	return rollback.Progress{LogEnd: r.cl.Store.Journal().Applied(), StateIndex: index}
+	journal := r.cl.Store.Journal()
+	p := rollback.Progress{LogEnd: journal.Applied(), StateIndex: index}
+	if gaps, _ := journal.Gaps(); len(gaps) > 0 {
+		p.LastLost = gaps[len(gaps)-1].Last
+	}
+	return p
 }
 
 // announceMarks extends the trail while a peer is connected, and tells the peers in turn. It runs until ctx is canceled.

@@ -19,6 +19,8 @@ const (
 	// markRows is the prefix of the rows that hold a Trail. Each value is a Mark and its Unix time, as three big-endian numbers.
 	markRows  = "marks/"
 	latestRow = markRows + "latest"
+	// logEndRow holds the Progress.LogEnd of the latest mark, as one big-endian number.
+	logEndRow = markRows + "log-end"
 	// keptMarks is the length of a Trail: 45 hours of change at one mark in 10 seconds.
 	keptMarks = 1 << 14
 	markBytes = 24
@@ -28,6 +30,7 @@ const (
 type Progress struct {
 	LogEnd     uint64 // the last record of the message log
 	StateIndex uint64 // the last command of the domain state
+	LastLost   uint64 // the last record of the message log that damage has destroyed, or 0
 }
 
 // Trail holds this office's marks. They are part of the message log, so a copy of the disk has exactly those that precede
@@ -69,10 +72,19 @@ func (t *Trail) Contains(m Mark) bool {
 		return true
 	}
 	if m.Seq > latest.Seq {
-		return false
+		return m.Seq-latest.Seq <= maxLostMarks(t.rows(), t.progress())
 	}
 	stored, _ := readMark(t.rows(), slotRow(m.Seq))
 	return stored.Seq != m.Seq || stored == m
+}
+
+// maxLostMarks returns how many marks after the latest one may have been in destroyed records. Damage is no fork.
+func maxLostMarks(r rows.Reader, now Progress) uint64 {
+	var logEnd uint64
+	if value, _ := r.Get(logEndRow); len(value) == 8 {
+		logEnd = binary.BigEndian.Uint64(value)
+	}
+	return now.LastLost - min(logEnd, now.LastLost)
 }
 
 // LastTimeUpTo returns the time of the last mark that was made no later than limit, or zero if the Trail has none.
@@ -114,7 +126,8 @@ func (t *Trail) Extend(ctx context.Context) (Mark, error) {
 		if err != nil {
 			return err
 		}
-		next.Seq = latest.Seq + 1
+		next.Seq = latest.Seq + maxLostMarks(tx, now) + 1
+		tx.Put(logEndRow, binary.BigEndian.AppendUint64(nil, now.LogEnd))
 		binary.BigEndian.PutUint64(value, next.Seq)
 		tx.Put(latestRow, value)
 		tx.Put(slotRow(next.Seq), value)

@@ -21,6 +21,7 @@ type machine struct {
 	journal *journal.Journal
 	rows    *rows.Store
 	changes uint64
+	lost    uint64
 }
 
 func newMachine(t *testing.T, random io.Reader) *machine {
@@ -33,7 +34,9 @@ func startMachine(t *testing.T, disk *journaltest.Disk, random io.Reader) *machi
 	if err := j.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	progress := func() rollback.Progress { return rollback.Progress{LogEnd: j.Applied(), StateIndex: m.changes} }
+	progress := func() rollback.Progress {
+		return rollback.Progress{LogEnd: j.Applied(), StateIndex: m.changes, LastLost: m.lost}
+	}
 	m.Trail = rollback.NewTrail(func() *rows.Store { return m.rows }, progress, random)
 	return m
 }
@@ -112,5 +115,24 @@ func TestCompactionAndAPowerFailureKeepEveryMark(t *testing.T) {
 		if other := (rollback.Mark{Seq: mark.Seq, Random: mark.Random + 1}); !m.Contains(mark) || m.Contains(other) {
 			t.Fatalf("the mark %v is lost", mark)
 		}
+	}
+}
+
+func TestMarkInADestroyedRecordIsNoFork(t *testing.T) {
+	m := newMachine(t, rand.Reader)
+	destroyed := rollback.Mark{Seq: m.extend(t, 1).Seq + 1, Random: 7}
+	if err := m.rows.Update(t.Context(), "other", func(tx *rows.Tx) error { tx.Put("other", nil); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	m.lost = m.journal.Applied()
+	if !m.Contains(destroyed) {
+		t.Error("the destroyed mark counts as a fork")
+	}
+	next := m.extend(t, 1)
+	if !m.Contains(destroyed) {
+		t.Errorf("the mark %v has replaced the destroyed one", next)
+	}
+	if m.Contains(rollback.Mark{Seq: next.Seq + 1, Random: 7}) {
+		t.Error("the damage hides a later fork")
 	}
 }
