@@ -208,6 +208,7 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 // admit establishes a connection whose hellos are complete, unless it leads to a second machine or Deps.Meet refuses it.
 func (e *Endpoint) admit(ctx context.Context, s *session, ours, theirs *hello) error {
 	p := s.peer
+	e.awaitWitness(ctx, s)
 	select {
 	case p.admitting <- struct{}{}:
 		defer func() { <-p.admitting }()

@@ -148,6 +148,24 @@ func (p *peer) noteMachine(s *session) {
 	p.replacedAt = time.Now()
 }
 
+// awaitWitness delays a connection from a new address if this node has none that it could probe. Another node may have
+// one, and then tells the machine that it is a twin, which makes it close s.
+func (e *Endpoint) awaitWitness(ctx context.Context, s *session) {
+	p := s.peer
+	e.mu.Lock()
+	hasMoved := p.last.address != "" && p.last.address != twinAddress(s.conn)
+	isUnverified := hasMoved && p.current(Control) == nil && len(e.peers) > 1
+	e.mu.Unlock()
+	if !isUnverified {
+		return
+	}
+	select {
+	case <-time.After(s.dialTime()):
+	case <-s.conn.Context().Done():
+	case <-ctx.Done():
+	}
+}
+
 // checkSingle returns an error if s leads to a second machine with its peer's key. The caller must call endProbe when s is
 // established or refused.
 func (e *Endpoint) checkSingle(ctx context.Context, s *session) error {
@@ -178,6 +196,7 @@ func (e *Endpoint) checkSingle(ctx context.Context, s *session) error {
 	if old != nil {
 		e.observeClose(old)
 	}
+	e.observeClose(s)
 	if isTwin {
 		first.heard = time.Now()
 		p.sight(first)

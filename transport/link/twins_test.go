@@ -95,6 +95,29 @@ func TestOnlyATrustedPeerFencesATwinFromOthers(t *testing.T) {
 	}
 }
 
+func TestNodeWithoutALineToTheOriginalSendsNothingToTheClone(t *testing.T) {
+	run(t, 3, func(t *testing.T, w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		clone := w.clone(c)
+		defer clone.stop()
+		c.deps.IsTrusted = trustAll
+		w.startAll()
+		w.connected()
+		w.cutBetween(b, c)
+		w.until("the connection has ended", time.Minute, func() bool { return !b.up(c.id) })
+		defer b.Watch(func(e Event) {
+			if e.Peer == c.id && e.Up {
+				t.Error("the clone was accepted")
+			}
+		})()
+		clone.start()
+		time.Sleep(twinMemory)
+		if len(a.twinsOf(c.id)) != 2 || len(b.twinsOf(c.id)) != 2 {
+			t.Errorf("the nodes name %v and %v", a.twinsOf(c.id), b.twinsOf(c.id))
+		}
+	})
+}
+
 func TestRestartedWitnessAcceptsNeitherTwin(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		c := w.nodes[1]
