@@ -189,7 +189,7 @@ func (p *plan) findHosts() (err error) {
 	if p.host.ID == p.lost.ID || !p.host.Candidate() || !p.Offices.IsReachable(p.host.ID) {
 		return apitypes.Errorf(apitypes.Usage, "recovery.to", "Choose another master candidate that is running to host the mailboxes.")
 	}
-	if r.To != "" && p.host.Level < domain.Level {
+	if r.To != "" && p.host.Level < recoveryLevel {
 		return errOlder(p.host)
 	}
 	return nil

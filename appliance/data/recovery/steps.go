@@ -233,7 +233,7 @@ func (p *plan) restoringOffices(lost mesh.NodeID, awaited map[string]string) []*
 		if !ok || !home.Member() {
 			continue
 		}
-		mayBeStale := u.OwnNode() == lost && home.Level >= domain.Level
+		mayBeStale := u.OwnNode() == lost && home.Level >= recoveryLevel
 		if awaited[u.Address] != "" || mayBeStale || u.Home == machine.ReplacedBy && slices.Contains(u.Before, lost) {
 			if !home.Candidate() {
 				home, _ = state.Node(p.Offices.Self())
@@ -253,7 +253,7 @@ func (p *plan) restoreAt(ctx context.Context, at *domain.Node, lost mesh.NodeID)
 	if lost == p.lost.ID {
 		r.From = p.request.From
 	}
-	if at.ID != p.Offices.Self() && at.Level < domain.Level {
+	if at.ID != p.Offices.Self() && at.Level < recoveryLevel {
 		return errOlder(at)
 	}
 	var state apitypes.RestoreState
