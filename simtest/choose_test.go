@@ -197,6 +197,71 @@ func chooseAndRecover(t *testing.T, w *World, o, other *Office, choosesClone boo
 	}
 }
 
+// Before it can be chosen, the machine that continues makes a second candidate, of which the other machine knows nothing.
+func TestChoosingTheOnlyCandidate(t *testing.T) {
+	for name, choosesClone := range map[string]bool{"original": false, "clone": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := NewWorld(t, "hq", "brno")
+				defer w.Close()
+				brno := w.Office("brno")
+				brno.isBranchOnly = true
+				w.Found()
+				w.works("before")
+				time.Sleep(steady)
+				chosen, rest := w.Office("hq"), w.startTwin("hq")
+				if choosesClone {
+					chosen, rest = rest, chosen
+				}
+				w.submitAt(chosen, "hq", "hq@"+Domain, "twin chosen")
+				w.submitAt(rest, "hq", "hq@"+Domain, "twin other")
+				w.submitAt(brno, "brno", "hq@"+Domain, "twin queued")
+				expectRefusal(t, choose(chosen, "hq", chosen), "hq is the only master candidate")
+
+				rest.Stop()
+				w.Until("one machine is left", 2*time.Minute, func() bool { return brno.condition(alerts.Twins) == "" })
+				time.Sleep(steady)
+				w.makeMaster(chosen, brno)
+				rest.Start()
+				w.Until("both machines run", time.Minute, func() bool { return brno.condition(alerts.Twins) != "" })
+				if err := api.Follow.Do(Ctx(), rest.API(), "brno"); err != nil {
+					t.Fatal(err)
+				}
+				if err := choose(brno, "hq", chosen); err != nil {
+					w.explain()
+					t.Fatal(err)
+				}
+				w.recoverTwin(brno, "hq")
+				uidLog{}.await(w, chosen, "hq", "twin chosen", "twin other", "twin queued")
+				w.submitAt(chosen, "hq", "brno@"+Domain, "twin after") // with a password that was sealed to the old key
+				uidLog{}.await(w, brno, "brno", "twin after")
+			})
+		})
+	}
+}
+
+// makeMaster follows the manual's steps to pass the role from a machine to a branch-only office.
+func (w *World) makeMaster(from, to *Office) {
+	w.tb.Helper()
+	if from.condition(alerts.RolledBack) != "" {
+		if _, err := api.Promote.Call(Ctx(), to.API(), apitypes.PromoteRequest{Confirm: true}); err != nil {
+			w.tb.Fatal(err)
+		}
+		if err := api.Follow.Do(Ctx(), from.API(), to.Name); err != nil {
+			w.tb.Fatal(err)
+		}
+		time.Sleep(steady)
+		return
+	}
+	if err := api.ChangeNode.Do(Ctx(), from.API(), apitypes.NodeChange{Name: to.Name, Candidate: new(true)}); err != nil {
+		w.tb.Fatal(err)
+	}
+	time.Sleep(steady)
+	if err := api.TransferMaster.Do(Ctx(), from.API(), to.Name); err != nil {
+		w.tb.Fatal(err)
+	}
+}
+
 func TestRecoveringATwinRepeatsNothing(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, praha, shown := w.Office("hq"), w.Office("praha"), uidLog{}

@@ -28,9 +28,10 @@ with a higher priority takes the role back after it has been reachable for a whi
 			`Makes this office accept a manually promoted branch-only office as the master. Offices do
 not accept such a master automatically, because its machine might have been stolen.
 
-You need this command only if all master candidates are lost. First run
+You need this command if all master candidates are lost. First run
 posthouse mesh promote at one branch-only office. Then run this command at every other
-office.`,
+office. It also lets a copy of the only master candidate hand over its mail to an office
+that became a candidate while the copy was switched off.`,
 			`  posthouse mesh follow plzen`))
 	return c
 }

@@ -65,8 +65,9 @@ func (ms *Members) planChoice(ctx context.Context, r apitypes.TwinChoice) (*doma
 	}
 	if !cl.hasOtherCandidate(x.ID) {
 		return nil, twins.Choice{}, apitypes.Errorf(apitypes.Conflict, "twins.last",
-			"%s is the only master candidate, so its key cannot be replaced.", x.Name).
-			WithNext("Switch off the machine that you do not want, and keep its disk. The other one continues by itself within a minute.")
+			"%s is the only master candidate, and only another one can replace its key.", x.Name).
+			WithNext("Switch off the machine that you do not want, and keep its disk. The other one continues within a minute. " +
+				"To recover the mail on that disk, see Snapshots and clones in the manual.")
 	}
 	if x.ID == cl.id() {
 		return nil, twins.Choice{}, apitypes.Errorf(apitypes.Conflict, "twins.self", "An office cannot choose its own machine.").

@@ -200,7 +200,13 @@ func (el *Elections) mayLead(id mesh.NodeID) bool {
 	if self, known := cl.state.Node(cl.id()); !known || self.Key != cl.Key.Hash() {
 		return true
 	}
-	if cl.IsCandidate(id) || slices.ContainsFunc(cl.Members.fetchedMembers(), func(p join.Peer) bool { return p.ID == id && p.Candidate }) {
+	isFetchedCandidate := func(p join.Peer) bool { return p.ID == id && p.Candidate }
+	return el.isTrusted(id) || slices.ContainsFunc(cl.Members.fetchedMembers(), isFetchedCandidate)
+}
+
+// isTrusted reports whether an office is a candidate, or root has accepted it as one with Follow.
+func (el *Elections) isTrusted(id mesh.NodeID) bool {
+	if el.cl.IsCandidate(id) {
 		return true
 	}
 	el.mu.Lock()

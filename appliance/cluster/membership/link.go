@@ -42,7 +42,7 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 			return cl.Recovery.ObserveHandshake(id, rollback.Position{BootCount: f.BootCount, BootNonce: hex.EncodeToString(f.Boot[:]),
 				LogEnd: f.LogEnd, Mark: f.Mark}, f.Lacks)
 		},
-		HasMark: cl.Recovery.Trail.Contains, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.IsCandidate,
+		HasMark: cl.Recovery.Trail.Contains, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.Elections.isTrusted,
 		TwinMessage: cl.Members.storeTwinToken,
 		Unknown:     cl.Members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {

@@ -155,7 +155,7 @@ func (ms *Members) refusingAddresses() string {
 	var all []string
 	for _, p := range cl.Link.Peers() {
 		x, ok := cl.state.Node(p.ID)
-		if !ok || !p.Refused || !x.Candidate() {
+		if !ok || !p.Refused || !cl.Elections.isTrusted(x.ID) {
 			continue
 		}
 		if at, ok := cl.Record.Get().LearnedAddresses[x.ID]; ok {
@@ -174,7 +174,7 @@ func (ms *Members) askAboutTwin(ctx context.Context, addresses string) (*join.Tw
 	j.SaveAddresses = func(string, []string) {}
 	j.IsKnownKey = func(key mesh.KeyHash) bool {
 		x, ok := cl.state.NodeByKey(key)
-		return ok && x.Candidate()
+		return ok && x.Member() && cl.Elections.isTrusted(x.ID)
 	}
 	return j.AskAboutTwin(ctx, addresses)
 }
