@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func TestPartPrometheusAcceptsMetricsAndRules(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func TestPanicInAPartRaisesAnAlertAndDoesNotStopTheNode(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"posthouse/appliance/admin/setup"
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/lifecycle"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/kv"
 	"posthouse/mesh"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/users/autoconfig"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -14,7 +14,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 )
 
 const appPasswordsPage = "/me/app-passwords"

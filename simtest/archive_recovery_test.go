@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/log/simfs"
 	"posthouse/mesh"
 	"posthouse/mesh/election"

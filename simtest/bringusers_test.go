@@ -16,10 +16,10 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/calendars"
 )
 

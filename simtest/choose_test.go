@@ -12,9 +12,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/webapp/outbox"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	noderecord "posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/environment"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/log/simfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 // forEachRole runs f for the master, another candidate and a branch-only office, with and without replicas.

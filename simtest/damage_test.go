@@ -9,9 +9,9 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // damageStory is a company whose user plzen has numbered messages. They have the same size, and most the same date.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mailstore/log/simfs"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 )
 

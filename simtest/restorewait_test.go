@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // newBackupStory turns on backups to hq, without restore points.

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // revertAll takes an image of each office in the given order, and reverts all offices. Before each image, it disables

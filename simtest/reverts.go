@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mailstore/log/simfs"
 )
 

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/webapp/browsertest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 // onLoopDisk moves the data directory of a stopped office to a new file system, which is removed when the test ends.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/demo"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // markWait is how long it takes until the peers have seen an office's latest mark.

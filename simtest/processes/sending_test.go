@@ -18,11 +18,11 @@ import (
 	"github.com/emersion/go-sasl"
 	gosmtp "github.com/emersion/go-smtp"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/demo/outside"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/simtest/testcert"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/demo"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // restoreWithRelease has a release restore an empty machine from a backup of the current version that includes the archive.

@@ -15,10 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // replication follows replicas, maintenance and restore points, which releases before 1.2 lack. The office that

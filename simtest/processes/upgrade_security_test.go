@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/factors/factorstest"
 )
 

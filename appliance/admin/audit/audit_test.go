@@ -17,11 +17,11 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/peer"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

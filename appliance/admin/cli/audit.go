@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"posthouse/appliance/admin/csvfile"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/csvfile"
 )
 
 // audit searches and exports the audit log.

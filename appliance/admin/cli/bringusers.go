@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // bringOptions are the flags of posthouse join for an office that has its own company.

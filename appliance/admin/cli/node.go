@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // byName is an operation on one named thing, such as api.RejectJoin.Do.

@@ -12,7 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"posthouse/appliance/security/sso/ssotest"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // scriptProvider holds a script's OpenID Connect provider once it has been started.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"posthouse/appliance/admin/csvfile"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/csvfile"
 	"posthouse/appliance/core/i18n"
 )
 

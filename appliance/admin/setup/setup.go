@@ -21,11 +21,11 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 )
 
 //go:embed pages

@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 )
 
 // An administrator can also be a user who is signed in to the webmail. The console then opens with only the administrator's

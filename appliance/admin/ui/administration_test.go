@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // jana's browser has opened her mailbox, and knows her as an administrator.

@@ -13,8 +13,8 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/twofactor"
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/passwords"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/mesh"
 )
 

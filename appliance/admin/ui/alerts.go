@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // alarm is an alert as the console shows it, with one entry for each cause.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func TestOneCauseIsOneWarningInWords(t *testing.T) {

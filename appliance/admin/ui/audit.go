@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/admin/csvfile"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/csvfile"
 	"posthouse/appliance/core/i18n"
 )
 

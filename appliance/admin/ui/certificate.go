@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const certificatePath = "/domain/certificate"

@@ -17,13 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/listimport"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 
 	"github.com/prometheus/client_golang/prometheus"

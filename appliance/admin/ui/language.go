@@ -10,7 +10,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 )
 
 // Pages are shown in the reader's language. Templates call say, count, date, size and lang, and Go code calls

@@ -9,8 +9,8 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 )
 
 // Users and administrators sign in at /. A name is first tried as a mailbox, as in mail clients, and then as an administrator.

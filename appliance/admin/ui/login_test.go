@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 )
 

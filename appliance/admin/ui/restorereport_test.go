@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func TestPagesOfferToAcknowledgeAlertsAndToUseFormerOffices(t *testing.T) {

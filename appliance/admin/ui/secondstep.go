@@ -8,7 +8,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/security/twofactor"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 )
 

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"slices"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func (s *Server) routeOffices(mux router) {

@@ -24,9 +24,9 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/twofactor"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/welcome"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh"
 )
 

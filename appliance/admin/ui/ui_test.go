@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/users/autoconfig"
 )
 
 const evil = `<script>alert(1)</script>"'&`

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/simtest/bufpipe"
 )

@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"posthouse/appliance/certs/ca"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // Renewing the configured files requires no restart.

@@ -6,7 +6,7 @@ import (
 	"crypto/x509"
 	"math"
 
-	"posthouse/appliance/monitor/metrics"
+	"posthouse/appliance/core/metrics"
 )
 
 // Metrics returns the earliest expiry of the certificates for this office's host name and the shared one.

@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"posthouse/appliance/certs/ca"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"posthouse/appliance/certs/acme"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/users/autoconfig"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

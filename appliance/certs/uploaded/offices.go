@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"posthouse/appliance/certs/ca"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

@@ -21,10 +21,10 @@ import (
 	"time"
 
 	"posthouse/appliance/certs/renewal"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/iolock"
 )
 

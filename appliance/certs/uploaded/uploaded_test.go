@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alertmail"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func TestAlerts30And14And3DaysBeforeExpiryAndAtExpiry(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/twins"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
@@ -19,7 +20,6 @@ import (
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"

@@ -12,8 +12,8 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"

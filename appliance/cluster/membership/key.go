@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"posthouse/appliance/cluster/record"
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mesh/election"
 	"posthouse/mesh/identity"
 )

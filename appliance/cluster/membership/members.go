@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -10,8 +10,8 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

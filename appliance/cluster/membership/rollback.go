@@ -10,8 +10,8 @@ import (
 
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/rollback"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/lifecycle"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

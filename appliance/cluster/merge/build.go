@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/mailflow/sizelimit"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/mailflow/sizelimit"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"unicode"
 
-	"posthouse/appliance/mailflow/sizelimit"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -8,10 +8,10 @@ import (
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/mailflow/sizelimit"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

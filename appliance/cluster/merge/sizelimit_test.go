@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"posthouse/appliance/mailflow/sizelimit"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh/domain"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

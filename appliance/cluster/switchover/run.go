@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const alertSubject = "switchover"

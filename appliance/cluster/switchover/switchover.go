@@ -21,10 +21,10 @@ import (
 	"sync"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // Stage is the progress of an office that is joining another company with its users. The values are

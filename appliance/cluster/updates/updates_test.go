@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/monitor/alerts"
 )
 
 var night = time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 // Status is the state of the responding office and its view of the other offices. It is the output

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 func TestOnlyCurrentMessagesAreSent(t *testing.T) {

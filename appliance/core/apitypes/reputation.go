@@ -3,7 +3,7 @@ package apitypes
 import (
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 // Reputation describes how DNS blocklists and mail providers regard the company's gateways.

@@ -31,13 +31,13 @@ var lineBreak = regexp.MustCompile(`" ?\+\n\s*"`)
 func pageTexts(t *testing.T) []string {
 	texts := append(slices.Concat(months, days), "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Drafts§folder", "Sent§folder",
 		"Junk§folder", "Trash§folder", "Archive§folder")
-	for _, dir := range []string{"core/i18n", "webapp/webmail", "webapp/contacts", "webapp/feeds", "webapp/layout", "users/welcome",
+	for _, dir := range []string{"core/i18n", "webapp/webmail", "webapp/contacts", "webapp/feeds", "users/layout", "users/welcome",
 		"mailflow/mailinglists/notices.go",
-		"users/onboarding/pages", "users/onboarding/welcome.go", "data/imapimport", "webapp/scheduling", "webapp/portal", "webapp/preferences",
-		"users/passwords/restriction.go", "webapp/eventtext", "webapp/compose", "webapp/outbox", "webapp/signatures",
+		"webapp/onboarding/pages", "webapp/onboarding/welcome.go", "data/imapimport", "webapp/scheduling", "users/portal", "webapp/preferences",
+		"users/passwords/restriction.go", "webapp/eventtext", "mailflow/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "admin/ui", "admin/setup",
 		"mailflow/officemail", "webapp/userdata/calendars.go", "webapp/userdata/mail.go", "webapp/userdata/delegates.go",
-		"webapp/autoconfig", "webapp/listpages",
+		"users/autoconfig", "webapp/listpages", "mailflow/content",
 		"core/charset", "webapp/calendarfiles", "mailflow/recall", "../mailstore/calendars", "../freebusy/recurrence", "security"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || strings.HasSuffix(path, "_test.go") || !slices.Contains([]string{".go", ".html"}, filepath.Ext(path)) {

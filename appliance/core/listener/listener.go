@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/config"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // retryInterval is the time between attempts to open a port.

@@ -9,11 +9,11 @@ import (
 	"net/http"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/data/takeover"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"

@@ -16,8 +16,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const (

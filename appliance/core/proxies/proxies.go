@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/config"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/simtest/bufpipe"
 )
 

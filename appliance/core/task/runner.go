@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mesh/panics"
 )
 

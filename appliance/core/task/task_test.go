@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mesh/panics"
 )
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
@@ -24,7 +25,6 @@ import (
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/copyrate"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"

@@ -1,7 +1,7 @@
 package backup
 
 import (
-	"posthouse/appliance/monitor/metrics"
+	"posthouse/appliance/core/metrics"
 	"posthouse/transport/link"
 )
 

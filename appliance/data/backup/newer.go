@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/transport/link"
 )

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
@@ -18,7 +19,6 @@ import (
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup/s3"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

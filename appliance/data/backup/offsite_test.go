@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/log/simfs"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

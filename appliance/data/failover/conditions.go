@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/metrics"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/monitor/metrics"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

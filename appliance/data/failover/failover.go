@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"

@@ -13,8 +13,8 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/appliance/data/filetransfer/browser"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh/domain"
 )
 

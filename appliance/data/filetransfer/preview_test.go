@@ -17,7 +17,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/log/simfs"
 )

@@ -1,9 +1,9 @@
 package localstore
 
 import (
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/monitor/metrics"
+	"posthouse/appliance/core/metrics"
 	"posthouse/mailstore/journal"
 )
 

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/kv"
 	"posthouse/transport"

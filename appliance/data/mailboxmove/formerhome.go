@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"

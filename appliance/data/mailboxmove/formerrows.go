@@ -14,7 +14,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )

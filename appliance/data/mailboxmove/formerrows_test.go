@@ -8,7 +8,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/move"
 	"posthouse/mesh/domain"
 )

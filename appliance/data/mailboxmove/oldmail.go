@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/takeover"
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"

@@ -7,7 +7,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"

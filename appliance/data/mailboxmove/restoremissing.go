@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
-	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )

@@ -9,7 +9,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

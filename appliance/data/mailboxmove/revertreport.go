@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/transport/queue"
 )

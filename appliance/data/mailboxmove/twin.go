@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"posthouse/appliance/cluster/twins"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"

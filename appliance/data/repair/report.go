@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore"
 	"posthouse/mesh"
 )

@@ -10,10 +10,10 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/arrival"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/replica"
 	"posthouse/mailstore/rows"

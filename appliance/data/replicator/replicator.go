@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/arrival"
-	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/data/arrival"
-	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

@@ -11,8 +11,8 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

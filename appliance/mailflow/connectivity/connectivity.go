@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/transport/smtpout"
 )
 

@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/dnsrecords"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/davd"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/mailflow/dnsrecords"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"
 	"posthouse/transport/mtasts"

@@ -16,12 +16,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/routing"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

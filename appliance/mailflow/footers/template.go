@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/transport/footer"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"

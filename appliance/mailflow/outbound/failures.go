@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/fetch/oauth"
 	"posthouse/transport"
 	"posthouse/transport/smtpout"

@@ -19,10 +19,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/fetch/oauth/oauthtest"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"

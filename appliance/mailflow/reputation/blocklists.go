@@ -13,12 +13,12 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

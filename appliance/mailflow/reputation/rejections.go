@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/transport"
 	"posthouse/transport/bounce"
 )

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
@@ -19,7 +20,6 @@ import (
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

@@ -15,10 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )

@@ -19,7 +19,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

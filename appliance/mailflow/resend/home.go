@@ -11,7 +11,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

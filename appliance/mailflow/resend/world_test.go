@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/mime"

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"posthouse/appliance/mailflow/sizelimit"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"

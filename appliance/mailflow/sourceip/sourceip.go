@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/mailflow/dnsrecords"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const (

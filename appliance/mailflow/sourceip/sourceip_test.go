@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 // names is a fake DNS with PTR and address records.

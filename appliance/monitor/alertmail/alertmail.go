@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/transport/plainmail"
 )
 

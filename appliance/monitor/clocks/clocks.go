@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/transport/link"
 )

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const maxNameservers = 3

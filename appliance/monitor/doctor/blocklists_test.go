@@ -8,9 +8,9 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
-	"posthouse/appliance/monitor/alerts"
 )
 
 type knownLists struct{ known }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 func TestOnlyALostCopyFails(t *testing.T) {

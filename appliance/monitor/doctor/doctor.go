@@ -22,10 +22,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // Finding is the result of one check.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/mailflow/sourceip"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // inside checks that, at this office, the host name for mail clients resolves to this office first. It reports nothing while

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
 )
 
 // AcknowledgePart lets administrators end the alerts that report a past event.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"

@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mesh/domain"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mesh"
 )
 

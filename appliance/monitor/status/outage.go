@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 )
 
 func TestSummaryCountsAllProblems(t *testing.T) {

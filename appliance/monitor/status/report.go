@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 // Report is the status that an office publishes to all other offices. It is stored and sent as

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 )
 
 func TestOtherOfficesShowTheNoticeAboutARestore(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/transport"

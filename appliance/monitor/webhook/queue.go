@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/monitor/alertmail"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 )
 

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alertmail"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
 )
 

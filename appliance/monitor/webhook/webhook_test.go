@@ -16,11 +16,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
-	"posthouse/appliance/monitor/alerts"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 )
 

@@ -18,9 +18,9 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -5,8 +5,8 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 )
 
 // Devices is the layout.DeviceSource of app passwords.

@@ -12,9 +12,9 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/passwords"
-	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -17,7 +17,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh/domain"
 )
 

@@ -16,7 +16,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/sso/provider"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 )
 

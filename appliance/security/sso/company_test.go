@@ -25,7 +25,7 @@ import (
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/sso/provider"
 	"posthouse/appliance/security/sso/ssotest"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"

@@ -16,13 +16,13 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/sso/provider"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/sso/provider"
 	"posthouse/appliance/security/sso/ssotest"
 	"posthouse/mesh"

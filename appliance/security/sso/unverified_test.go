@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/mesh/domain"
 )
 

@@ -15,8 +15,8 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 )
 
 // enrollmentWindow is how long after its creation, a welcome link or a reset an account may enroll from anywhere.

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // recentSignIn is how long after signing in a change does not need the password again.

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"

@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/passwords"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // Begin starts the second step of a sign-in, after the password or single sign-on. Depending on the

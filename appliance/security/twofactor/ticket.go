@@ -12,7 +12,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
 )

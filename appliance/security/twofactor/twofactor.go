@@ -19,8 +19,8 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors"
 	"posthouse/appliance/security/signin"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

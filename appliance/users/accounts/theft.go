@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/monitor/webhook"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

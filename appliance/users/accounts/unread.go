@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"

@@ -20,11 +20,11 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mailstore/rows"

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/directory"
 	"posthouse/mesh/directory/ldapdir"

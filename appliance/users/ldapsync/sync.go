@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/directory"

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/passwords"
 )

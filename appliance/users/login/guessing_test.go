@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh/domain"

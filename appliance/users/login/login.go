@@ -20,7 +20,7 @@ import (
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
 	"posthouse/appliance/users/passwords"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"

@@ -13,7 +13,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 )
 
 //go:embed pages

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 )

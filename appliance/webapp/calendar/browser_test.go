@@ -9,8 +9,8 @@ import (
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 )
 
 // startBrowser serves the office's pages and returns a browser and the URL of the calendar.

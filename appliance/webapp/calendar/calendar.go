@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/contacts/groups"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/freebusy"
 )

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/contacts/groups"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"

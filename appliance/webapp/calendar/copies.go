@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 	"posthouse/freebusy/ical"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/eventtext"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/mesh"

@@ -15,8 +15,8 @@ import (
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/davd"
 )
 

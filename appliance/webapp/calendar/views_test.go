@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
 )

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 )
 
 func TestPartImportWithFileChooser(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh"
 )
 

@@ -22,8 +22,8 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"

@@ -11,8 +11,8 @@ import (
 
 	"posthouse/appliance/core/charset"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/mailstore/calendars"
 )
 

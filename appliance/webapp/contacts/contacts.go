@@ -17,10 +17,10 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/contacts/card"
 	"posthouse/appliance/webapp/contacts/groups"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"

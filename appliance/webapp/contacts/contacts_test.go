@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/contacts/groups"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
 	"posthouse/mailstore/journal/journaltest"

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/namesearch"
-	"posthouse/appliance/webapp/compose"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/mailstore/davd"
 )

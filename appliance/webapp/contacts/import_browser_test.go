@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 )
 
 // serve makes the pages available to a browser and returns their origin.

@@ -15,7 +15,7 @@ import (
 	"unicode"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/freebusy/ical"
 )
 

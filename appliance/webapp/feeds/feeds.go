@@ -14,8 +14,8 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh/domain"
 )
 

@@ -26,7 +26,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/safehttp"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"

@@ -12,9 +12,9 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh/identity"

@@ -18,8 +18,8 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/mailflow/mailinglists"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 )
 
 //go:embed pages

@@ -20,7 +20,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 	"posthouse/docs"
 )
 

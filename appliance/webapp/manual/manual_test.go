@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/api"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
 	"posthouse/docs"
 )
 

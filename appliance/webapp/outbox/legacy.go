@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/rows"
 	"posthouse/transport"
 )

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal/journaltest"

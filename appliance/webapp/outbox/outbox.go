@@ -17,7 +17,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

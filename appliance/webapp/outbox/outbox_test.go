@@ -13,9 +13,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"

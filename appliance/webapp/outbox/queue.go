@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/mailflow/sizelimit"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/transport"
 	"posthouse/transport/intake"

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
 	"posthouse/transport"

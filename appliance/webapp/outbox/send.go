@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/transport"

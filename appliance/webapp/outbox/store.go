@@ -13,8 +13,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

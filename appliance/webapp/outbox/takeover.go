@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/core/takeover"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

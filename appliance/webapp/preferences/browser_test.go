@@ -5,9 +5,9 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 )
 
 // serve starts a server for the pages with their scripts and styles, and returns its origin.

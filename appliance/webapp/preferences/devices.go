@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 )
 
 // AddDevices adds a kind of device to Settings > Devices. Call it before serving requests.

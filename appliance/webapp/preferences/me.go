@@ -8,11 +8,11 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
-	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 )
 
 const maxForm = 64 << 10 // bytes

@@ -11,9 +11,9 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/users/portal"
 )
 
 func TestPeopleSeeHowToSetUpTheirDevices(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // PhoneNumbers holds a user's phone numbers in the company address list.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"

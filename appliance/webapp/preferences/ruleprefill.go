@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rules"

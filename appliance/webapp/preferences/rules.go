@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/mailstore"

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/mailstore"

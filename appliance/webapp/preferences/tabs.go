@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // tab is one of the five Settings pages. They share the path /me, because an older front office forwards no other.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/rules"
 )
 

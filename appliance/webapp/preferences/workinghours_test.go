@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 )

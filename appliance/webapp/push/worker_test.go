@@ -16,8 +16,8 @@ import (
 	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
 
+	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 )
 
 // TestABrowserShowsWhatIsSent gives messages to the worker of a real browser, as its push service

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/freebusy"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content/sanitize"
 )
 
 // Limits of one signature, which goes out with every message.

@@ -3,7 +3,7 @@ package signatures
 import (
 	"testing"
 
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/mailstore/rows"
 )
 

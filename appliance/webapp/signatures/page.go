@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 )
 
 //go:embed pages

@@ -13,10 +13,10 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

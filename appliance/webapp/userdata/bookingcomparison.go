@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"

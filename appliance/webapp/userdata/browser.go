@@ -10,9 +10,9 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"

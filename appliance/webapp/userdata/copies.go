@@ -5,8 +5,8 @@ import (
 	"crypto/rand"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/transport"
 )

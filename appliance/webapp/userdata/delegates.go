@@ -10,9 +10,9 @@ import (
 
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"

@@ -6,8 +6,8 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/preferences"
 	"posthouse/mailstore"
 )

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/calendar"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/rules"
 )
 

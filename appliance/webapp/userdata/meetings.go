@@ -9,7 +9,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"

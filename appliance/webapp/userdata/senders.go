@@ -7,8 +7,8 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"

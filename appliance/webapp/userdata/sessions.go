@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
 	"posthouse/mesh/publish"

@@ -8,7 +8,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/mailstore/rows"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // storedAutoReply stands for the user's settings.

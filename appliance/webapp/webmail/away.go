@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 )
 
 // awayNotice describes a user's home office while it is unreachable. Another office then lets the

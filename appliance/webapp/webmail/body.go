@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/webmail/content"
-	"posthouse/appliance/webapp/webmail/quoting"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/mailflow/content/quoting"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/mime/display"

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/calendars"

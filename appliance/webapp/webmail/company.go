@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/namesearch"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/mailflow/content"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/webmail/content"
 	"posthouse/mailstore/access"
 )
 

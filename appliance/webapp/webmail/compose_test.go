@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"posthouse/appliance/admin/ui"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 )

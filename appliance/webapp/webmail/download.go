@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/webmail/content"
+	"posthouse/appliance/mailflow/content"
 	"posthouse/mailstore/access"
 )
 

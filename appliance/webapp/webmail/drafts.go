@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/access"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

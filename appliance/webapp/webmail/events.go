@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mesh/panics"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/mailstore/access"
 )
 

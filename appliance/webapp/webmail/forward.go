@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"slices"
 
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

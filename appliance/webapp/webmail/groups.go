@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/namesearch"
-	"posthouse/appliance/webapp/compose"
 	"posthouse/appliance/webapp/contacts/groups"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/access"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/access"

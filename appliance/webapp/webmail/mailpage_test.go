@@ -16,8 +16,8 @@ import (
 	"golang.org/x/net/html"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

@@ -7,11 +7,11 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/contacts/groups"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/signatures"
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/appliance/webapp/unsubscribe"

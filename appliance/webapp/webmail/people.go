@@ -10,8 +10,8 @@ import (
 
 	"github.com/emersion/go-message/mail"
 
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/namesearch"
-	"posthouse/appliance/webapp/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"

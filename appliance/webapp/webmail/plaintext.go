@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"strings"
 
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/webmail/quoting"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content/quoting"
+	"posthouse/appliance/mailflow/content/sanitize"
 )
 
 // columnGap matches a gap between words that is too wide for prose.

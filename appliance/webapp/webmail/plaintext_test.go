@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/mailflow/content/quoting"
 	"posthouse/mailstore/access"
 )
 

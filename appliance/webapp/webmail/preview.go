@@ -3,9 +3,9 @@ package webmail
 import (
 	"strings"
 
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/webmail/content"
-	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/mailflow/content/quoting"
 	"posthouse/mailstore/access"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/webapp/webmail/content"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime/display"

@@ -3,7 +3,7 @@ package webmail
 import (
 	"net/url"
 
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/mailstore/access"
 )
 

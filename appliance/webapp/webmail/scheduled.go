@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/mailstore/access"
 )

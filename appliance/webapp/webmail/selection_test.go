@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

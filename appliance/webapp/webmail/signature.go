@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"net/url"
 
-	"posthouse/appliance/webapp/compose"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/portal"
 )
 
 // maxRequestedSignatures limits one request: the editor needs the previous signature and the next one.

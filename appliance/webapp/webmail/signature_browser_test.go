@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"posthouse/appliance/admin/ui"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/signatures"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/portal"
 )
 
 func (b mailPageBrowser) waitForRows(subjects string) {

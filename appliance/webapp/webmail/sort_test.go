@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"

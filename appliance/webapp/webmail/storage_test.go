@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 func TestStorageMeter(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/appliance/webapp/templates"
-	"posthouse/appliance/webapp/webmail/sanitize"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/templates"
 	"posthouse/mailstore/access"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/appliance/webapp/unsubscribe/unsubscribetest"
 	"posthouse/mailstore"

@@ -7,10 +7,10 @@ import (
 	"path"
 	"strings"
 
-	"posthouse/appliance/webapp/layout"
-	"posthouse/appliance/webapp/webmail/content"
-	"posthouse/appliance/webapp/webmail/quoting"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/mailflow/content/quoting"
+	"posthouse/appliance/mailflow/content/sanitize"
+	"posthouse/appliance/users/layout"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime/display"
 )

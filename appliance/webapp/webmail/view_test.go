@@ -27,10 +27,10 @@ import (
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"

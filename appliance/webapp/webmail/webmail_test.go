@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"

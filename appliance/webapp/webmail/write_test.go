@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/net/html"
 
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/outbox/outboxtest"
-	"posthouse/appliance/webapp/portal"
-	"posthouse/appliance/webapp/webmail/content"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 )

@@ -11,8 +11,8 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/mailflow/mailinglists"
-	"posthouse/appliance/webapp/compose"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/mime/display"
 	"posthouse/transport"

@@ -1,5 +1,5 @@
 // Package memberfile reads and writes the members of a mailing list as a spreadsheet or a text file, and describes
-// the result of an import. It only interprets columns: core/table reads the cells, and webapp/compose the addresses in
+// the result of an import. It only interprets columns: core/table reads the cells, and mailflow/compose the addresses in
 // them. The admin console and the command line use it.
 package memberfile
 
@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/admin/csvfile"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/csvfile"
 	"posthouse/appliance/core/table"
-	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/mesh"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/mailflow/content"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/webmail/content"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mesh/panics"

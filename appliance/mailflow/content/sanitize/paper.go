@@ -7,7 +7,7 @@ import (
 	"github.com/tdewolff/parse/v2/css"
 	"golang.org/x/net/html"
 
-	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/mailflow/content/quoting"
 )
 
 // A browser cuts a frame into pages without regard to its lines, so a printed message is part of the

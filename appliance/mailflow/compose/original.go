@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/webapp/webmail/content"
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

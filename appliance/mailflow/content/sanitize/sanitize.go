@@ -9,7 +9,7 @@
 // Security Policy, which enforces the same restrictions.
 package sanitize
 
-import "posthouse/appliance/webapp/webmail/quoting"
+import "posthouse/appliance/mailflow/content/quoting"
 
 // Limits of the output.
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/webapp/webmail/content"
+	"posthouse/appliance/mailflow/content"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime/display"
 )

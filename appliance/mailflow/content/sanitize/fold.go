@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/net/html"
 
-	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/mailflow/content/quoting"
 )
 
 const (

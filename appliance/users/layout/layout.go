@@ -17,7 +17,7 @@ import (
 	"sync"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 //go:embed pages

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/net/html"
 
-	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/mailflow/content/quoting"
 )
 
 // outline returns the words of a page as a browser parses it, with brackets around the folded ones.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/net/html"
 
-	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/mailflow/content/quoting"
 )
 
 func options(allowRemote bool) Options {

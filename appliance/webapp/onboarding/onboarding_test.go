@@ -20,7 +20,7 @@ import (
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/users/autoconfig"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

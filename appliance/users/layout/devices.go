@@ -3,7 +3,7 @@ package layout
 import (
 	"net/http"
 
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // DevicesURL is the address of Settings > Devices, which lists what several features know about a user's devices.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/emersion/go-message/textproto"
 
-	"posthouse/appliance/webapp/webmail/content"
+	"posthouse/appliance/mailflow/content"
 )
 
 // Upload is a file to add to a draft, with its content.

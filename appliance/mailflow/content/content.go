@@ -10,7 +10,7 @@ import (
 	"context"
 	"slices"
 
-	"posthouse/appliance/webapp/webmail/sanitize"
+	"posthouse/appliance/mailflow/content/sanitize"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime/display"
 )

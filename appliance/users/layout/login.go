@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/users/portal"
 )
 
 // Login is the data for the sign-in page.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"posthouse/appliance/mailflow/content"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/webmail/content"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )

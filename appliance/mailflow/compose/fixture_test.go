@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/webapp/webmail/content"
+	"posthouse/appliance/mailflow/content"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal/journaltest"
