@@ -15,11 +15,11 @@ import (
 	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/merge/joiner"
 	"posthouse/appliance/cluster/offices"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/cluster/reconcile"
 	"posthouse/appliance/cluster/record"
-	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/clock"
@@ -31,9 +31,9 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/diskwatch"
-	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/localstore"
-	"posthouse/appliance/data/replicator"
+	"posthouse/appliance/data/replicas/failover"
+	"posthouse/appliance/data/replicas/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/filtering"
@@ -51,10 +51,10 @@ import (
 	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/monitor/counters"
 	"posthouse/appliance/monitor/diskspace"
-	"posthouse/appliance/monitor/history"
 	"posthouse/appliance/monitor/logs"
 	"posthouse/appliance/monitor/meshhealth"
 	"posthouse/appliance/monitor/status"
+	"posthouse/appliance/monitor/timeline"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/ldapsync"
@@ -105,7 +105,7 @@ type Node struct {
 	recentLog     *logs.Buffer
 	setup         *setup.Wizard
 	status        *status.Monitor
-	timeline      *history.Service
+	timeline      *timeline.Service
 
 	// wire_cluster.go
 	cluster      *membership.Cluster
@@ -113,7 +113,7 @@ type Node struct {
 	reachability *reachability.Service
 	reconciler   *reconcile.Reconciler
 	record       *record.File
-	switchover   *switchover.Service
+	switchover   *joiner.Service
 
 	// wire_data.go
 	backups   *backup.Backups

@@ -33,7 +33,7 @@ import (
 	"posthouse/appliance/data/offline"
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/tracking"
-	"posthouse/appliance/monitor/history"
+	"posthouse/appliance/monitor/timeline"
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal"
@@ -524,7 +524,7 @@ func (r *released) timeline(t *testing.T) {
 	o.ID = r.node.Get().Node
 	o.Rows = r.Rows
 	o.Env.Now = func() time.Time { return r.now }
-	s := history.New(o.Host(), history.Deps{Starts: func() uint64 { return 0 }, UserCounts: func() map[mesh.NodeID]int { return nil }})
+	s := timeline.New(o.Host(), timeline.Deps{Starts: func() uint64 { return 0 }, UserCounts: func() map[mesh.NodeID]int { return nil }})
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	if err := s.Part().Run[0](stopped); err != nil { // loads the rows, and records nothing

@@ -35,13 +35,13 @@ import (
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/monitor/diskspace"
-	"posthouse/appliance/monitor/history"
 	"posthouse/appliance/monitor/logs"
 	"posthouse/appliance/monitor/meshhealth"
 	"posthouse/appliance/monitor/scenariofile"
 	"posthouse/appliance/monitor/status"
+	"posthouse/appliance/monitor/timeline"
+	"posthouse/appliance/security/factors/policy"
 	"posthouse/appliance/security/forwarding"
-	"posthouse/appliance/security/policy"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/mesh"
@@ -228,8 +228,8 @@ func newStatus(n *Node) *status.Monitor {
 		}})
 }
 
-func newTimeline(n *Node) *history.Service {
-	return history.New(n.host("timeline"), history.Deps{Counts: n.counters.Snapshot,
+func newTimeline(n *Node) *timeline.Service {
+	return timeline.New(n.host("timeline"), timeline.Deps{Counts: n.counters.Snapshot,
 		UserCounts: func() map[mesh.NodeID]int { return n.accounts.UserCounts() },
 		Starts:     func() uint64 { return n.record.Boot },
 		Links:      func() []link.PeerInfo { return n.cluster.Link.Peers() },

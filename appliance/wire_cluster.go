@@ -12,11 +12,11 @@ import (
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/merge/joiner"
 	"posthouse/appliance/cluster/offices"
 	"posthouse/appliance/cluster/publication"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/cluster/reconcile"
-	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/cluster/updates"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
@@ -143,8 +143,8 @@ func (n *Node) arriveInCompany(ctx context.Context) error {
 	}
 }
 
-func newSwitchover(n *Node) *switchover.Service {
-	return switchover.NewService(n.host("join"), n.cluster, func() *backup.Backups { return n.backups })
+func newSwitchover(n *Node) *joiner.Service {
+	return joiner.NewService(n.host("join"), n.cluster, func() *backup.Backups { return n.backups })
 }
 
 func newMergeTarget(n *Node) *merge.Target {

@@ -13,17 +13,17 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/diskwatch"
-	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/filetransfer"
 	"posthouse/appliance/data/hosted"
-	"posthouse/appliance/data/imapimport"
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/mailboxmove"
+	"posthouse/appliance/data/migration"
 	"posthouse/appliance/data/offline"
 	"posthouse/appliance/data/recovery"
 	"posthouse/appliance/data/repair"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/data/replicator"
+	"posthouse/appliance/data/replicas/failover"
+	"posthouse/appliance/data/replicas/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
@@ -226,14 +226,14 @@ func newRetention(n *Node) *retention.Service {
 	return retention.New(n.host("retention"), retention.Deps{
 		Open:             n.mailAccess.OpenLocal,
 		IsDiskFull:       func() bool { return n.store.Journal.Full() },
-		HasNightlyImport: func(u *domain.User) bool { return imapimport.HasNightlyImport(n.state, u) },
+		HasNightlyImport: func(u *domain.User) bool { return migration.HasNightlyImport(n.state, u) },
 	})
 }
 
 // oldServerPart migrates users' mail, calendars and contacts from the company's previous server.
 func oldServerPart(n *Node) (Part, error) {
-	importer, err := imapimport.New(n.host("oldserver"),
-		imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: n.autoconfig.HasTrustedCertificate,
+	importer, err := migration.New(n.host("oldserver"),
+		migration.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: n.autoconfig.HasTrustedCertificate,
 			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
 				return n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
 			}})

@@ -14,7 +14,7 @@ import (
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/part"
-	"posthouse/appliance/data/imapimport"
+	"posthouse/appliance/data/migration"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/callout"
 	"posthouse/appliance/mailflow/dnscheck"
@@ -258,7 +258,7 @@ func newSending(n *Node) *sending {
 		}})
 	s.Checker = dnscheck.New(n.host("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
 		Peers:      func() []link.PeerInfo { return n.cluster.Link.Peers() },
-		OldServers: func() []string { return imapimport.ServerHosts(n.state) },
+		OldServers: func() []string { return migration.ServerHosts(n.state) },
 		Describe: func(x *domain.Node, d *dnsrecords.Server) {
 			tested, _ := n.reachability.Of(x.ID)
 			d.SendsOutbound, d.ForceMX = s.Gateway(x), n.reachability.KeepsMX(x)

@@ -12,13 +12,13 @@ import (
 	"posthouse/appliance/security/apppasswords"
 	"posthouse/appliance/security/credentials/editor"
 	"posthouse/appliance/security/factors"
+	"posthouse/appliance/security/factors/policy"
+	"posthouse/appliance/security/factors/twofactor"
 	"posthouse/appliance/security/forwarding"
-	"posthouse/appliance/security/history"
-	"posthouse/appliance/security/policy"
 	"posthouse/appliance/security/signin"
+	"posthouse/appliance/security/signins"
 	"posthouse/appliance/security/sso"
 	"posthouse/appliance/security/sso/provider"
-	"posthouse/appliance/security/twofactor"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/login"
 	"posthouse/appliance/webapp/userdata"
@@ -33,7 +33,7 @@ type security struct {
 	credentials *editor.Editor
 	factors     *factors.Service
 	rules       *accessrules.Service
-	history     *history.Service
+	history     *signins.Service
 	policy      *policy.Service
 }
 
@@ -43,8 +43,8 @@ func newSecurity(n *Node) *security {
 		networks, _ := apitypes.ParseAdminNetworks(n.state.Settings().Values[login.AdminNetworksSetting]) // it was checked when it was set
 		return networks
 	}})
-	s.history = history.New(n.host("signins"), history.Deps{Edit: s.credentials.Edit,
-		Sessions: func() history.Sessions { return n.userData.Portal() }})
+	s.history = signins.New(n.host("signins"), signins.Deps{Edit: s.credentials.Edit,
+		Sessions: func() signins.Sessions { return n.userData.Portal() }})
 	record := func(a signin.Attempt, err error) {
 		n.counters.SignIn(err == nil)
 		s.history.Record(a, err)

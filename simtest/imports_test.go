@@ -185,7 +185,7 @@ func forbidden(from, to string) string {
 	case from == "transport/link" && to == "transport/link/tunnel": // its second socket
 	case from == "mailstore/davd" && to == "mailstore/calendars": // as imapd is built on mailstore
 	case from == "mailstore/davfetch" && (to == "mailstore/calendars" || to == "mailstore/davclient"): // it copies from one to the other
-	case from == "mailstore/fetch" && to == "mailstore/davclient": // it offers IMAP folders of events and contacts as an Account
+	case from == "mailstore/imapfetch" && to == "mailstore/davclient": // it offers IMAP folders of events and contacts as an Account
 	case (from == "mailstore/imapd" || from == "mailstore/pop3d") && to == "mailstore/access": // every protocol that serves mail uses it
 	case to == "mailstore/listing" && (from == "mailstore/access" || from == "mailstore/imapd"): // they list and search folders
 	default:
@@ -230,7 +230,7 @@ var shared = []string{
 	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/rollback", "cluster/twins",
 	"cluster/stateorder",
-	"data/arrival", "data/backup", "data/copyrate", "data/replicas", "core/takeover",
+	"data/replicas/arrival", "data/backup", "data/copyrate", "data/replicas", "core/takeover",
 	"mailflow/connectivity", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall",
 	"mailflow/routing", "mailflow/sendmail", "users/sizelimit", "mailflow/sourceip", "mailflow/tracking",
 	"monitor/alertmail", "core/alerts", "core/metrics", "monitor/webhook",

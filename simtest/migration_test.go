@@ -12,8 +12,8 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/imapimport/oldservertest"
-	"posthouse/mailstore/fetch/oauth/oauthtest"
+	"posthouse/appliance/data/migration/oldservertest"
+	"posthouse/mailstore/imapfetch/oauth/oauthtest"
 )
 
 // migration is a company of the candidates hq and praha and the branch-only office plzen, which migrates from an old server.

@@ -3,7 +3,7 @@
 //
 // The home sends rounds. A round carries the changes since the replica's checkpoint, so its cost does
 // not depend on the size of the mailbox, and rounds for many mailboxes share one exchange. The package
-// does not decide where replicas are stored or when to send; see appliance/data/replicator and DESIGN.md.
+// does not decide where replicas are stored or when to send; see appliance/data/replicas/replicator and DESIGN.md.
 package replica
 
 import (

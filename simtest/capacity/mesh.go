@@ -106,7 +106,7 @@ func (m Mesh) candidates(except, n int) (offices []int) {
 	return offices
 }
 
-// replicaPlaces returns the office that stores each office's replicas, or -1. As in appliance/data/failover, that is the
+// replicaPlaces returns the office that stores each office's replicas, or -1. As in appliance/data/replicas/failover, that is the
 // candidate that stores the fewest, and among those the next by name. Candidates choose first.
 func (m Mesh) replicaPlaces() []int {
 	places, stored := slices.Repeat([]int{-1}, len(m.Offices)), make([]int, len(m.Offices))

@@ -307,6 +307,8 @@ func TestUserPagesListsEveryPage(t *testing.T) {
 		"twofactor/",    // audited by TestPartTwoFactorSignInAtEveryOffice
 	}
 	paths, err := filepath.Glob("../../appliance/*/*/pages/*.html")
+	nested, _ := filepath.Glob("../../appliance/*/*/*/pages/*.html")
+	paths = append(paths, nested...)
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("found no templates: %v", err)
 	}

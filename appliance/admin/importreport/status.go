@@ -1,5 +1,5 @@
 // Package importreport classifies, totals and exports the results of a migration from another server, so that the admin console
-// and the command line report the same. The imports themselves are in data/imapimport.
+// and the command line report the same. The imports themselves are in data/migration.
 package importreport
 
 import (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/security/twofactor"
+	"posthouse/appliance/security/factors/twofactor"
 	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 )

@@ -9,7 +9,7 @@ import (
 
 	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/cluster/reachability"
-	"posthouse/appliance/data/failover"
+	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/webapp/logo"

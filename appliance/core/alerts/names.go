@@ -98,7 +98,7 @@ const (
 	MergeAddressTaken = "merge.address-taken"
 )
 
-// This office joining another company with its users. Package cluster/switchover raises these alerts.
+// This office joining another company with its users. Package cluster/merge/joiner raises these alerts.
 const (
 	// JoinWaiting reports why this office has not finished joining the other company.
 	JoinWaiting = "join.waiting"
@@ -307,7 +307,7 @@ const (
 
 // Replicas and failover. A replica is a continuously updated copy of a mailbox at another office,
 // and a failover makes that office host the mailbox. Package mailflow/resend raises ResendDelayed,
-// and data/failover raises the others.
+// and data/replicas/failover raises the others.
 const (
 	// NoCopy reports the offices whose mail has neither a replica nor a backup on another machine.
 	NoCopy = "copy.none"
@@ -343,7 +343,7 @@ const (
 	ResendDelayed = "resend.waiting"
 )
 
-// Moving and importing mail. Package data/mailboxmove raises MoveIncomplete, and data/imapimport
+// Moving and importing mail. Package data/mailboxmove raises MoveIncomplete, and data/migration
 // raises the others.
 const (
 	// MoveIncomplete reports that this office has failed to transfer the existing mail of users who
@@ -400,7 +400,7 @@ const (
 	AccessRulesDangling = "access.dangling"
 )
 
-// Sign-in security. Package security/sso raises those that start with SSO, and security/policy
+// Sign-in security. Package security/sso raises those that start with SSO, and security/factors/policy
 // raises the others.
 const (
 	// TwoFactorDeadline reports that two-factor authentication becomes mandatory within a week and

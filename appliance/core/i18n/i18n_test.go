@@ -33,7 +33,7 @@ func pageTexts(t *testing.T) []string {
 		"Junk§folder", "Trash§folder", "Archive§folder")
 	for _, dir := range []string{"core/i18n", "webapp/webmail", "webapp/contacts", "webapp/feeds", "users/layout", "users/welcome",
 		"mailflow/mailinglists/notices.go",
-		"webapp/onboarding/pages", "webapp/onboarding/welcome.go", "data/imapimport", "webapp/scheduling", "users/portal", "webapp/preferences",
+		"webapp/onboarding/pages", "webapp/onboarding/welcome.go", "data/migration", "webapp/scheduling", "users/portal", "webapp/preferences",
 		"users/passwords/restriction.go", "webapp/eventtext", "mailflow/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "admin/ui", "admin/setup",
 		"mailflow/officemail", "webapp/userdata/calendars.go", "webapp/userdata/mail.go", "webapp/userdata/delegates.go",

@@ -8,7 +8,7 @@ import (
 
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/mailstore"
-	"posthouse/mailstore/fetch"
+	"posthouse/mailstore/imapfetch"
 )
 
 // folderName returns the name here. Folders such as "Sent Items" are merged with the one that has that use.
@@ -28,11 +28,11 @@ func (m *mailImporter) folderName(levels []string, described *archive.Folder) (s
 	} else if name == "" {
 		return looseFolder, ""
 	}
-	use := fetch.UseByName(name)
+	use := imapfetch.UseByName(name)
 	if described != nil {
 		use = mailstore.SpecialUse(described.Use)
 	} else if parent, rest, ok := strings.Cut(name, "/"); ok && use == "" { // subfolders follow their parent
-		return m.nameForUse(fetch.UseByName(parent), parent) + "/" + rest, ""
+		return m.nameForUse(imapfetch.UseByName(parent), parent) + "/" + rest, ""
 	}
 	if use.Folder() == "" {
 		return name, ""

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/data/arrival"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"

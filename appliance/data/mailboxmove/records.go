@@ -7,7 +7,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"posthouse/appliance/data/arrival"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )

@@ -7,7 +7,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/routing"
-	"posthouse/mailstore/fetch/oauth"
+	"posthouse/mailstore/imapfetch/oauth"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/mtasts"

@@ -8,7 +8,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/mailstore/fetch/oauth"
+	"posthouse/mailstore/imapfetch/oauth"
 	"posthouse/transport"
 	"posthouse/transport/smtpout"
 )

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
-	"posthouse/mailstore/fetch/oauth"
+	"posthouse/mailstore/imapfetch/oauth"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )

@@ -23,7 +23,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
-	"posthouse/mailstore/fetch/oauth/oauthtest"
+	"posthouse/mailstore/imapfetch/oauth/oauthtest"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 	"posthouse/simtest/bufpipe"

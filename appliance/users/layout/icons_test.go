@@ -34,7 +34,8 @@ func TestIconsAreWellFormedAndSelfContained(t *testing.T) {
 func TestEveryIconIsUsed(t *testing.T) {
 	var uses strings.Builder
 	use := regexp.MustCompile(`(?s)\b[iI]con:? "[\w-]+"|\) Icon\(\) string \{.*?\n\}`)
-	for _, text := range readFiles(t, "../../*/*/pages/*.html", "../../webapp/webmail/*.go", "../../admin/ui/*.go") {
+	for _, text := range readFiles(t, "../../*/*/pages/*.html", "../../*/*/*/pages/*.html",
+		"../../webapp/webmail/*.go", "../../admin/ui/*.go") {
 		uses.WriteString(strings.Join(use.FindAllString(text, -1), " "))
 	}
 	for name := range iconShapes {

@@ -30,7 +30,7 @@ func readFiles(t *testing.T, patterns ...string) map[string]string {
 
 // A new style for the admin console must not be able to break a user page.
 func TestUserPagesDoNotLoadAdminStyles(t *testing.T) {
-	for path, text := range readFiles(t, "../../*/*/pages/*.html") {
+	for path, text := range readFiles(t, "../../*/*/pages/*.html", "../../*/*/*/pages/*.html") {
 		administrators := strings.HasPrefix(path, "../../admin/")
 		if !administrators && strings.Contains(text, "administration.css") {
 			t.Errorf("%s loads the styles of the admin console", path)
@@ -41,7 +41,8 @@ func TestUserPagesDoNotLoadAdminStyles(t *testing.T) {
 func TestEveryStyleIsUsed(t *testing.T) {
 	used := map[string]bool{}
 	word := regexp.MustCompile(`[A-Za-z][\w-]*`)
-	for path, text := range readFiles(t, "../../*/*/pages/*.html", "../../*/*/static/*.js", "../../*/*/*.go") {
+	for path, text := range readFiles(t, "../../*/*/pages/*.html", "../../*/*/*/pages/*.html", "../../*/*/static/*.js", "../../*/*/*.go",
+		"../../security/*/*/*.go") {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/data/filetransfer/mailfile"
-	"posthouse/mailstore/fetch"
+	"posthouse/mailstore/imapfetch"
 )
 
 // outlookRoot matches the folder that holds all others in an Outlook data file. Outlook hides it, but converters export it.
@@ -39,7 +39,7 @@ func (s *scanner) nameFolders() {
 	for _, source := range s.Sources {
 		if source.Format <= Messages {
 			p := s.splitPath(source, mboxes[directoryOf(source.Path)] == 1)
-			if mail = append(mail, p); len(p.inner) > 0 && fetch.IsInboxName(p.inner[0]) {
+			if mail = append(mail, p); len(p.inner) > 0 && imapfetch.IsInboxName(p.inner[0]) {
 				inboxParents[strings.Join(p.outer, "/")] = true
 			}
 		}
@@ -68,7 +68,7 @@ func (s *scanner) nameFolders() {
 		hasInbox = hasInbox || len(p.Levels) > 0 && strings.EqualFold(p.Levels[0], "INBOX")
 	}
 	for _, p := range mail {
-		if !hasInbox && len(p.Levels) > 0 && fetch.IsInboxName(p.Levels[0]) {
+		if !hasInbox && len(p.Levels) > 0 && imapfetch.IsInboxName(p.Levels[0]) {
 			p.Levels[0] = "INBOX"
 		}
 	}
@@ -131,7 +131,7 @@ func (s *scanner) splitPath(source *Source, isOnlyMbox bool) folderPath {
 			levels[i], last = cmp.Or(strings.TrimSuffix(level, extension), level), min(last, i)
 		}
 	}
-	if i := slices.IndexFunc(levels[:last], fetch.IsInboxName); i >= 0 && isDirectory && !fetch.IsInboxName(levels[last]) {
+	if i := slices.IndexFunc(levels[:last], imapfetch.IsInboxName); i >= 0 && isDirectory && !imapfetch.IsInboxName(levels[last]) {
 		last = i // an inbox without messages is no wrapper
 	}
 	return folderPath{source, levels[:last], levels[last:]}

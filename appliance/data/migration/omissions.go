@@ -1,0 +1,110 @@
+package migration
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
+	"posthouse/mesh/domain"
+)
+
+// acceptedItems has the checklist items that an administrator has marked as done: the digest that each had then, by its name.
+var acceptedItems = setting.Key[map[string]string]{Name: "oldserver.accepted", Codec: setting.JSON[map[string]string]()}
+
+// manualItem is a checklist item that only an administrator can close, unless its cause goes away.
+type manualItem struct {
+	apitypes.CutoverItem
+	// digest covers the server and what is missing, so that an accepted item opens again when that changes.
+	digest string
+}
+
+// manualItems returns the items about what the imports have left out or cannot see.
+func manualItems(state *domain.Machine, imports apitypes.MailImport) (items []manualItem) {
+	add := func(item apitypes.CutoverItem, details ...string) {
+		sum := sha256.Sum256([]byte(imports.Server.From + "\n" + strings.Join(details, "\n")))
+		items = append(items, manualItem{item, fmt.Sprintf("%x", sum[:8])})
+	}
+	var withOmissions, counts, withoutCalendars []string
+	for _, s := range imports.Users {
+		if n := s.LeftOut - s.LeftOutOnPurpose; n > 0 {
+			withOmissions, counts = append(withOmissions, s.User), append(counts, fmt.Sprint(s.User, " ", n))
+		}
+		// Older offices do not report HasCalendars.
+		if !s.CompleteAsOf.IsZero() && !s.HasCalendars && s.Events+s.Tasks+s.Contacts == 0 {
+			withoutCalendars = append(withoutCalendars, s.User)
+		}
+	}
+	isChecked := len(imports.Unreachable) == 0 && len(imports.Users) > 0
+	add(newItem(apitypes.CutoverItem{Name: "left-out", Text: "Nothing that users need was left out.",
+		NextStep: "Read these users' reports. Remove the cause and import again, or copy the items by hand."},
+		withOmissions, isChecked), counts...)
+	add(newItem(apitypes.CutoverItem{Name: "calendars", Text: "Every user's calendars and contacts have been imported.",
+		NextStep: "Import them from the calendar and contact server, with the users' own passwords if necessary, or from files."},
+		withoutCalendars, isChecked), withoutCalendars...)
+	if step := hiddenMailStep(imports.Server); step != "" {
+		add(apitypes.CutoverItem{Name: "hidden", State: apitypes.StepOpen, Text: "The provider hides no mail from the import.", NextStep: step})
+	}
+	for _, item := range roomItems(state) {
+		add(item)
+	}
+	add(apitypes.CutoverItem{Name: "devices", State: apitypes.StepUnknown, Text: "Mail clients, printers and applications use Posthouse.",
+		NextStep: "Check this yourself. Anything that clients store on the old server after the cutover is not imported."})
+	return items
+}
+
+// hiddenMailStep says how to get the mail that a provider does not serve over IMAP, or returns "".
+func hiddenMailStep(s apitypes.OldServer) string {
+	switch host := hostOf(s.From); {
+	case s.Provider == apitypes.ProviderMicrosoft || host == "outlook.office365.com":
+		return "Online archives are not available over IMAP. Move their mail into the main mailboxes, or export it and import the files."
+	case s.Provider == apitypes.ProviderGoogle || host == "imap.gmail.com":
+		return "Users can limit the size of IMAP folders and hide labels from IMAP. Have them turn off both in Gmail's settings."
+	}
+	return ""
+}
+
+// applyAccepted returns the items, with those closed that were accepted as they are now.
+func applyAccepted(state *domain.Machine, items []manualItem) (out []apitypes.CutoverItem) {
+	accepted := acceptedItems.Get(state)
+	for _, item := range items {
+		if item.State != apitypes.StepDone {
+			if item.CanAccept = true; accepted[item.Name] == item.digest {
+				item.State, item.NextStep, item.IsAccepted = apitypes.StepDone, "", true
+			}
+		}
+		out = append(out, item.CutoverItem)
+	}
+	return out
+}
+
+// acceptItem implements api.AcceptCutoverItem.
+func (o *Importer) acceptItem(ctx context.Context, r apitypes.CutoverAcceptance) error {
+	if err := o.d.Company.CheckCanAdminister(); err != nil {
+		return err
+	}
+	imports, err := o.overview(ctx)
+	if err != nil {
+		return err
+	}
+	items, names := manualItems(o.d.Company.State(), imports), []string{}
+	for _, item := range items {
+		names = append(names, item.Name)
+	}
+	i := slices.Index(names, r.Name)
+	if i < 0 {
+		return apitypes.Errorf(apitypes.Usage, "cutover.item", "Only these checklist items can be marked as done: %s.", strings.Join(names, ", "))
+	}
+	return acceptedItems.Update(ctx, o.d.Company, func(accepted *map[string]string) error {
+		if *accepted == nil {
+			*accepted = map[string]string{}
+		}
+		if (*accepted)[r.Name] = items[i].digest; r.Undo {
+			delete(*accepted, r.Name)
+		}
+		return nil
+	})
+}

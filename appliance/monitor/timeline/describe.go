@@ -1,0 +1,55 @@
+package timeline
+
+import (
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
+)
+
+// describe returns the Text of an incident.
+func describe(x apitypes.Incident) string {
+	parts := []string{headline(x).String()}
+	isOver := !x.End.IsZero()
+	switch {
+	case x.Users > 0 && isOver:
+		parts = append(parts, phrase.Plural("%d user was affected.|%d users were affected.", x.Users).String())
+	case x.Users > 0:
+		parts = append(parts, phrase.Plural("%d user is affected.|%d users are affected.", x.Users).String())
+	}
+	switch {
+	case x.DelayedMessages > 0 && isOver:
+		parts = append(parts, phrase.Plural("%d message was delayed.|%d messages were delayed.", x.DelayedMessages).String())
+	case x.DelayedMessages > 0:
+		parts = append(parts, phrase.Plural("%d message is delayed.|%d messages are delayed.", x.DelayedMessages).String())
+	}
+	return strings.Join(parts, " ")
+}
+
+func headline(x apitypes.Incident) *phrase.Message {
+	switch isOver := !x.End.IsZero(); {
+	case x.Kind == apitypes.IncidentMaster:
+		return phrase.New("%s replaced %s as the master.", x.Office, x.Peer)
+	case x.Kind == apitypes.IncidentUpdate:
+		return phrase.New("%s started with version %s.", x.Office, x.Version)
+	case x.Kind == apitypes.IncidentRelayed && isOver:
+		return phrase.New("%s and %s were connected through another office.", x.Office, x.Peer)
+	case x.Kind == apitypes.IncidentRelayed:
+		return phrase.New("%s and %s are connected through another office.", x.Office, x.Peer)
+	case x.Kind == apitypes.IncidentMaintenance && isOver:
+		return phrase.New("%s was in maintenance.", x.Office)
+	case x.Kind == apitypes.IncidentMaintenance:
+		return phrase.New("%s is in maintenance.", x.Office)
+	case x.Cause == apitypes.CauseShutdown && isOver:
+		return phrase.New("%s was shut down or restarted.", x.Office)
+	case x.Cause == apitypes.CauseShutdown:
+		return phrase.New("%s has been shut down.", x.Office)
+	case x.Cause == apitypes.CausePower && isOver:
+		return phrase.New("%s stopped unexpectedly (power failure or crash).", x.Office)
+	case x.Cause == apitypes.CauseLine && isOver:
+		return phrase.New("%s kept running, but its network connection was down.", x.Office)
+	case isOver:
+		return phrase.New("%s was unreachable.", x.Office)
+	}
+	return phrase.New("%s is unreachable.", x.Office)
+}
