@@ -156,7 +156,6 @@ func (o *Office) connect(port int) (socket *simnet.SimConn, open, end func()) {
 	near := &simnet.Simnet{Router: gate}
 	if u == nil {
 		socket = near.NewEndpoint(addr, simnet.NodeBiDiLinkSettings{LatencyFunc: w.latency})
-		near.Start()
 		return socket, gate.open, func() { near.Close() }
 	}
 	land := &downlink{w: w, link: u}
@@ -165,7 +164,6 @@ func (o *Office) connect(port int) (socket *simnet.SimConn, open, end func()) {
 	far := &simnet.SimulatedLink{LatencyFunc: w.latency}
 	far.AddNode(addr, land)
 	gate.node = far
-	near.Start()
 	far.Start()
 	return socket, gate.open, func() { far.Close(); near.Close() }
 }

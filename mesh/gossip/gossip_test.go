@@ -278,7 +278,6 @@ func overTheLink(t *testing.T, n int, f func(t *testing.T, w *world)) {
 			socks = append(socks, sim.NewEndpoint(net.UDPAddrFromAddrPort(addr), simnet.NodeBiDiLinkSettings{Latency: 40 * time.Millisecond}))
 			peers = append(peers, link.Peer{ID: mesh.NodeID(id), Key: key.Hash(), Addrs: []netip.AddrPort{addr}})
 		}
-		sim.Start()
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		for i, p := range peers {

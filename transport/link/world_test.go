@@ -142,7 +142,6 @@ func (w *world) makeOn(id mesh.NodeID, addr netip.AddrPort, boot uint64, line si
 	n := &node{w: w, id: id, key: keyOf(id), addr: addr, facts: Facts{BootCount: boot, LogEnd: 100 * boot, Lineage: []byte("L1")}}
 	n.net = &simnet.Simnet{Router: w}
 	n.sock = n.net.NewEndpoint(udp(addr), line)
-	n.net.Start()
 	n.build(Config{}, nil)
 	return n
 }
