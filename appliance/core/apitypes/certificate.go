@@ -180,3 +180,15 @@ func (u *CertificateInstallResult) String() string {
 	}
 	return strings.Join(said, " ")
 }
+
+// CertificateAuthority is the company's own CA. It issues the certificates served to mail clients
+// and browsers unless a public CA is used.
+type CertificateAuthority struct {
+	Certificate string `json:"certificate"` // CA certificate in PEM format
+	Fingerprint string `json:"sha256"`      // SHA-256 fingerprint of the certificate, as AB:CD:…
+	// Expires is when the CA certificate expires.
+	Expires time.Time `json:"ends"`
+	// Needed is true if clients must trust this CA, and false while a public CA issues the
+	// certificates.
+	Needed bool `json:"needed"`
+}

@@ -87,3 +87,55 @@ type MailboxRecovery struct {
 	// mailbox's office does not respond.
 	Messages *int64 `json:"messages,omitempty"`
 }
+
+// PromoteRequest forces the receiving office to become master. It is for emergencies in which no
+// master can be elected because a majority of the voting offices will never be available again.
+type PromoteRequest struct {
+	// Confirm must be true for the promotion to take place. Otherwise the response only describes
+	// what may be lost.
+	Confirm bool `json:"confirm"`
+	// Revoke names the offices that lose their access to the company as part of the promotion, for example
+	// because their machines were stolen.
+	Revoke []string `json:"revoke,omitempty"`
+	// Forget names the offices to remove from the company because they will never return, for example
+	// because their machines were destroyed. If an office's key may be compromised, use Revoke instead.
+	Forget []string `json:"forget,omitempty"`
+	// DiscardsNewer allows the promotion of a restored or reverted office although another master candidate, or its
+	// backup, has newer users and settings. Set it if those are unusable or may be forged.
+	DiscardsNewer bool `json:"discard_newer,omitempty"`
+}
+
+// PromoteResult describes a manual promotion that was carried out or previewed.
+type PromoteResult struct {
+	// Done is true if the office was promoted, and false for a preview.
+	Done bool `json:"done"`
+	// Generation is the company's generation number after this promotion. Each manual promotion increases
+	// it.
+	Generation uint64 `json:"generation"`
+	// Term is the number of the master's election term after the promotion. It increases with each
+	// election of a master, and is 0 for a preview.
+	Term           uint64   `json:"term"`
+	PossibleLosses []string `json:"may_lose"` // descriptions in English of what may be lost
+}
+
+// DiscardedChange is a saved change to the company configuration, such as an added user, that was
+// later lost. This can happen when an office that never received the change is manually promoted to
+// master.
+type DiscardedChange struct {
+	// Index is the position that the change had in the log of configuration changes.
+	Index uint64 `json:"index"`
+	// Time is when the change was made.
+	Time time.Time `json:"time"`
+	// Actor is the administrator or component that made the change.
+	Actor string `json:"actor"`
+	// Description describes the change in English.
+	Description string `json:"what"`
+}
+
+// Describe returns sentences for display that say what the discarded change did.
+func (c DiscardedChange) Describe() []string {
+	if lines, _ := (Event{Text: c.Description}).Describe(); len(lines) > 0 {
+		return lines
+	}
+	return []string{c.Description}
+}

@@ -1,0 +1,147 @@
+package apitypes
+
+import "time"
+
+// InitRequest sets up a new company, with the receiving node as its first office.
+type InitRequest struct {
+	// Domain is the company's mail domain, such as "company.com".
+	Domain    string `json:"domain"`
+	AdminName string `json:"admin_name"` // name of the first administrator and of the first mailbox; default "admin"
+	// AdminPassword is the password of the first administrator.
+	AdminPassword string `json:"admin_password"`
+	// MailPassword is the password of the first mailbox. It never gives access to the admin
+	// console. If it is omitted, the mailbox cannot be opened until a password is set.
+	MailPassword string `json:"mail_password,omitempty"`
+	Postmaster   string `json:"postmaster,omitempty"` // recipient of mail to postmaster@ and abuse@; default: the first mailbox
+	// ClientName is the host name that mail clients use at all offices. It defaults to "mail."
+	// followed by the domain.
+	ClientName string `json:"client_name,omitempty"`
+	// TimeZone is the company's time zone, such as "Europe/Prague". By default, each office uses
+	// the time zone of its machine.
+	TimeZone string `json:"time_zone,omitempty"`
+	// Language is the language of alerts and other system messages: "en" (the default), "cs" or
+	// "de".
+	Language string `json:"language,omitempty"`
+	// AdminsFrom lists the IP addresses and networks from which administrators may open the admin
+	// console, in addition to the offices' local networks. It is a comma-separated list, or
+	// "anywhere".
+	AdminsFrom string `json:"admins_from,omitempty"`
+	// DisplayName is the name of this office that users see, such as "Plzeň".
+	DisplayName string `json:"shown,omitempty"`
+	// Networks lists the networks, such as "10.0.0.0/8", whose IP addresses may appear in the
+	// certificates served to clients. The default is none. This field is used by the demo.
+	Networks []string `json:"networks,omitempty"`
+}
+
+// InitResult describes a newly set up company.
+type InitResult struct {
+	// Node is the name of the first office.
+	Node string `json:"node"`
+	// Host is the host name of the first office.
+	Host string `json:"host"`
+	// Domain is the company's mail domain.
+	Domain string `json:"domain"`
+	Admin  string `json:"admin"` // name of the first administrator
+	User   string `json:"user"`  // address of the first mailbox, which receives mail to postmaster@
+	// ClientName is the host name to enter in mail clients. All offices share it.
+	ClientName string `json:"client_name"`
+	CA         string `json:"ca"` // certificate of the company's CA, in PEM format, which clients need to trust
+}
+
+// JoinRequest tells the receiving node to join a company. A node that has already joined does not join
+// again, but fetches the current list of offices from Target.
+type JoinRequest struct {
+	Target string `json:"target"`          // DNS name or host:port of an existing office, or a join token ("PH1-…")
+	At     string `json:"at,omitempty"`    // address to connect to when joining with a token, if DNS does not provide an address
+	Admin  string `json:"admin,omitempty"` // administrator's name, for joining with a password instead of a token
+	// Password is the password of the administrator named in Admin.
+	Password string `json:"password,omitempty"`
+	// Code is the verification code shown in the status of the office being contacted. It prevents an
+	// impostor from receiving the proof that the caller knows the administrator's password. It is required
+	// if Admin is set.
+	Code string `json:"code,omitempty"`
+	// BranchOnly makes the new office branch-only: it never becomes master and stores only its own
+	// users' password hashes.
+	BranchOnly  bool   `json:"member,omitempty"`
+	DisplayName string `json:"shown,omitempty"` // display name of this office; ignored if the office already has one
+}
+
+// JoinEndpoint is an existing office, discovered on the network, that a new office can contact to
+// join the company.
+type JoinEndpoint struct {
+	Address string `json:"address"` // network address, as address:port
+	// Code is the verification code that the endpoint presented. Compare it with the code in that office's
+	// status: if they differ, the connection is being intercepted.
+	Code string `json:"code"`
+}
+
+// JoinApproval approves a new office's request to join the company.
+type JoinApproval struct {
+	ID string `json:"id"` // ID prefix, name or verification code of the requesting office
+	// Candidate makes the new office a master candidate, which can become master. This overrides both the
+	// usual limit of three candidates and the office's own request to be branch-only.
+	Candidate bool `json:"candidate,omitempty"`
+}
+
+// TokenRequest creates a join token, with which a new office can join the company.
+type TokenRequest struct {
+	// Reusable allows more than one office to join with the token.
+	Reusable bool   `json:"reusable,omitempty"`
+	Hours    int    `json:"hours,omitempty"` // validity in hours, from 1 to 720; default 24
+	Name     string `json:"name,omitempty"`  // if set, only an office with this name may use the token
+	// ConnectTo is the host name or IP address of the new server, for a company whose offices have no open port. This
+	// office then dials that server until it has joined, the token expires or this office restarts.
+	ConnectTo string `json:"connect_to,omitempty"`
+	// Candidate makes the joining office a master candidate, which can become master and read all password
+	// hashes. If neither Candidate nor BranchOnly is set, the office becomes a candidate only if the
+	// company has fewer than three.
+	Candidate bool `json:"candidate,omitempty"`
+	// BranchOnly restricts the joining office: it never becomes master and can read only its own users'
+	// password hashes. It cannot be combined with Candidate.
+	BranchOnly bool `json:"member,omitempty"`
+	// Relay makes the joining machine a relay server: a master candidate that is normally the master, MX and gateway, and
+	// stores no mailboxes, replicas, archive copies or backups. It cannot be combined with BranchOnly or Reusable.
+	Relay bool `json:"relay,omitempty"`
+}
+
+// Token describes a join token: a secret with which a new office joins the company without an
+// administrator's password.
+type Token struct {
+	// ID identifies the token, for example to revoke it.
+	ID string `json:"id"`
+	// Secret is the token itself ("PH1-…"). It is returned only when the token is created.
+	Secret string `json:"secret,omitempty"`
+	// At is the join address to use with Secret, as "host" or "host:port". If the host name is not
+	// in DNS yet, it is followed by a comma and an IP address.
+	At string `json:"at,omitempty"`
+	// Reusable is true if more than one office can join with the token.
+	Reusable bool   `json:"reusable"`
+	Name     string `json:"name,omitempty"` // if set, the name of the only office that may use the token
+	// Candidate is true if an office that joins with the token becomes a master candidate, and
+	// false if that office can never become master (branch-only).
+	Candidate bool `json:"candidate"`
+	// Relay is true if the machine that joins with the token becomes a relay server.
+	Relay bool `json:"relay,omitempty"`
+	// Expires is when the token stops being valid.
+	Expires time.Time `json:"expires"`
+	// UsedBy lists the offices that joined with the token, separated by commas.
+	UsedBy string `json:"used_by,omitempty"`
+	State  string `json:"state"` // "open" (usable), "used", "expired" or "revoked"
+}
+
+// PendingJoin is a new office's request to join the company that is waiting for an administrator's
+// approval.
+type PendingJoin struct {
+	// ID identifies the join request.
+	ID string `json:"id"`
+	// Name is the name of the requesting office.
+	Name string `json:"name"`
+	// Host is the host name of the requesting office.
+	Host string `json:"host"`
+	From string `json:"from"` // network address that the request came from
+	Code string `json:"code"` // verification code; compare it with the code that the requesting office shows
+	// Since is when the request was made.
+	Since        time.Time `json:"since"`
+	State        string    `json:"state"`           // always "pending"; approved, rejected and expired requests are not listed
+	NameConflict string    `json:"clash,omitempty"` // warning in English if an office with the same name exists
+}
