@@ -44,7 +44,7 @@ func contents() []section {
 		{"Administration", "installation layouts offices users migration renames security domains mailing-lists filtering replicas backup " +
 			"recovery snapshots updates proxies monitoring troubleshooting"},
 		{"Reference", "limits failover commands configuration api stored"},
-		{"Evaluation and development", "demo flow performance simulator scenarios testing"},
+		{"Evaluation and development", "demo flow performance simulator scenarios testing releases"},
 	}
 	unlisted, _ := fs.Glob(docs.Files, "*.md") // the pattern is valid
 	sections := make([]section, len(outline))
