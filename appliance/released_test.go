@@ -29,8 +29,8 @@ import (
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/backup/s3/s3test"
-	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/data/offline"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/timeline"
@@ -68,7 +68,7 @@ type released struct {
 	toSend  map[string][]byte          // rows of calsend/
 	jan     mesh.MailboxID             // a user with every kind of data
 
-	arrivals map[mesh.MailboxID]mailboxmove.Arrival
+	arrivals map[mesh.MailboxID]arrival.Record
 	// hasBucket means that praha copies the backups to a bucket, and therefore stores its own too.
 	hasBucket bool
 }
@@ -131,7 +131,7 @@ func openReleased(t *testing.T, fixture string) *released {
 			t.Error(c.Text)
 		}
 	}
-	if r.arrivals, err = mailboxmove.LoadArrivals(r.Rows); err != nil {
+	if r.arrivals, err = arrival.Load(r.Rows); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Mail.Mailboxes(func(m mesh.MailboxID) bool {

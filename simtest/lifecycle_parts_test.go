@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"posthouse/appliance/data/mailboxmove"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 )
 
@@ -116,7 +116,7 @@ func TestLifecycleCoversEveryPart(t *testing.T) {
 				continue
 			}
 			for _, prefix := range p.MailboxRows(m) {
-				if !hasAnyPrefix(prefix, mailboxmove.RowPrefixes(m)) {
+				if !hasAnyPrefix(prefix, part.RowPrefixes(m)) {
 					l.t.Errorf("a move does not carry the rows %s of the part %q", prefix, p.Name)
 				}
 			}

@@ -1,7 +1,9 @@
 package part
 
 import (
+	"bytes"
 	"context"
+	"errors"
 
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -33,4 +35,27 @@ type RowChange struct {
 	IsConflict bool
 	// IsFromCandidate is true if the former home is a master candidate, and so may vouch for the users of other offices.
 	IsFromCandidate bool
+}
+
+// ReconcileRows passes the rows of another copy of a mailbox to the rules' Reconcile functions. from is the mailbox's ID in that copy.
+func ReconcileRows(ctx context.Context, store *rows.Store, rules []HandoverRule, m mesh.MailboxID, old rows.Reader,
+	from mesh.MailboxID) error {
+	return store.Update(ctx, SettingsRows(m), func(t *rows.Tx) (failed error) {
+		for _, rule := range rules {
+			if rule.Reconcile == nil {
+				continue
+			}
+			err := old.Scan(rule.Prefix(from), func(key string, value []byte) bool {
+				c := RowChange{Mailbox: m, Key: rule.Prefix(m) + key[len(rule.Prefix(from)):], Theirs: value}
+				if c.Ours, failed = t.Get(c.Key); failed == nil && !bytes.Equal(c.Ours, value) {
+					failed = rule.Reconcile(t, c)
+				}
+				return failed == nil
+			})
+			if err = errors.Join(err, failed); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -88,6 +88,13 @@ type Part struct {
 // The update then waits while the mailbox is being moved.
 func SettingsRows(m mesh.MailboxID) string { return "rules/" + m.String() + "/" }
 
+// RowPrefixes returns the key prefixes under which a mailbox's calendars, rules and IMAP import
+// progress are stored. To change those rows, pass their prefix to rows.Store.Update as the name of the
+// lock to take (its space argument).
+func RowPrefixes(m mesh.MailboxID) []string {
+	return []string{"cal/" + m.String() + "/", "rules/" + m.String() + "/", "fetch/" + m.String() + "/"}
+}
+
 // Service is a named handler, such as "relay/1", for the streams that other nodes open to this node.
 type Service struct {
 	// Name is the name under which other nodes open streams to the service.

@@ -7,6 +7,7 @@ package takeover
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -64,6 +65,17 @@ func List(r rows.Reader, m mesh.MailboxID) (records []Record, err error) {
 		return nil, fmt.Errorf("read the takeover records of %s: %w", m, err)
 	}
 	return records, nil
+}
+
+// LastFrom returns the record of a mailbox's latest failover away from an office, or nil.
+func LastFrom(r rows.Reader, m mesh.MailboxID, office mesh.NodeID) (*Record, error) {
+	records, err := List(r, m)
+	for _, record := range slices.Backward(records) {
+		if record.From == office {
+			return &record, nil
+		}
+	}
+	return nil, err
 }
 
 // Gap returns the length of the period whose changes the replica may lack: from when it was last up to

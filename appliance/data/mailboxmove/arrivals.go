@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -18,7 +20,7 @@ func (v *Mover) drop(ctx context.Context, m mesh.MailboxID) error {
 		return err
 	}
 	return v.Store.Rows().Update(ctx, "move/"+m.String(), func(t *rows.Tx) (err error) {
-		for _, p := range RowPrefixes(m) {
+		for _, p := range part.RowPrefixes(m) {
 			err = errors.Join(err, t.Scan(p, func(k string, _ []byte) bool { t.Delete(k); return true }))
 		}
 		return err
@@ -144,7 +146,7 @@ func (v *Mover) receiveUntil(m mesh.MailboxID, interrupt func()) (end func(), er
 }
 
 func (v *Mover) arrival(ctx context.Context, m mesh.MailboxID, a Arrival) error {
-	if err := v.put(ctx, comingRows+m.String(), &a); err != nil {
+	if err := v.put(ctx, arrival.RowPrefix+m.String(), &a); err != nil {
 		return err
 	}
 	v.mu.Lock()
@@ -200,7 +202,7 @@ func (v *Mover) forget(ctx context.Context, m mesh.MailboxID) error {
 	if err := v.drop(ctx, m); err != nil {
 		return err
 	}
-	if err := v.put(ctx, comingRows+m.String(), nil); err != nil {
+	if err := v.put(ctx, arrival.RowPrefix+m.String(), nil); err != nil {
 		return err
 	}
 	v.Release(m)

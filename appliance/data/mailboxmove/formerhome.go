@@ -29,17 +29,6 @@ import (
 // been received.
 func handoverRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "handover/" }
 
-// lastTakeoverFrom returns the record of a mailbox's latest failover away from an office, or nil.
-func lastTakeoverFrom(r rows.Reader, m mesh.MailboxID, office mesh.NodeID) (*takeover.Record, error) {
-	records, err := takeover.List(r, m)
-	for _, record := range slices.Backward(records) {
-		if record.From == office {
-			return &record, nil
-		}
-	}
-	return nil, err
-}
-
 // checkFormerHome reports whether an office, which may be nil, has hosted a user. The domain state does not list
 // a move or failover that a promotion has discarded, so a master candidate is believed. trusted is the takeover
 // record that the office claims, or nil if the office may have been stolen.
@@ -65,7 +54,7 @@ type separation struct {
 // findSeparation returns nil if no failover is known to connect the two mailboxes. theirs is the latest record
 // in the old mailbox, or nil.
 func findSeparation(r rows.Reader, box *mailstore.Mailbox, formerHome mesh.NodeID, theirs *takeover.Record) (*separation, error) {
-	ours, err := lastTakeoverFrom(r, box.ID(), formerHome)
+	ours, err := takeover.LastFrom(r, box.ID(), formerHome)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +87,7 @@ func (v *Mover) servesCopyFrom(ctx context.Context, peer mesh.NodeID, u *domain.
 	if !reply.IsServed {
 		return reply
 	}
-	switch record, err := lastTakeoverFrom(v.Store.Rows(), u.Mailbox, peer); {
+	switch record, err := takeover.LastFrom(v.Store.Rows(), u.Mailbox, peer); {
 	case err != nil:
 		return &moveReply{Error: err.Error()}
 	case record != nil && record.Version >= version:
@@ -132,7 +121,7 @@ func (v *Mover) mergeCalendars(ctx context.Context, m mesh.MailboxID, old rows.R
 	isDiverged := split == nil
 	if split == nil {
 		// If the sender took over from this office, its changes to events that exist here must not be lost.
-		record, err := lastTakeoverFrom(old, m, v.Offices.Self())
+		record, err := takeover.LastFrom(old, m, v.Offices.Self())
 		if err != nil {
 			return err
 		}

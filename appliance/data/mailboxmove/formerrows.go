@@ -85,7 +85,7 @@ func (v *Mover) recordRows(ctx context.Context, m mesh.MailboxID, record *takeov
 // mergeRows passes the changes in a former home's rows, old, to the rules.
 func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader, split *separation, isDiverged bool) error {
 	if isDiverged {
-		if err := v.reconcileRows(ctx, m, old, m); err != nil {
+		if err := part.ReconcileRows(ctx, v.Store.Rows(), v.HandoverRules(), m, old, m); err != nil {
 			return err
 		}
 	}
@@ -131,28 +131,6 @@ func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader
 		}
 	}
 	return err
-}
-
-// reconcileRows passes the rows of another copy of a mailbox to the rules' Reconcile functions. from is the mailbox's ID in that copy.
-func (d *dependencies) reconcileRows(ctx context.Context, m mesh.MailboxID, old rows.Reader, from mesh.MailboxID) error {
-	return d.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) (failed error) {
-		for _, rule := range d.HandoverRules() {
-			if rule.Reconcile == nil {
-				continue
-			}
-			err := old.Scan(rule.Prefix(from), func(key string, value []byte) bool {
-				c := part.RowChange{Mailbox: m, Key: rule.Prefix(m) + key[len(rule.Prefix(from)):], Theirs: value}
-				if c.Ours, failed = t.Get(c.Key); failed == nil && !bytes.Equal(c.Ours, value) {
-					failed = rule.Reconcile(t, c)
-				}
-				return failed == nil
-			})
-			if err = errors.Join(err, failed); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
 }
 
 // findChanges returns the former home's changes under a prefix, by key. If that office has diverged, as after a restore, a row of

@@ -194,18 +194,11 @@ func (v *Mover) Part() part.Part {
 // Stores returns the stores that hold a mailbox's mail and its other data. It may be called only
 // after the storage has started.
 func (v *Mover) Stores() replica.Deps {
-	return replica.Deps{Store: v.Store.Mail(), Rows: v.Store.Rows(), Journal: v.Store.Journal(), RowPrefixes: RowPrefixes}
+	return replica.Deps{Store: v.Store.Mail(), Rows: v.Store.Rows(), Journal: v.Store.Journal(), RowPrefixes: part.RowPrefixes}
 }
 
 func (d *dependencies) deps() move.Deps {
-	return move.Deps{Store: d.Store.Mail(), Rows: d.Store.Rows(), Journal: d.Store.Journal(), RowPrefixes: RowPrefixes}
-}
-
-// RowPrefixes returns the key prefixes under which a mailbox's calendars, rules and IMAP import
-// progress are stored. To change those rows, pass their prefix to rows.Store.Update as the name of the
-// lock to take (its space argument).
-func RowPrefixes(m mesh.MailboxID) []string {
-	return []string{"cal/" + m.String() + "/", "rules/" + m.String() + "/", "fetch/" + m.String() + "/"}
+	return move.Deps{Store: d.Store.Mail(), Rows: d.Store.Rows(), Journal: d.Store.Journal(), RowPrefixes: part.RowPrefixes}
 }
 
 // MailboxRows returns the key prefixes of the rows that this package stores for a mailbox.

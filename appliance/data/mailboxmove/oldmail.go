@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
@@ -255,8 +256,14 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	}
 	// Rules are not taken, because a stolen office could use them to forward mail.
 	return merge(ctx, v.deps(), c, box, apitypes.OldMailFolder(v.Company.State().NodeName(peer)), func(old rows.Reader) error {
-		return errors.Join(v.reconcileRows(ctx, u.Mailbox, old, u.Mailbox), v.mergeCalendars(ctx, u.Mailbox, old, split))
+		return v.mergeOldRows(ctx, u.Mailbox, old, split)
 	})
+}
+
+// mergeOldRows takes the data besides mail from an old mailbox that was sent in full. split may be nil.
+func (v *Mover) mergeOldRows(ctx context.Context, m mesh.MailboxID, old rows.Reader, split *separation) error {
+	err := part.ReconcileRows(ctx, v.Store.Rows(), v.HandoverRules(), m, old, m)
+	return errors.Join(err, v.mergeCalendars(ctx, m, old, split))
 }
 
 // mergeDiscardedMove takes a mailbox that had moved to a master candidate by a change that a promotion has discarded.
@@ -267,7 +274,7 @@ func (v *Mover) mergeDiscardedMove(ctx context.Context, c *move.Conn, box *mails
 	return move.MergeExceptDeleted(ctx, v.deps(), c, box, "", func(old rows.Reader) error {
 		defer v.BackUpSoon()
 		if !slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.Node == v.Offices.Self() }) {
-			return errors.Join(v.reconcileRows(ctx, u.Mailbox, old, u.Mailbox), v.mergeCalendars(ctx, u.Mailbox, old, nil))
+			return v.mergeOldRows(ctx, u.Mailbox, old, nil)
 		}
 		if _, err := rs.restoreRows(ctx, u.Mailbox, old, u.Mailbox); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -22,14 +23,11 @@ type departure struct {
 // Arrival records that this office has started receiving a copy of a mailbox.
 type Arrival = arrival.Record
 
-const (
-	leavingRows = "move/out/"
-	comingRows  = "move/in/"
-)
+const leavingRows = "move/out/"
 
 // Open loads the moves that were in progress. No mailbox may be served before it returns.
 func (v *Mover) Open(ctx context.Context) (err error) {
-	if v.came, err = LoadArrivals(v.Store.Rows()); err != nil {
+	if v.came, err = arrival.Load(v.Store.Rows()); err != nil {
 		return err
 	}
 	out, err := v.departures()
@@ -46,23 +44,13 @@ func (v *Mover) Open(ctx context.Context) (err error) {
 	return err
 }
 
-// LoadArrivals reads the Arrival records from an office's store.
-func LoadArrivals(r *rows.Store) (map[mesh.MailboxID]Arrival, error) {
-	return kept[Arrival](r, comingRows)
-}
-
 func (v *Mover) departures() (map[mesh.MailboxID]departure, error) {
-	return kept[departure](v.Store.Rows(), leavingRows)
-}
-
-// kept reads the records whose keys consist of prefix and a mailbox ID.
-func kept[R any](r *rows.Store, prefix string) (map[mesh.MailboxID]R, error) {
-	out := map[mesh.MailboxID]R{}
+	out := map[mesh.MailboxID]departure{}
 	var bad error
-	err := r.Scan(prefix, func(k string, b []byte) bool {
+	err := v.Store.Rows().Scan(leavingRows, func(k string, b []byte) bool {
 		var m mesh.MailboxID
-		var x R
-		bad = errors.Join(m.UnmarshalText([]byte(strings.TrimPrefix(k, prefix))), cbor.Unmarshal(b, &x))
+		var x departure
+		bad = errors.Join(m.UnmarshalText([]byte(strings.TrimPrefix(k, leavingRows))), cbor.Unmarshal(b, &x))
 		out[m] = x
 		return bad == nil
 	})
@@ -88,7 +76,7 @@ func (v *Mover) note(ctx context.Context, m mesh.MailboxID, d *departure) error 
 // hold makes a mailbox and its rows read-only until Release.
 func (v *Mover) hold(ctx context.Context, m mesh.MailboxID) error {
 	err := v.Store.Mail().Hold(m)
-	for _, p := range RowPrefixes(m) {
+	for _, p := range part.RowPrefixes(m) {
 		err = errors.Join(err, v.Store.Rows().Hold(ctx, p))
 	}
 	return err
@@ -98,7 +86,7 @@ func (v *Mover) hold(ctx context.Context, m mesh.MailboxID) error {
 // move or as a replica.
 func (v *Mover) Release(m mesh.MailboxID) {
 	v.Store.Mail().Release(m)
-	for _, p := range RowPrefixes(m) {
+	for _, p := range part.RowPrefixes(m) {
 		v.Store.Rows().Release(p)
 	}
 }

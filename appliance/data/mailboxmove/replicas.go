@@ -7,6 +7,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
@@ -41,14 +42,14 @@ func (v *Mover) SaveReplicas(ctx context.Context, records map[mesh.MailboxID]Arr
 			}
 		}
 	}
-	err := v.Store.Rows().Update(ctx, comingRows, func(t *rows.Tx) error {
+	err := v.Store.Rows().Update(ctx, arrival.RowPrefix, func(t *rows.Tx) error {
 		t.Removal() // a replica must be able to follow deletions, and to take over, on a full disk
 		for m, a := range records {
 			value, err := cbor.Marshal(&a)
 			if err != nil {
 				return err
 			}
-			t.Put(comingRows+m.String(), value)
+			t.Put(arrival.RowPrefix+m.String(), value)
 		}
 		return nil
 	})

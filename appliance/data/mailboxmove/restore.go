@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
@@ -399,7 +400,7 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 	if err := old.Mail.Mailboxes(func(id mesh.MailboxID) bool { boxes = append(boxes, id); return true }); err != nil {
 		return err
 	}
-	arrivals, err := LoadArrivals(old.Rows)
+	arrivals, err := arrival.Load(old.Rows)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
@@ -251,7 +252,7 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 			if a.Error != "" {
 				return &move.Refusal{Text: a.Error}
 			}
-			there, err = move.GivePart(ctx, move.Deps{Store: old.Mail, Rows: old.Rows, RowPrefixes: RowPrefixes}, c, was, p,
+			there, err = move.GivePart(ctx, move.Deps{Store: old.Mail, Rows: old.Rows, RowPrefixes: part.RowPrefixes}, c, was, p,
 				func(n int, done, of int64) {
 					sent = arrived + n
 					rs.job.step(func(s *apitypes.RestoreState) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -110,7 +111,7 @@ func (rs *restorer) needsBackup(ctx context.Context, u *domain.User, src keptBac
 	if _, err := rs.EnsureMailbox(ctx, u.Mailbox); err != nil {
 		return false, err
 	}
-	taken, err := lastTakeoverFrom(rs.Store.Rows(), u.Mailbox, src.of)
+	taken, err := takeover.LastFrom(rs.Store.Rows(), u.Mailbox, src.of)
 	return rs.startedEmpty(u) || taken != nil && taken.AsOf < src.kept.At.Add(-replicas.StaleMargin).Unix(), err
 }
 

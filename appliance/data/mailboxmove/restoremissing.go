@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
@@ -52,7 +53,7 @@ func (rs *restorer) findMissing(ctx context.Context) (time.Duration, error) {
 }
 
 func (rs *restorer) recordMissing() error {
-	arrivals, err := LoadArrivals(rs.Store.Rows())
+	arrivals, err := arrival.Load(rs.Store.Rows())
 	if err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (rs *restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecor
 		if u.Home != rs.Offices.Self() && !rs.branchOnly(u.Home) || !cameAfterBackup(u, lost, then.company) {
 			continue
 		}
-		if taken, err := lastTakeoverFrom(rs.Store.Rows(), u.Mailbox, lost.ID); err != nil {
+		if taken, err := takeover.LastFrom(rs.Store.Rows(), u.Mailbox, lost.ID); err != nil {
 			return r, err
 		} else if taken != nil {
 			continue // a failover has recovered it

@@ -31,7 +31,7 @@ func (rs *restorer) restoreRows(ctx context.Context, m mesh.MailboxID, old rows.
 	}
 	defer rs.Outbox.Rescan()
 	return entries, errors.Join(err, mergeErr, copyOtherRows(ctx, rs.Store.Rows(), m, old, from, settings.read, rs.Outbox.MarkRestored),
-		rs.reconcileRows(ctx, m, old, from))
+		part.ReconcileRows(ctx, rs.Store.Rows(), rs.HandoverRules(), m, old, from))
 }
 
 // recordingReader records the keys passed to Get.
@@ -56,11 +56,11 @@ func copyOtherRows(ctx context.Context, to *rows.Store, m mesh.MailboxID, old ro
 	// Its retention ledger dates UIDs that belong to other messages in the live mailbox.
 	skipped := []string{part.SettingsRows(from) + "references/", takeover.RowPrefix(from), part.SettingsRows(from) + "retention/",
 		emptyStartRow(from)}
-	for i, prefix := range RowPrefixes(from) {
+	for i, prefix := range part.RowPrefixes(from) {
 		if strings.HasPrefix(prefix, "cal/") {
 			continue // calendar rows refer to each other and are restored by their store
 		}
-		space, values := RowPrefixes(m)[i], map[string][]byte{}
+		space, values := part.RowPrefixes(m)[i], map[string][]byte{}
 		if err := old.Scan(prefix, func(key string, value []byte) bool {
 			if !handled[key] && !slices.ContainsFunc(skipped, func(p string) bool { return strings.HasPrefix(key, p) }) {
 				values[space+key[len(prefix):]] = bytes.Clone(value)

@@ -4,10 +4,19 @@
 package arrival
 
 import (
+	"errors"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+
 	"posthouse/mailstore/replica"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
+
+// RowPrefix, followed by a mailbox ID, is the key of a Record.
+const RowPrefix = "move/in/"
 
 // Record describes this office's copy of a mailbox that comes from another office. The copy is either
 // the destination of a move or a replica for failover.
@@ -33,6 +42,20 @@ type Record struct {
 	// TakingOver is zero until this office begins to turn the replica into the live mailbox. From then
 	// on, it holds the domain.User.HomeVersion that the failover gave the mailbox.
 	TakingOver uint64 `cbor:"8,keyasint,omitempty"`
+}
+
+// Load reads all records from an office's store or backup.
+func Load(r rows.Reader) (map[mesh.MailboxID]Record, error) {
+	records := map[mesh.MailboxID]Record{}
+	var decodeErr error
+	err := r.Scan(RowPrefix, func(key string, value []byte) bool {
+		var m mesh.MailboxID
+		var record Record
+		decodeErr = errors.Join(m.UnmarshalText([]byte(strings.TrimPrefix(key, RowPrefix))), cbor.Unmarshal(value, &record))
+		records[m] = record
+		return decodeErr == nil
+	})
+	return records, errors.Join(err, decodeErr)
 }
 
 // WithHome returns a copy of the record in which the replica follows the office home, that is,
