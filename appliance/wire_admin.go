@@ -178,7 +178,7 @@ func newConfirmations(n *Node) *confirm.Builder {
 		FindQueued: n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined, Replicas: replicaChecks{n},
 		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.cluster.Elections.Promote,
 		UnreachableVoters: n.cluster.Elections.UnreachableVoters,
-		PromotionAdvice:   n.mailboxes.Moves.PromotionAdvice,
+		PromotionAdvice:   n.mailboxes.Restores.PromotionAdvice,
 		MailboxSizes:      n.mailboxes.Sizes,
 		ArchiveStatus:     func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
 		BackupStatus:      func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
@@ -205,8 +205,8 @@ func newStatus(n *Node) *status.Monitor {
 		DescribeNode: func() apitypes.Status {
 			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
-		AcknowledgeRestore: n.mailboxes.Moves.AcknowledgeRestore,
-		AcknowledgeRevert:  n.mailboxes.Moves.AcknowledgeRevert,
+		AcknowledgeRestore: n.mailboxes.Restores.AcknowledgeRestore,
+		AcknowledgeRevert:  n.mailboxes.Restores.AcknowledgeRevert,
 		AcknowledgeDamagedMail: func(ctx context.Context, name, subject string) error {
 			if n.mailboxes.Moves.AcknowledgeLoss(subject) {
 				return nil

@@ -47,7 +47,7 @@ func newCluster(n *Node) *membership.Cluster {
 func meshPart(n *Node) Part {
 	n.cluster.Connect(membership.Deps{
 		Accounts: n.accounts, Merges: n.merges, Certificates: n.certs, Confirmations: n.confirmations, Failover: n.failover,
-		Moves: n.mailboxes.Moves, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
+		Moves: n.mailboxes.Moves, Restores: n.mailboxes.Restores, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
 		FirstSettings: firstSettings, CheckJoin: n.security.policy.CheckJoin, CheckCandidate: n.security.policy.CheckOffice,
 		CheckClientName: func(ctx context.Context, name string, office *domain.Node) error {
 			return n.certs.CheckName(ctx, "node.client-name", name, n.certs.ACMEDirectory(), office)

@@ -24,6 +24,7 @@ import (
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/data/replicas/replicator"
+	"posthouse/appliance/data/restore"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
@@ -95,11 +96,12 @@ func newQueue(n *Node) *queue.Queue {
 	})
 }
 
-// mailboxes pairs the hosted mailboxes with the services that move and repair them, because they need each other.
+// mailboxes pairs the hosted mailboxes with the services that move, restore and repair them, because they need each other.
 type mailboxes struct {
 	*hosted.Mailboxes
-	Moves   *mailboxmove.Mover
-	Repairs *repair.Service
+	Moves    *mailboxmove.Mover
+	Restores *restore.Restorer
+	Repairs  *repair.Service
 }
 
 // awaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
@@ -107,20 +109,44 @@ func (ms *mailboxes) awaitsRestore(ctx context.Context, m mesh.MailboxID) bool {
 	if isHere, err := ms.Prepare(ctx, m); err != nil || !isHere {
 		return true
 	}
-	fault, err := ms.Moves.Deferral(m)
+	fault, err := ms.Restores.Deferral(m)
 	return fault != nil || err != nil
 }
 
 func newMailboxes(n *Node) *mailboxes {
 	ms := new(mailboxes)
+	ms.Restores = newRestorer(n)
 	ms.Moves = mailboxmove.New(n.host("move"), mailboxmove.Deps{
-		Machine: n.cluster.Recovery, Rules: func() *rules.Store { return n.userData.Rules() },
-		EnsureMailbox: func(ctx context.Context, m mesh.MailboxID) (bool, error) { return ms.Prepare(ctx, m) },
+		Restores: ms.Restores, EnsureMailbox: n.ensureMailbox, BackUpSoon: n.backups.BackUpSoon,
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
 		},
 		Outbox: movingOutbox{n}, Repairs: func() mailboxmove.Repairs { return ms.Repairs }, HasMark: n.hasMark,
-		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
+		NotifyUser: n.mailer.NotifyOnce, HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
+	})
+	ms.Repairs = repair.New(n.host("repair"), repair.Deps{Moves: ms.Moves, Index: func() *words.Index { return n.store.Words }})
+	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
+		Moves: ms.Moves, MarkEmptyStart: ms.Restores.MarkEmptyStart,
+		MoveRows: func(m mesh.MailboxID) []string { return append(mailboxmove.MailboxRows(m), restore.MailboxRows(m)...) },
+		StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
+		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
+		SaveNights: func(nights map[mesh.MailboxID]int) error {
+			return n.record.Update(func(r *record.Record) { r.OwnerlessNights = nights })
+		},
+		RemoveRows: func(ctx context.Context, m mesh.MailboxID) error { return n.parts.removeRows(ctx, n.store.Rows, m) },
+	})
+	return ms
+}
+
+func (n *Node) ensureMailbox(ctx context.Context, m mesh.MailboxID) (isHere bool, err error) {
+	return n.mailboxes.Prepare(ctx, m)
+}
+
+func newRestorer(n *Node) *restore.Restorer {
+	return restore.New(n.host("restore"), restore.Deps{
+		Machine: n.cluster.Recovery, Outbox: movingOutbox{n}, EnsureMailbox: n.ensureMailbox,
+		Rules: func() *rules.Store { return n.userData.Rules() },
+		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*restore.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
 		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
@@ -131,21 +157,11 @@ func newMailboxes(n *Node) *mailboxes {
 			return n.lists.Review(ctx, u)
 		},
 		BackupDialer: n.backups.Dialer, BackupMayExist: n.backups.MayExist, RetryDeferred: n.space.RetryDeferred,
-		NotifyUser: n.mailer.NotifyOnce, HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
+		HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
 	})
-	ms.Repairs = repair.New(n.host("repair"), repair.Deps{Moves: ms.Moves, Index: func() *words.Index { return n.store.Words }})
-	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
-		Moves: ms.Moves, MoveRows: mailboxmove.MailboxRows, StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
-		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
-		SaveNights: func(nights map[mesh.MailboxID]int) error {
-			return n.record.Update(func(r *record.Record) { r.OwnerlessNights = nights })
-		},
-		RemoveRows: func(ctx context.Context, m mesh.MailboxID) error { return n.parts.removeRows(ctx, n.store.Rows, m) },
-	})
-	return ms
 }
 
 func copyLimitsPart(n *Node) Part {

@@ -204,7 +204,7 @@ func newLocalDelivery(n *Node) *localdelivery.Store {
 			}
 			return n.mailboxes.AwaitTakeover(ctx, m)
 		},
-		Deferral:   func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Moves.Deferral(m) },
+		Deferral:   func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Restores.Deferral(m) },
 		OnFiled:    func(a *part.Arrival) { n.history.Add(tracking.FiledStep(a)) },
 		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error { return n.resend.RecordConsumed(ctx, d) }})
 }

@@ -82,6 +82,7 @@ func makeParts(n *Node) (parts, error) {
 		ssoPart(n),
 		n.userData.CalendarsPart(),
 		n.directories.Part(),
+		n.mailboxes.Restores.Part(),
 		n.mailboxes.Moves.Part(),
 		copyLimitsPart(n),
 		n.mailboxes.Repairs.Part(),

@@ -151,7 +151,7 @@ func newOutbox(n *Node) *outbox.Outbox {
 		Open: n.mailAccess.OpenCombined})
 }
 
-// movingOutbox implements mailboxmove.Outbox. The node creates its outbox after its mover.
+// movingOutbox implements mailboxmove.Outbox and restore.Outbox. The node creates its outbox after both.
 type movingOutbox struct{ n *Node }
 
 func (o movingOutbox) HasScheduled(m mesh.MailboxID) (bool, error) { return o.n.outbox.HasScheduled(m) }

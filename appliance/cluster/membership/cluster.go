@@ -99,11 +99,13 @@ type Deps struct {
 		CollectDeleted(context.Context, *domain.Node) error
 		AdoptDeleted(context.Context)
 		DeletedBlocker(remover mesh.NodeID) string
+		HandOverAsTwin(ctx context.Context, open func() (io.ReadWriteCloser, error)) error
+		ServeTwin(ctx context.Context, office mesh.NodeID, twin io.ReadWriteCloser) error
+	}
+	Restores interface {
 		CheckPromotion() error
 		IsRestoredOffice() bool
 		MarkReadmitted() error
-		HandOverAsTwin(ctx context.Context, open func() (io.ReadWriteCloser, error)) error
-		ServeTwin(ctx context.Context, office mesh.NodeID, twin io.ReadWriteCloser) error
 		NoteRevert(copiedAfter time.Time) error
 	}
 	Reachability interface {

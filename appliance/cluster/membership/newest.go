@@ -45,7 +45,7 @@ func (el *Elections) reportState() stateReport {
 	cl := el.cl
 	s := stateReport{Position: stateorder.PositionOf(cl.state), Incarnation: cl.Recovery.incarnation(cl.id())}
 	if cl.Recovery.awaitsReadmission() {
-		s.IsRestored = cl.d.Moves.IsRestoredOffice()
+		s.IsRestored = cl.d.Restores.IsRestoredOffice()
 		s.IsReverted = !s.IsRestored
 	}
 	for _, x := range cl.candidates() {

@@ -111,7 +111,7 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 			WithNext("To transfer the master role, run: posthouse mesh transfer.")
 	}
 	order := el.compare(el.fetchReports(ctx))
-	if err := cmp.Or(cl.d.Moves.CheckPromotion(), order.checkPromotion()); err != nil && !r.DiscardsNewer {
+	if err := cmp.Or(cl.d.Restores.CheckPromotion(), order.checkPromotion()); err != nil && !r.DiscardsNewer {
 		return apitypes.PromoteResult{}, err
 	}
 	known, others := "has them now, with no contact with other offices since it started", "the other offices"

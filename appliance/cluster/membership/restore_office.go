@@ -17,7 +17,7 @@ import (
 )
 
 // This file stores an office's identity in its backup, and resumes service on the empty machine to which that backup is
-// restored. Package mailboxmove performs the restore.
+// restored. Package data/restore performs the restore.
 
 // EncodeOffice returns the part of a backup that describes this office, or nil if it has no company yet.
 func (r *Recovery) EncodeOffice() ([]byte, error) {
@@ -46,14 +46,14 @@ func (r *Recovery) EncodeOffice() ([]byte, error) {
 	return o.Encode()
 }
 
-// IsEmpty implements mailboxmove.Machine: it reports whether this node does not belong to a company yet.
+// IsEmpty implements restore.Machine: it reports whether this node does not belong to a company yet.
 func (r *Recovery) IsEmpty() bool { return !r.cl.Record.Get().Member && !r.cl.state.Founded() }
 
-// Restart implements mailboxmove.Machine: it makes Node.Run return a *RestartError, so that the
+// Restart implements restore.Machine: it makes Node.Run return a *RestartError, so that the
 // process starts a new Node.
 func (r *Recovery) Restart() { r.cl.d.Restart(join.Intent{}) }
 
-// CheckCanRestore implements mailboxmove.Machine: it returns an error if a backup of office cannot
+// CheckCanRestore implements restore.Machine: it returns an error if a backup of office cannot
 // be restored onto this node, because the node has already been set up or its configuration sets a
 // different host name.
 func (r *Recovery) CheckCanRestore(office *domain.Node) error {
@@ -69,7 +69,7 @@ func (r *Recovery) CheckCanRestore(office *domain.Node) error {
 	return nil
 }
 
-// CheckNotRunning implements mailboxmove.Machine: it returns an error if the office to be restored
+// CheckNotRunning implements restore.Machine: it returns an error if the office to be restored
 // still responds at one of its old addresses.
 func (r *Recovery) CheckNotRunning(ctx context.Context, office *domain.Node) error {
 	for _, at := range append(slices.Clone(office.Addresses), office.Host) {

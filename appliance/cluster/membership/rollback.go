@@ -205,7 +205,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		return
 	}
 	log := cl.logger("mesh")
-	if !cl.d.Moves.IsRestoredOffice() { // a restore has its own notice
+	if !cl.d.Restores.IsRestoredOffice() { // a restore has its own notice
 		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
 		r.reportRollback(a)
@@ -265,7 +265,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	if err := cl.Record.Update(func(r *record.Record) { r.BootCount = max(r.BootCount, a.BootCount) }); err != nil {
 		log.Warn("could not update the boot counter", "err", err)
 	}
-	if err := cl.d.Moves.MarkReadmitted(); err != nil {
+	if err := cl.d.Restores.MarkReadmitted(); err != nil {
 		log.Warn("could not record the readmission", "err", err)
 	}
 	log.Warn("this node was readmitted after a rollback", "incarnation", a.Incarnation)
@@ -292,7 +292,7 @@ func (r *Recovery) reportRollback(a rollback.Status) {
 	if a.MarkedAt != 0 {
 		lastSeen = time.Unix(a.MarkedAt, 0)
 	}
-	if err := r.cl.d.Moves.NoteRevert(r.Trail.LastTimeUpTo(lastSeen)); err != nil {
+	if err := r.cl.d.Restores.NoteRevert(r.Trail.LastTimeUpTo(lastSeen)); err != nil {
 		r.cl.logger("mesh").Warn("could not store the report about the rollback", "err", err)
 		r.cl.Alerts.Set(alerts.Criticalf(alerts.RolledBack, "", "This office is running on an older copy of its disk. "+
 			"Mail clients will download their mailboxes again. "+

@@ -1,5 +1,5 @@
 // Package stateorder finds the office with the newest domain state. If all offices were restored or reverted, that is
-// the one to promote: a change that only another office has, such as an offboarding, is discarded. Package mailboxmove
+// the one to promote: a change that only another office has, such as an offboarding, is discarded. Package restore
 // compares backups, and package membership compares running offices.
 package stateorder
 

@@ -285,7 +285,7 @@ const (
 	ReplicaDamaged = "replica.damaged"
 )
 
-// Backups. Package data/mailboxmove raises OfficeRestored and RestoreAwaited, and data/backup raises the others.
+// Backups. Package data/restore raises OfficeRestored and RestoreAwaited, and data/backup raises the others.
 const (
 	// BackupOverdue reports that this office's last backup attempt failed and that it has no recent
 	// backup.

@@ -19,7 +19,6 @@ import (
 type Moves interface {
 	CompleteArrival(ctx context.Context, m mesh.MailboxID, version uint64) error
 	Release(mesh.MailboxID)
-	MarkEmptyStart(context.Context, mesh.MailboxID) error
 	IsIncomingCopy(mesh.MailboxID) bool
 	Replicas() map[mesh.MailboxID]arrival.Record
 	DropReplica(ctx context.Context, m mesh.MailboxID, seen arrival.Record) error
@@ -29,6 +28,8 @@ type Moves interface {
 // Deps holds the dependencies of Mailboxes.
 type Deps struct {
 	Moves Moves
+	// MarkEmptyStart is restore.Restorer.MarkEmptyStart.
+	MarkEmptyStart func(context.Context, mesh.MailboxID) error
 	// MoveRows returns the key prefixes of a mailbox's records of handovers and restores, which are deleted with the mailbox.
 	MoveRows func(mesh.MailboxID) []string
 	// StateAge returns the time since this office last knew that its company configuration was current.
@@ -95,7 +96,7 @@ func (ms *Mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error
 		return false, nil
 	}
 	ms.d.Moves.Release(m) // a mailbox that once moved away from here is still held
-	if err := ms.d.Moves.MarkEmptyStart(ctx, m); err != nil {
+	if err := ms.d.MarkEmptyStart(ctx, m); err != nil {
 		return true, err
 	}
 	return true, ms.h.Store.Mail().Create(ctx, m, ms.epochs(version))

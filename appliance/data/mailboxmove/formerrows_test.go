@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/takeover"
+	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
@@ -74,4 +76,20 @@ func TestFormerHomesRowChangesReachTheirRuleOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// openRows returns a new store with the given rows.
+func openRows(t *testing.T, content map[string]string) *rows.Store {
+	t.Helper()
+	j := journaltest.NewDisk(t).Open(t)
+	s := rows.New(j, time.Now)
+	if err := j.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for key, value := range content {
+		if err := s.Update(t.Context(), "test", func(tx *rows.Tx) error { tx.Put(key, []byte(value)); return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
 }

@@ -241,6 +241,5 @@ func (v *Mover) hasLocalMailbox(ctx context.Context, u *domain.User) (bool, erro
 	}
 	// A restored office creates an empty mailbox for a user whom its backup lacks, even for a deleted one
 	// if it applies the user's arrival before the deletion.
-	isLost := slices.ContainsFunc(v.restorer.records.list(), func(r restoreRecord) bool { return slices.Contains(r.Missing, u.Mailbox) })
-	return !isLost && v.Store.Mail().Has(u.Mailbox), nil
+	return !v.Restores.IsMissing(u.Mailbox) && v.Store.Mail().Has(u.Mailbox), nil
 }

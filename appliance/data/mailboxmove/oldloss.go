@@ -79,8 +79,7 @@ func (v *Mover) AcknowledgeLoss(subject string) bool {
 	return strings.HasPrefix(subject, lossSubject)
 }
 
-func (v *Mover) conditions(now time.Time, add func(alerts.Condition)) {
-	v.restorer.conditions(now, add)
+func (v *Mover) conditions(_ time.Time, add func(alerts.Condition)) {
 	v.mu.Lock()
 	losses := maps.Clone(v.losses)
 	v.mu.Unlock()

@@ -166,7 +166,7 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 	}
 	if err == nil && reply.Takeover != nil {
 		setPhase(ctx, "transfer the outbox")
-		err = errors.Join(v.Outbox.TransferUnsent(ctx, m, u.Home), v.restorer.markFailedOver(u, box, reply.Takeover))
+		err = errors.Join(v.Outbox.TransferUnsent(ctx, m, u.Home), v.Restores.MarkFailedOver(u, box, reply.Takeover))
 	}
 	now, isOld := v.isOld(m)
 	if err == nil && isOld && reply.Takeover != nil && now.HomeVersion != u.HomeVersion {
@@ -270,15 +270,11 @@ func (v *Mover) mergeOldRows(ctx context.Context, m mesh.MailboxID, old rows.Rea
 // It continues the mailbox here, so its mail goes into the original folders. If this office was restored from a
 // backup, the mailbox's other data is restored as from a newer backup, because it may exist nowhere else.
 func (v *Mover) mergeDiscardedMove(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, u *domain.User) error {
-	rs := v.restorer
 	return move.MergeExceptDeleted(ctx, v.deps(), c, box, "", func(old rows.Reader) error {
 		defer v.BackUpSoon()
-		if !slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.Node == v.Offices.Self() }) {
-			return v.mergeOldRows(ctx, u.Mailbox, old, nil)
+		if v.Restores.HasOwnRestore() {
+			return v.Restores.RestoreFromCopy(ctx, u, old)
 		}
-		if _, err := rs.restoreRows(ctx, u.Mailbox, old, u.Mailbox); err != nil {
-			return err
-		}
-		return errors.Join(rs.endWaitAfterRestore(ctx, u.Mailbox, old, u.Mailbox), rs.markFound(u))
+		return v.mergeOldRows(ctx, u.Mailbox, old, nil)
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clock"
 	"posthouse/appliance/data/localstore"
-	"posthouse/appliance/data/mailboxmove"
+	"posthouse/appliance/data/restore"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/resend"
 	"posthouse/mailstore"
@@ -74,7 +74,7 @@ func (o *Store) Close() error {
 }
 
 // OpenBackup opens and indexes the store that was fetched from a backup into dir. The index uses the file system of view.
-func OpenBackup(ctx context.Context, disk log.FS, dir string, view kv.Options) (*mailboxmove.OpenedBackup, error) {
+func OpenBackup(ctx context.Context, disk log.FS, dir string, view kv.Options) (*restore.OpenedBackup, error) {
 	opts := localstore.JournalOptions(dir, time.Now())
 	opts.Log.FS, opts.View.Memory, opts.View.Statfs = disk, view.Memory, view.Statfs
 	o, err := open(ctx, opts)
@@ -85,7 +85,7 @@ func OpenBackup(ctx context.Context, disk log.FS, dir string, view kv.Options) (
 		o.Close()
 		return nil, err
 	}
-	return &mailboxmove.OpenedBackup{Mail: o.Mail, Rows: o.Rows, Close: o.Close}, nil
+	return &restore.OpenedBackup{Mail: o.Mail, Rows: o.Rows, Close: o.Close}, nil
 }
 
 // Rebuild rebuilds a stopped node's index from its message log. It calls progress periodically

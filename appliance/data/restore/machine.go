@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 
 // chooseMachine returns the node ID of the replaced machine whose backup a request needs. If it needs none, or
 // selects a machine itself, chooseMachine returns r.Office.
-func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest) (string, error) {
+func (rs *Restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest) (string, error) {
 	machines, lost := rs.machinesFor(ctx, r)
 	if _, err := mesh.ParseNodeID(r.Office); err == nil || len(machines) < 2 || len(lost) == 0 {
 		return r.Office, nil
@@ -66,7 +66,7 @@ func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest
 
 // machinesFor returns the machines whose backups a request can mean, and those among them whose users were
 // given empty mailboxes.
-func (rs *restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) (machines []mesh.NodeID, lost []*domain.Node) {
+func (rs *Restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) (machines []mesh.NodeID, lost []*domain.Node) {
 	state := rs.Company.State()
 	u, hasUser := state.Login(r.User)
 	for _, deleted := range state.DeletedUsers(0) {
@@ -97,14 +97,14 @@ func (rs *restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) 
 
 // startedEmpty reports whether a local mailbox has replaced a lost one and has not been restored. An unreadable mark
 // counts as set, because a restore only adds what is missing.
-func (rs *restorer) startedEmpty(u *domain.User) bool {
+func (rs *Restorer) startedEmpty(u *domain.User) bool {
 	e, err := readEmptyStart(rs.Store.Rows(), u.Mailbox)
 	return e != nil || err != nil
 }
 
 // needsBackup reports whether a recovery restores a user's mailbox here. Restoring any other would only bring back the mail
 // that its user has deleted since the backup.
-func (rs *restorer) needsBackup(ctx context.Context, u *domain.User, src keptBackup) (bool, error) {
+func (rs *Restorer) needsBackup(ctx context.Context, u *domain.User, src keptBackup) (bool, error) {
 	if u.Home != rs.Offices.Self() {
 		return rs.branchOnly(u.Home) && rs.isReplacedBy(src.of, u.Home), nil
 	}
@@ -116,14 +116,14 @@ func (rs *restorer) needsBackup(ctx context.Context, u *domain.User, src keptBac
 }
 
 // isReplacedBy reports whether an office took over a lost machine's users or its name.
-func (rs *restorer) isReplacedBy(lost, by mesh.NodeID) bool {
+func (rs *Restorer) isReplacedBy(lost, by mesh.NodeID) bool {
 	x, ok := rs.Company.State().Node(lost)
 	return ok && (x.ReplacedBy == by || strings.EqualFold(x.Name, rs.Company.State().NodeName(by)))
 }
 
 // markRestored makes later restores use the replacement's own backups. A failure is only logged, because the
 // mail is back and repeating the restore does no harm.
-func (rs *restorer) markRestored(ctx context.Context, lost mesh.NodeID) {
+func (rs *Restorer) markRestored(ctx context.Context, lost mesh.NodeID) {
 	if _, isPending := backup.RestoreOf(rs.Company.State(), lost); !isPending {
 		return
 	}
@@ -134,7 +134,7 @@ func (rs *restorer) markRestored(ctx context.Context, lost mesh.NodeID) {
 
 // releaseNewer lets a rolled-back office replace a backup that has been restored completely. A failure is only logged,
 // because the office's alert remains.
-func (rs *restorer) releaseNewer(ctx context.Context, src keptBackup) {
+func (rs *Restorer) releaseNewer(ctx context.Context, src keptBackup) {
 	if x, ok := rs.Company.State().Node(src.of); !ok || !x.Member() {
 		return
 	}
@@ -144,6 +144,6 @@ func (rs *restorer) releaseNewer(ctx context.Context, src keptBackup) {
 }
 
 // selector returns the argument of the restore command that selects a backup.
-func (rs *restorer) selector(src keptBackup) string {
+func (rs *Restorer) selector(src keptBackup) string {
 	return cmp.Or(backup.MachineOf(rs.Company.State(), src.of), src.kept.Office)
 }

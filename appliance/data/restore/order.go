@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 
 // findOrder compares the company state in a lost office's backup with that in the other offices' backups in the
 // request's folder. It returns nil if there are no other offices.
-func (rs *restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lost *lostOffice) *apitypes.RestoreOrder {
+func (rs *Restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lost *lostOffice) *apitypes.RestoreOrder {
 	others := slices.DeleteFunc(placement.Offices(lost.company), func(x *domain.Node) bool { return x.ID == lost.self.ID })
 	if len(others) == 0 {
 		return nil
@@ -50,7 +50,7 @@ func (rs *restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lo
 
 // stateInFolder returns the company state in an office's backup as of the request's date, or nil if the request's
 // folder has none that its key opens. company supplies the time zone.
-func (rs *restorer) stateInFolder(ctx context.Context, r apitypes.RestoreRequest, of mesh.NodeID, company *domain.Machine) *domain.Machine {
+func (rs *Restorer) stateInFolder(ctx context.Context, r apitypes.RestoreRequest, of mesh.NodeID, company *domain.Machine) *domain.Machine {
 	list := rs.listPoints(ctx, []mesh.NodeID{of}, r, false)
 	if r.AsOf != "" {
 		list.points, _ = list.onOrBefore(r.AsOf, part.CompanyReader{Machine: company}.TimeZone())
@@ -67,8 +67,8 @@ func (rs *restorer) stateInFolder(ctx context.Context, r apitypes.RestoreRequest
 
 // PromotionAdvice returns what an administrator must know before promoting this office. It is empty unless the office
 // was restored from a backup and has had no master since.
-func (v *Mover) PromotionAdvice() (advice []*phrase.Message) {
-	for _, r := range v.restorer.records.list() {
+func (rs *Restorer) PromotionAdvice() (advice []*phrase.Message) {
+	for _, r := range rs.records.list() {
 		if r.IsPending {
 			advice = append(advice, r.Order.Advise(r.Office)...)
 		}
@@ -78,8 +78,8 @@ func (v *Mover) PromotionAdvice() (advice []*phrase.Message) {
 
 // CheckPromotion returns an error if this office was restored from a backup, has had no master since, and is not the one
 // to promote.
-func (v *Mover) CheckPromotion() error {
-	for _, r := range v.restorer.records.list() {
+func (rs *Restorer) CheckPromotion() error {
+	for _, r := range rs.records.list() {
 		if r.IsPending {
 			return r.Order.CheckPromotion(r.Office)
 		}

@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"context"
@@ -29,7 +29,7 @@ func limitListing(ctx context.Context, storage string, limit time.Duration) (con
 }
 
 // storages returns the company's offices, followed by its bucket, which is slower to read.
-func (rs *restorer) storages() (all []backupStorage) {
+func (rs *Restorer) storages() (all []backupStorage) {
 	for _, x := range placement.Offices(rs.Company.State()) {
 		all = append(all, backupStorage{x.Name, x.ID, rs.BackupDialer(x.ID), !rs.Offices.IsReachable(x.ID)})
 	}

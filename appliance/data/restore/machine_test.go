@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"bufio"
@@ -24,7 +24,7 @@ const firstPlzen, secondPlzen, thirdPlzen mesh.NodeID = 2, 3, 4
 
 // replacedTwice returns the restorer of a company in which plzen, the home of eva, was lost and replaced twice. Each machine
 // has made a backup, and neither lost one has been restored.
-func replacedTwice(t *testing.T) *restorer {
+func replacedTwice(t *testing.T) *Restorer {
 	c := parttest.NewOffice(t)
 	c.Apply(&domain.SetSettings{Values: map[string]string{
 		"backup.restored." + firstPlzen.String(): "pending", "backup.restored." + secondPlzen.String(): "pending"}})
@@ -52,7 +52,7 @@ func replacedTwice(t *testing.T) *restorer {
 		}()
 		return here, nil
 	}
-	return New(c.Host(), Deps{BackupDialer: func(mesh.NodeID) backup.Dial { return dial }, BackUpSoon: func() {}}).restorer
+	return New(c.Host(), Deps{BackupDialer: func(mesh.NodeID) backup.Dial { return dial }, BackUpSoon: func() {}})
 }
 
 func TestSeveralReplacedMachinesNeedAnID(t *testing.T) {

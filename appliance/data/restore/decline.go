@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -36,7 +36,7 @@ var awaitedCall = peer.Call[waitQuery, []apitypes.AwaitingMailbox]{Path: "/offic
 // catchUpLimit is how long a home waits to learn of a replacement that the caller has just made.
 const catchUpLimit = 3 * time.Second
 
-func (rs *restorer) serveAwaited(ctx context.Context, _ peer.Caller, q waitQuery) (out []apitypes.AwaitingMailbox, err error) {
+func (rs *Restorer) serveAwaited(ctx context.Context, _ peer.Caller, q waitQuery) (out []apitypes.AwaitingMailbox, err error) {
 	if err := rs.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (rs *restorer) serveAwaited(ctx context.Context, _ peer.Caller, q waitQuery
 }
 
 // askHomes sends a query to the homes of those users whose mailboxes it can select.
-func (rs *restorer) askHomes(ctx context.Context, users []*domain.User, q waitQuery) apitypes.AwaitedRestores {
+func (rs *Restorer) askHomes(ctx context.Context, users []*domain.User, q waitQuery) apitypes.AwaitedRestores {
 	byHome := map[mesh.NodeID][]mesh.MailboxID{}
 	for _, u := range users {
 		home, ok := rs.Company.State().Node(u.Home)
@@ -93,7 +93,7 @@ func (rs *restorer) askHomes(ctx context.Context, users []*domain.User, q waitQu
 }
 
 // awaited implements api.AwaitedRestores.
-func (rs *restorer) awaited(ctx context.Context) (apitypes.AwaitedRestores, error) {
+func (rs *Restorer) awaited(ctx context.Context) (apitypes.AwaitedRestores, error) {
 	if err := rs.Company.CheckCanAdminister(); err != nil {
 		return apitypes.AwaitedRestores{}, err
 	}
@@ -101,7 +101,7 @@ func (rs *restorer) awaited(ctx context.Context) (apitypes.AwaitedRestores, erro
 }
 
 // findAwaited returns the waiting mailboxes that a request selects, and releases them if releases is set.
-func (rs *restorer) findAwaited(ctx context.Context, r apitypes.RestoreRefusal, releases bool) (out apitypes.AwaitedRestores, err error) {
+func (rs *Restorer) findAwaited(ctx context.Context, r apitypes.RestoreRefusal, releases bool) (out apitypes.AwaitedRestores, err error) {
 	if err := rs.Company.CheckCanAdminister(); err != nil {
 		return out, err
 	}
@@ -128,7 +128,7 @@ func (rs *restorer) findAwaited(ctx context.Context, r apitypes.RestoreRefusal, 
 }
 
 // findNewer returns the time of the newer backup of the member among machines, or zero, and releases it if releases is set.
-func (rs *restorer) findNewer(ctx context.Context, machines []mesh.NodeID, releases bool) (time.Time, error) {
+func (rs *Restorer) findNewer(ctx context.Context, machines []mesh.NodeID, releases bool) (time.Time, error) {
 	for _, x := range rs.Company.State().Members() {
 		if !slices.Contains(machines, x.ID) {
 			continue
@@ -146,7 +146,7 @@ func (rs *restorer) findNewer(ctx context.Context, machines []mesh.NodeID, relea
 }
 
 // decline implements api.DeclineRestore.
-func (rs *restorer) decline(ctx context.Context, r apitypes.RestoreRefusal) (apitypes.AwaitedRestores, error) {
+func (rs *Restorer) decline(ctx context.Context, r apitypes.RestoreRefusal) (apitypes.AwaitedRestores, error) {
 	out, err := rs.findAwaited(ctx, r, true)
 	if err != nil || len(out.Mailboxes) == 0 && out.NewerBackup.IsZero() {
 		return out, err
@@ -162,7 +162,7 @@ func (rs *restorer) decline(ctx context.Context, r apitypes.RestoreRefusal) (api
 	return out, nil
 }
 
-func (rs *restorer) confirmDecline(ctx context.Context, r apitypes.RestoreRefusal) (apitypes.Confirmation, error) {
+func (rs *Restorer) confirmDecline(ctx context.Context, r apitypes.RestoreRefusal) (apitypes.Confirmation, error) {
 	list, err := rs.findAwaited(ctx, r, false)
 	if err == nil && !list.NewerBackup.IsZero() {
 		return apitypes.Confirmf("The next backup of %s will replace the newer one (backup time: %s). "+

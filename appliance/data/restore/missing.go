@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore"
 	"posthouse/mailstore/move"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -40,7 +41,7 @@ func hostedAt(state *domain.Machine, office mesh.NodeID) map[mesh.MailboxID]uint
 
 // findMissing runs at an office that was restored onto an empty machine. Only the current company
 // configuration says who was hosted here when the office was lost, so it waits for the master.
-func (rs *restorer) findMissing(ctx context.Context) (time.Duration, error) {
+func (rs *Restorer) findMissing(ctx context.Context) (time.Duration, error) {
 	if !slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.IsPending }) {
 		return task.UntilWoken, nil
 	}
@@ -52,7 +53,7 @@ func (rs *restorer) findMissing(ctx context.Context) (time.Duration, error) {
 	return time.Second, rs.recordMissing()
 }
 
-func (rs *restorer) recordMissing() error {
+func (rs *Restorer) recordMissing() error {
 	arrivals, err := arrival.Load(rs.Store.Rows())
 	if err != nil {
 		return err
@@ -72,7 +73,7 @@ func (rs *restorer) recordMissing() error {
 
 // classify adds a user of a restored office to Missing or Outdated, unless the backup had the user's
 // current mailbox.
-func (r *restoreRecord) classify(u *domain.User, a Arrival, wasTakenOver bool) {
+func (r *restoreRecord) classify(u *domain.User, a arrival.Record, wasTakenOver bool) {
 	version, isInBackup := r.Mailboxes[u.Mailbox]
 	switch {
 	case isInBackup && version == u.HomeVersion:
@@ -88,7 +89,7 @@ func (r *restoreRecord) classify(u *domain.User, a Arrival, wasTakenOver bool) {
 
 // wasTakenOver reports whether a local mailbox got its current home version by a failover. If the record
 // is unreadable, it reports true, which only leads to a search for a newer copy.
-func (rs *restorer) wasTakenOver(u *domain.User) bool {
+func (rs *Restorer) wasTakenOver(u *domain.User) bool {
 	records, err := takeover.List(rs.Store.Rows(), u.Mailbox)
 	return err != nil || slices.ContainsFunc(records, func(r takeover.Record) bool { return r.Version == u.HomeVersion })
 }
@@ -111,7 +112,7 @@ func cameAfterBackup(u *domain.User, lost *domain.Node, then *domain.Machine) bo
 
 // newRecord starts the record of restoring an office's mail into existing mailboxes. If the office was
 // replaced, the record names the mailboxes that its backup lacks.
-func (rs *restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecord, error) {
+func (rs *Restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecord, error) {
 	r := restoreRecord{Owner: rs.Offices.Self(), Node: src.of, Office: src.kept.Office, BackupTime: src.kept.At, RestoredAt: rs.Company.Now(),
 		LostAt: rs.Company.Now(), Mailboxes: map[mesh.MailboxID]uint64{}}
 	for _, earlier := range rs.records.list() {
@@ -153,7 +154,7 @@ func (rs *restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecor
 }
 
 // markRecovered removes a mailbox from the missing ones in this office's records.
-func (rs *restorer) markRecovered(m mesh.MailboxID, from backupSource) error {
+func (rs *Restorer) markRecovered(m mesh.MailboxID, from backupSource) error {
 	return rs.records.updateEach(func(r *restoreRecord) { r.markRecovered(m, from) })
 }
 
@@ -169,7 +170,7 @@ func (r *restoreRecord) markRecovered(m mesh.MailboxID, from backupSource) {
 }
 
 // markFound records that a mailbox has its data back without a backup: from a replica, or from another office.
-func (rs *restorer) markFound(u *domain.User) error {
+func (rs *Restorer) markFound(u *domain.User) error {
 	return rs.records.updateEach(func(r *restoreRecord) {
 		isIt := func(m mesh.MailboxID) bool { return m == u.Mailbox }
 		r.Missing, r.Outdated = slices.DeleteFunc(slices.Clone(r.Missing), isIt), slices.DeleteFunc(slices.Clone(r.Outdated), isIt)
@@ -181,9 +182,9 @@ func (rs *restorer) markFound(u *domain.User) error {
 	})
 }
 
-// markFailedOver is called with the old mailbox that this office has handed over after a failover. A replica that
+// MarkFailedOver is called with the old mailbox that this office has handed over after a failover. A replica that
 // the mailbox does not continue predates this office's restore, so it had what the backup lacked.
-func (rs *restorer) markFailedOver(u *domain.User, old *mailstore.Mailbox, taken *takeover.Record) error {
+func (rs *Restorer) MarkFailedOver(u *domain.User, old *mailstore.Mailbox, taken *takeover.Record) error {
 	state, err := old.State()
 	if err != nil || move.Continues(state, &taken.Position) {
 		return err
@@ -191,8 +192,26 @@ func (rs *restorer) markFailedOver(u *domain.User, old *mailstore.Mailbox, taken
 	return rs.markFound(u)
 }
 
+// IsMissing reports whether this office's backup lacked a mailbox that has not been recovered since.
+func (rs *Restorer) IsMissing(m mesh.MailboxID) bool {
+	return slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return slices.Contains(r.Missing, m) })
+}
+
+// HasOwnRestore reports whether this office was restored from its own backup, and no administrator has acknowledged that.
+func (rs *Restorer) HasOwnRestore() bool {
+	return slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.Node == rs.Offices.Self() })
+}
+
+// RestoreFromCopy restores a local mailbox's data besides mail from another office's copy, old, as from a newer backup.
+func (rs *Restorer) RestoreFromCopy(ctx context.Context, u *domain.User, old rows.Reader) error {
+	if _, err := rs.restoreRows(ctx, u.Mailbox, old, u.Mailbox); err != nil {
+		return err
+	}
+	return errors.Join(rs.endWaitAfterRestore(ctx, u.Mailbox, old, u.Mailbox), rs.markFound(u))
+}
+
 // beginMissing implements api.Restore for a request with Missing set.
-func (rs *restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
+func (rs *Restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	list, err := rs.allReports(ctx)
 	if err != nil {
 		return out, err
@@ -235,7 +254,7 @@ func (rs *restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 
 // backUpIfComplete schedules a backup of the restored mailboxes, unless this office's current backup
 // may still be needed for those that were skipped.
-func (rs *restorer) backUpIfComplete() {
+func (rs *Restorer) backUpIfComplete() {
 	if len(rs.job.get().Skipped) == 0 {
 		rs.BackUpSoon()
 	}
@@ -244,7 +263,7 @@ func (rs *restorer) backUpIfComplete() {
 // restoreMissing restores each missing or outdated mailbox of a report from the newest backup that
 // contains it, and returns the sources of those that it restored. The others are added to the job's
 // skipped items.
-func (rs *restorer) restoreMissing(ctx context.Context, r apitypes.RestoreRequest, report apitypes.RestoreReport) (
+func (rs *Restorer) restoreMissing(ctx context.Context, r apitypes.RestoreRequest, report apitypes.RestoreReport) (
 	map[mesh.MailboxID]backupSource, error) {
 	var users []*domain.User
 	notBefore := map[mesh.MailboxID]time.Time{}
@@ -310,7 +329,7 @@ type previousBackup struct {
 // previousBackups returns the backups and restore points that the users' previous homes made before a
 // time, newest first, from the request's folder and from the other offices. It describes those that it
 // cannot read.
-func (rs *restorer) previousBackups(ctx context.Context, r apitypes.RestoreRequest, users []*domain.User, before time.Time) (
+func (rs *Restorer) previousBackups(ctx context.Context, r apitypes.RestoreRequest, users []*domain.User, before time.Time) (
 	out []previousBackup, problems []string) {
 	wanted := map[mesh.NodeID][]mesh.MailboxID{} // by previous home, until a point contains them
 	for _, u := range users {

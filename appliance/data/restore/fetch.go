@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -17,12 +17,12 @@ import (
 
 // This file downloads a backup into its staging directory and opens it there.
 
-func (rs *restorer) reportFetched(percent int) {
+func (rs *Restorer) reportFetched(percent int) {
 	rs.job.step(func(s *apitypes.RestoreState) { s.Step = fmt.Sprintf("fetching the backup: %d %%", percent) })
 }
 
 // counting returns a Dial that adds the downloaded bytes to the job's state.
-func (rs *restorer) counting(dial backup.Dial) backup.Dial {
+func (rs *Restorer) counting(dial backup.Dial) backup.Dial {
 	return func(ctx context.Context) (net.Conn, error) {
 		c, err := dial(ctx)
 		if err != nil {
@@ -78,7 +78,7 @@ func prepareResume(disk log.FS, dir string, src keptBackup) error {
 
 // fetch downloads the message log of a backup into the directory "log" in dir. It resumes an earlier
 // download of the same backup.
-func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error {
+func (rs *Restorer) fetch(ctx context.Context, dir string, src keptBackup) error {
 	if err := prepareResume(rs.Env.Disk, dir, src); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 }
 
 // fetchMachine is fetch for the restore of a machine, which also needs the mail archives in the backup.
-func (rs *restorer) fetchMachine(ctx context.Context, dir string, src keptBackup) error {
+func (rs *Restorer) fetchMachine(ctx context.Context, dir string, src keptBackup) error {
 	if err := rs.fetch(ctx, dir, src); err != nil || src.kept.ArchiveBytes() == 0 {
 		return err
 	}
@@ -107,7 +107,7 @@ func (rs *restorer) fetchMachine(ctx context.Context, dir string, src keptBackup
 }
 
 // checkRoom returns an error unless the disk has neededBytes free.
-func (rs *restorer) checkRoom(neededBytes int64) error {
+func (rs *Restorer) checkRoom(neededBytes int64) error {
 	free, err := rs.Store.Journal().View().Free()
 	if err == nil && free < neededBytes {
 		return apitypes.Errorf(apitypes.Unavailable, "backup.room", "There is not enough disk space for the backup: %s needed, %s free.",
@@ -118,12 +118,12 @@ func (rs *restorer) checkRoom(neededBytes int64) error {
 }
 
 // withBackup downloads a whole backup, opens it next to the node's own store, calls f, and deletes the copy.
-func (rs *restorer) withBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
+func (rs *Restorer) withBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
 	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) { return rs.Env.Disk, rs.fetch(ctx, dir, src) })
 }
 
 // withPartialBackup is withBackup for a caller that reads few of the messages. Only those are downloaded.
-func (rs *restorer) withPartialBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
+func (rs *Restorer) withPartialBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
 	const marginBytes = 64 << 20 // one log segment, so that a download of unknown size cannot keep the office from accepting mail
 	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) {
 		return backup.FetchPartial(ctx, backup.PartialOptions{FS: rs.Env.Disk, Dir: filepath.Join(dir, "log"), Node: src.of, Secret: src.key,
@@ -131,7 +131,7 @@ func (rs *restorer) withPartialBackup(ctx context.Context, src keptBackup, f fun
 	})
 }
 
-func (rs *restorer) withCopy(ctx context.Context, src keptBackup, f func(*OpenedBackup) error,
+func (rs *Restorer) withCopy(ctx context.Context, src keptBackup, f func(*OpenedBackup) error,
 	fetch func(dir string, src keptBackup) (log.FS, error)) (err error) {
 	dir := backup.StagingDir(rs.Config.DataDir, src.of)
 	remove := func() error {

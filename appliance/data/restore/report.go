@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -22,21 +22,20 @@ const readmissionLimit = 7 * 24 * time.Hour
 // IsRestoredOffice reports whether this node was restored from a backup and is waiting for the other
 // offices to trust it again. Until they do, they treat it as a node that was rolled back to an old disk
 // image.
-func (v *Mover) IsRestoredOffice() bool {
-	return slices.ContainsFunc(v.restorer.records.list(), func(r restoreRecord) bool {
-		return r.AwaitsReadmission && v.Company.Now().Sub(r.RestoredAt) < readmissionLimit
+func (rs *Restorer) IsRestoredOffice() bool {
+	return slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool {
+		return r.AwaitsReadmission && rs.Company.Now().Sub(r.RestoredAt) < readmissionLimit
 	})
 }
 
 // MarkReadmitted records that the other offices trust this node again after its restore from a backup.
-func (v *Mover) MarkReadmitted() error {
-	return v.restorer.records.updateEach(func(r *restoreRecord) { r.AwaitsReadmission = false })
+func (rs *Restorer) MarkReadmitted() error {
+	return rs.records.updateEach(func(r *restoreRecord) { r.AwaitsReadmission = false })
 }
 
 // AcknowledgeRestore deletes the report about an office's restore from a backup, which clears the
 // alert about it. It fails if the restore is not complete yet.
-func (v *Mover) AcknowledgeRestore(office string) error {
-	rs := v.restorer
+func (rs *Restorer) AcknowledgeRestore(office string) error {
 	isOffice := func(r restoreRecord) bool { return rs.officeName(r) == office }
 	if slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return isOffice(r) && r.IsPending }) {
 		return apitypes.Errorf(apitypes.Conflict, "restore.pending",
@@ -45,7 +44,7 @@ func (v *Mover) AcknowledgeRestore(office string) error {
 	return rs.records.update(func(records []restoreRecord) []restoreRecord { return slices.DeleteFunc(records, isOffice) })
 }
 
-func (rs *restorer) officeName(r restoreRecord) string {
+func (rs *Restorer) officeName(r restoreRecord) string {
 	if x, ok := rs.Company.State().Node(r.Node); ok {
 		return x.Name
 	}
@@ -53,7 +52,7 @@ func (rs *restorer) officeName(r restoreRecord) string {
 }
 
 // users returns the owners of the mailboxes, sorted by address, except those who were deleted.
-func (rs *restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
+func (rs *Restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
 	for _, m := range boxes {
 		if u, ok := rs.Company.State().UserByMailbox(m); ok && u.Deleted == 0 {
 			out = append(out, u)
@@ -64,7 +63,7 @@ func (rs *restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
 }
 
 // report describes a record with current names and addresses. It leaves Review and Lists empty.
-func (rs *restorer) report(r restoreRecord) apitypes.RestoreReport {
+func (rs *Restorer) report(r restoreRecord) apitypes.RestoreReport {
 	out := apitypes.RestoreReport{Office: rs.officeName(r), ReportedBy: rs.Offices.Name(), BackupTime: r.BackupTime, LostAt: r.LostAt,
 		IsPending: r.IsPending, Machine: backup.MachineOf(rs.Company.State(), r.Node)}
 	if r.IsPending {
@@ -101,7 +100,7 @@ func needsReview(r apitypes.Reference) bool {
 }
 
 // localReports implements api.OfficeRestoreReports.
-func (rs *restorer) localReports(ctx context.Context) ([]apitypes.RestoreReport, error) {
+func (rs *Restorer) localReports(ctx context.Context) ([]apitypes.RestoreReport, error) {
 	out := []apitypes.RestoreReport{}
 	for _, r := range rs.records.list() {
 		out = append(out, rs.review(ctx, r))
@@ -114,7 +113,7 @@ func (rs *restorer) localReports(ctx context.Context) ([]apitypes.RestoreReport,
 
 // review returns the report with Review and Lists. They are computed on each call, so an entry disappears once it has
 // been removed.
-func (rs *restorer) review(ctx context.Context, r restoreRecord) apitypes.RestoreReport {
+func (rs *Restorer) review(ctx context.Context, r restoreRecord) apitypes.RestoreReport {
 	report := rs.report(r)
 	isRestored, byHome := map[string]bool{}, map[string][]*domain.User{}
 	for _, u := range rs.users(slices.AppendSeq(slices.Collect(maps.Keys(r.Mailboxes)), maps.Keys(r.Recovered))) {
@@ -143,7 +142,7 @@ func (rs *restorer) review(ctx context.Context, r restoreRecord) apitypes.Restor
 }
 
 // addLists adds the mailing lists among users to a report.
-func (rs *restorer) addLists(ctx context.Context, report *apitypes.RestoreReport, users []*domain.User) error {
+func (rs *Restorer) addLists(ctx context.Context, report *apitypes.RestoreReport, users []*domain.User) error {
 	for _, u := range users {
 		list, err := rs.ReviewList(ctx, u)
 		if err != nil {
@@ -157,7 +156,7 @@ func (rs *restorer) addLists(ctx context.Context, report *apitypes.RestoreReport
 }
 
 // allReports implements api.RestoreReports.
-func (rs *restorer) allReports(ctx context.Context) (out apitypes.RestoreReportList, err error) {
+func (rs *Restorer) allReports(ctx context.Context) (out apitypes.RestoreReportList, err error) {
 	out.Reports = []apitypes.RestoreReport{}
 	out.Unreachable, err = api.CallAll(ctx, rs.Offices, 2*api.OfficeTimeout, api.OfficeRestoreReports.Call, rs.localReports,
 		func(office string, reports []apitypes.RestoreReport) {
@@ -173,7 +172,7 @@ func (rs *restorer) allReports(ctx context.Context) (out apitypes.RestoreReportL
 }
 
 // conditions adds one alert for each restore that has not been acknowledged, and for each one that is awaited.
-func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
+func (rs *Restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 	rs.waitConditions(add)
 	rs.revertConditions(add)
 	for _, r := range rs.records.list() {
@@ -201,7 +200,7 @@ func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 
 // deletedAddresses returns the sorted addresses of the mailboxes' deleted owners. The report lists such a
 // mailbox as missing once its user is restored.
-func (rs *restorer) deletedAddresses(boxes []mesh.MailboxID) (addresses []string) {
+func (rs *Restorer) deletedAddresses(boxes []mesh.MailboxID) (addresses []string) {
 	for _, m := range boxes {
 		if u, ok := rs.Company.State().UserByMailbox(m); ok && u.Deleted != 0 {
 			addresses = append(addresses, u.Address)

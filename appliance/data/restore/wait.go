@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"context"
@@ -45,6 +45,9 @@ func (e *emptyStart) isWaiting() bool { return e != nil && !e.IsReleased && len(
 
 func emptyStartRow(m mesh.MailboxID) string { return part.SettingsRows(m) + "empty-start" }
 
+// MailboxRows returns the key prefixes of the rows that this package stores for a mailbox.
+func MailboxRows(m mesh.MailboxID) []string { return []string{emptyStartRow(m)} }
+
 // readEmptyStart returns nil if the mailbox has no such row.
 func readEmptyStart(r rows.Reader, m mesh.MailboxID) (e *emptyStart, err error) {
 	b, err := r.Get(emptyStartRow(m))
@@ -77,28 +80,27 @@ type waitState struct {
 
 // MarkEmptyStart must be called before a local user's mailbox is created. If the user's mail is still to be restored
 // from a backup, the new mailbox defers deliveries.
-func (v *Mover) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
-	rs := v.restorer
-	u, ok := v.Company.State().UserByMailbox(m)
+func (rs *Restorer) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
+	u, ok := rs.Company.State().UserByMailbox(m)
 	if !ok || len(u.Before) == 0 {
 		return nil
 	}
 	machines := slices.DeleteFunc(slices.Clone(u.Before), func(id mesh.NodeID) bool {
-		restoredAt, isPending := backup.RestoreOf(v.Company.State(), id)
+		restoredAt, isPending := backup.RestoreOf(rs.Company.State(), id)
 		return !isPending && restoredAt.IsZero() // a finished restore has skipped a user who was deleted then
 	})
 	if slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool {
-		return r.Node == v.Offices.Self() && (r.IsPending || slices.Contains(r.Missing, m))
+		return r.Node == rs.Offices.Self() && (r.IsPending || slices.Contains(r.Missing, m))
 	}) {
-		machines = append(machines, v.Offices.Self()) // this machine was restored, and the user arrived after its backup
+		machines = append(machines, rs.Offices.Self()) // this machine was restored, and the user arrived after its backup
 	}
 	if len(machines) == 0 {
 		return nil
 	}
 	defer rs.waits.changed.Notify()
 	defer rs.waits.hasNew.Store(true)
-	return v.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
-		if v.Store.Mail().Has(m) { // another caller has created it, and it may have been restored since
+	return rs.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+		if rs.Store.Mail().Has(m) { // another caller has created it, and it may have been restored since
 			return nil
 		}
 		return putEmptyStart(t, m, &emptyStart{Machines: machines})
@@ -106,18 +108,18 @@ func (v *Mover) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
 }
 
 // Deferral returns the reply to a delivery to a local mailbox that awaits its restore, and nil for any other mailbox.
-func (v *Mover) Deferral(m mesh.MailboxID) (*transport.Fault, error) {
-	if u, ok := v.Company.State().UserByMailbox(m); !ok || len(u.Before) == 0 {
+func (rs *Restorer) Deferral(m mesh.MailboxID) (*transport.Fault, error) {
+	if u, ok := rs.Company.State().UserByMailbox(m); !ok || len(u.Before) == 0 {
 		return nil, nil
 	}
-	if e, err := readEmptyStart(v.Store.Rows(), m); !e.isWaiting() {
+	if e, err := readEmptyStart(rs.Store.Rows(), m); !e.isWaiting() {
 		return nil, err
 	}
 	return transport.Faultf(450, transport.StatusAwaitsRestore, "The mailbox is waiting to be restored from a backup"), nil
 }
 
 // endWait lets a local mailbox accept mail. isRestored means that it has the lost mailbox's data again.
-func (rs *restorer) endWait(ctx context.Context, m mesh.MailboxID, isRestored bool) error {
+func (rs *Restorer) endWait(ctx context.Context, m mesh.MailboxID, isRestored bool) error {
 	wasWaiting := false
 	err := rs.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
 		e, err := readEmptyStart(t, m)
@@ -140,7 +142,7 @@ func (rs *restorer) endWait(ctx context.Context, m mesh.MailboxID, isRestored bo
 
 // endWaitAfterRestore is called when the mailbox from in old has been restored into m. A copy that was itself still
 // waiting, as in a replacement's first backup, has brought nothing back.
-func (rs *restorer) endWaitAfterRestore(ctx context.Context, m mesh.MailboxID, old rows.Reader, from mesh.MailboxID) error {
+func (rs *Restorer) endWaitAfterRestore(ctx context.Context, m mesh.MailboxID, old rows.Reader, from mesh.MailboxID) error {
 	then, err := readEmptyStart(old, from)
 	if err != nil || then.isWaiting() {
 		return err
@@ -151,7 +153,7 @@ func (rs *restorer) endWaitAfterRestore(ctx context.Context, m mesh.MailboxID, o
 var movedUsers = domain.Select(func(u *domain.User) bool { return len(u.Before) > 0 })
 
 // waiting returns the local mailboxes that await a restore.
-func (rs *restorer) waiting() (map[mesh.MailboxID]*emptyStart, error) {
+func (rs *Restorer) waiting() (map[mesh.MailboxID]*emptyStart, error) {
 	all := map[mesh.MailboxID]*emptyStart{}
 	for _, u := range rs.Company.State().Selected(movedUsers) {
 		if u.Home != rs.Offices.Self() {
@@ -169,7 +171,7 @@ func (rs *restorer) waiting() (map[mesh.MailboxID]*emptyStart, error) {
 }
 
 // watchWaiting updates the alert, and has the queues retry the mail of mailboxes that have stopped waiting.
-func (rs *restorer) watchWaiting(ctx context.Context) (time.Duration, error) {
+func (rs *Restorer) watchWaiting(ctx context.Context) (time.Duration, error) {
 	w := &rs.waits
 	if w.hasNew.Swap(false) {
 		w.checkDelay = 0
@@ -195,7 +197,7 @@ func (rs *restorer) watchWaiting(ctx context.Context) (time.Duration, error) {
 }
 
 // releaseWithoutBackup ends the wait of the mailboxes whose machines have no backup, and removes them from all.
-func (rs *restorer) releaseWithoutBackup(ctx context.Context, all map[mesh.MailboxID]*emptyStart) error {
+func (rs *Restorer) releaseWithoutBackup(ctx context.Context, all map[mesh.MailboxID]*emptyStart) error {
 	known := map[mesh.NodeID]bool{rs.Offices.Self(): true} // this machine was restored from a backup
 	mayHaveBackup := func(id mesh.NodeID) bool {
 		if _, ok := known[id]; !ok {
@@ -219,7 +221,7 @@ func (rs *restorer) releaseWithoutBackup(ctx context.Context, all map[mesh.Mailb
 }
 
 // waitConditions adds one alert for each machine whose restore is awaited here.
-func (rs *restorer) waitConditions(add func(alerts.Condition)) {
+func (rs *Restorer) waitConditions(add func(alerts.Condition)) {
 	all := rs.waits.shown.Load()
 	if all == nil {
 		return
@@ -244,7 +246,7 @@ func (rs *restorer) waitConditions(add func(alerts.Condition)) {
 
 // releaseNewcomers ends the wait of the users who were created at a lost machine after its latest backup, old. No other
 // backup can have their mailboxes. After a failure, the alert still names them.
-func (rs *restorer) releaseNewcomers(ctx context.Context, lost mesh.NodeID, old *OpenedBackup) {
+func (rs *Restorer) releaseNewcomers(ctx context.Context, lost mesh.NodeID, old *OpenedBackup) {
 	users := slices.DeleteFunc(rs.Company.State().Users(), func(u *domain.User) bool {
 		return !slices.Equal(u.Before, []mesh.NodeID{lost}) || old.Mail.Has(u.Mailbox)
 	})

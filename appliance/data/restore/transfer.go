@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -37,6 +37,10 @@ const (
 
 	// awayLimit is how long a restore waits for an unreachable office, because opening the backup again is slow.
 	awayLimit = 15 * time.Minute
+	// maxRetryDelay is the longest delay between attempts meanwhile.
+	maxRetryDelay = 30 * time.Second
+	// silence is how long the other end may neither send nor receive, while it reads a large mailbox or writes many calendars.
+	silence = 10 * time.Minute
 )
 
 type restoredQuestion struct {
@@ -66,7 +70,7 @@ func sharedFolders(u *domain.User, backup *mailstore.Mailbox) (all []sharedFolde
 	return all
 }
 
-func (rs *restorer) reattachShares(ctx context.Context, u *domain.User, q restoredQuestion) error {
+func (rs *Restorer) reattachShares(ctx context.Context, u *domain.User, q restoredQuestion) error {
 	empty, err := readEmptyStart(rs.Store.Rows(), u.Mailbox)
 	if err != nil || len(q.SharedFolders) == 0 || empty == nil && q.Source == nil { // for example, it continued from a replica
 		return err
@@ -79,7 +83,7 @@ func (rs *restorer) reattachShares(ctx context.Context, u *domain.User, q restor
 }
 
 // restoreDeleted restores recoverable deleted mail. Other offices have no request for receiving it.
-func (rs *restorer) restoreDeleted(ctx context.Context, u *domain.User, backup *mailstore.Mailbox) error {
+func (rs *Restorer) restoreDeleted(ctx context.Context, u *domain.User, backup *mailstore.Mailbox) error {
 	if u.Home != rs.Offices.Self() {
 		return nil
 	}
@@ -96,7 +100,7 @@ type restoredReply struct {
 }
 
 // serve handles restoredPath.
-func (rs *restorer) serve(w http.ResponseWriter, r *http.Request) {
+func (rs *Restorer) serve(w http.ResponseWriter, r *http.Request) {
 	// An office is trusted for its own users and a master candidate for all, so only a candidate can name a user who is hosted here.
 	u, ok := rs.Company.State().Login(apitypes.ActorFromContext(r.Context()).Name)
 	if !ok || u.Home != rs.Offices.Self() {
@@ -120,7 +124,7 @@ func (rs *restorer) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // take adds restored mail to a local user's mailbox.
-func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User) error {
+func (rs *Restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User) error {
 	c := move.NewConn(conn)
 	var q restoredQuestion
 	if err := c.Read(&q); err != nil {
@@ -137,7 +141,8 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 		return err
 	}
 	var a restoredReply
-	err = move.Merge(ctx, rs.deps(), c, box, "", func(old rows.Reader) (err error) {
+	stores := move.Deps{Store: rs.Store.Mail(), Rows: rs.Store.Rows(), Journal: rs.Store.Journal(), RowPrefixes: part.RowPrefixes}
+	err = move.Merge(ctx, stores, c, box, "", func(old rows.Reader) (err error) {
 		if q.InPlace {
 			a.Entries, err = rs.restoreRows(ctx, u.Mailbox, old, q.BackupMailbox)
 			if err = errors.Join(err, rs.reattachShares(ctx, u, q)); err == nil {
@@ -161,7 +166,7 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 }
 
 // to calls f with a connection on which the user's home receives restored mail.
-func (rs *restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) error) error {
+func (rs *Restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) error) error {
 	if u.Home == rs.Offices.Self() {
 		here, there := net.Pipe()
 		var taking sync.WaitGroup
@@ -220,9 +225,14 @@ func away(office string) error {
 	return apitypes.Errorf(apitypes.Unavailable, "office.away", "%s is not responding.", office)
 }
 
+// isPermanent reports whether repeating a transfer that failed with err would be useless.
+func isPermanent(err error) bool {
+	return errors.As(err, new(*move.Refusal)) || errors.As(err, new(*apitypes.Error)) || errors.Is(err, panics.ErrRecovered)
+}
+
 // mailbox restores the messages of a mailbox in a backup that are in none of the user's folders, and the mailbox's other
 // data. source is passed on in restoredQuestion.
-func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.MailboxID, u *domain.User, r apitypes.RestoreRequest,
+func (rs *Restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.MailboxID, u *domain.User, r apitypes.RestoreRequest,
 	source *backupSource) error {
 	was, err := old.Mail.Mailbox(from)
 	if err != nil {
@@ -242,7 +252,7 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 		}
 	}
 	before, sent := rs.job.get().Messages, 0
-	for wait, since := time.Second, (time.Time{}); ; wait = min(2*wait, moveRetry) {
+	for wait, since := time.Second, (time.Time{}); ; wait = min(2*wait, maxRetryDelay) {
 		arrived, there := sent, 0
 		var a restoredReply
 		err := rs.to(ctx, u, func(c *move.Conn) (err error) {

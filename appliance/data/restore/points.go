@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -83,7 +83,7 @@ type pointList struct {
 
 // listPoints returns the points of some offices in r.From, unless it is "", and at all offices and in the
 // company's bucket if asksOffices is set.
-func (rs *restorer) listPoints(ctx context.Context, offices []mesh.NodeID, r apitypes.RestoreRequest, asksOffices bool) (list pointList) {
+func (rs *Restorer) listPoints(ctx context.Context, offices []mesh.NodeID, r apitypes.RestoreRequest, asksOffices bool) (list pointList) {
 	type destination struct {
 		name   string
 		dial   backup.Dial
@@ -157,7 +157,7 @@ func (l pointList) withUnreachable(e *apitypes.Error) error {
 }
 
 // nodesNamed returns the current and former offices with a name, or the one whose node ID is given as the name.
-func (rs *restorer) nodesNamed(name string) (ids []mesh.NodeID) {
+func (rs *Restorer) nodesNamed(name string) (ids []mesh.NodeID) {
 	for _, x := range rs.Company.State().Nodes() {
 		if strings.EqualFold(x.Name, name) || strings.EqualFold(x.ID.String(), name) {
 			ids = append(ids, x.ID)
@@ -167,7 +167,7 @@ func (rs *restorer) nodesNamed(name string) (ids []mesh.NodeID) {
 }
 
 // officeAsOf returns the point that a request's date selects for an office whose latest backup is given.
-func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, latest keptBackup) (keptBackup, error) {
+func (rs *Restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, latest keptBackup) (keptBackup, error) {
 	offices, zone := []mesh.NodeID{latest.of}, rs.Company.TimeZone()
 	x, isOurs := rs.Company.State().Node(latest.of)
 	if isOurs && !strings.EqualFold(r.Office, x.ID.String()) {
@@ -195,7 +195,7 @@ func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, l
 }
 
 // mailboxAsOf returns the mailbox that a request's user had on its date, and the point that holds it.
-func (rs *restorer) mailboxAsOf(ctx context.Context, r apitypes.RestoreRequest) (m mesh.MailboxID, src keptBackup, err error) {
+func (rs *Restorer) mailboxAsOf(ctx context.Context, r apitypes.RestoreRequest) (m mesh.MailboxID, src keptBackup, err error) {
 	zone := rs.Company.TimeZone()
 	end, err := endOfDay(r.AsOf, zone)
 	if err != nil {

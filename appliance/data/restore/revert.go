@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"context"
@@ -37,13 +37,13 @@ type revertState struct {
 
 // NoteRevert starts the report and the alert about this office's revert to a copy of its disk. The copy was made after
 // copiedAfter, which is zero if that is unknown. It must be called before the domain state is fetched again.
-func (v *Mover) NoteRevert(copiedAfter time.Time) error {
-	self, now := v.Offices.Self(), v.Company.Now()
-	r := restoreRecord{Owner: self, Node: self, Office: v.Offices.Name(), BackupTime: copiedAfter, RestoredAt: now, LostAt: now,
-		Mailboxes: hostedAt(v.Company.State(), self)}
-	defer v.Lifecycle.Changes.Send()
-	defer v.restorer.revert.noted.Notify()
-	return v.restorer.revert.records.update(func(earlier []restoreRecord) []restoreRecord {
+func (rs *Restorer) NoteRevert(copiedAfter time.Time) error {
+	self, now := rs.Offices.Self(), rs.Company.Now()
+	r := restoreRecord{Owner: self, Node: self, Office: rs.Offices.Name(), BackupTime: copiedAfter, RestoredAt: now, LostAt: now,
+		Mailboxes: hostedAt(rs.Company.State(), self)}
+	defer rs.Lifecycle.Changes.Send()
+	defer rs.revert.noted.Notify()
+	return rs.revert.records.update(func(earlier []restoreRecord) []restoreRecord {
 		for _, x := range earlier { // it has not been reviewed either
 			if x.BackupTime.Before(r.BackupTime) {
 				r.BackupTime = x.BackupTime
@@ -55,12 +55,12 @@ func (v *Mover) NoteRevert(copiedAfter time.Time) error {
 }
 
 // AcknowledgeRevert deletes the report about this office's revert, which ends its alert.
-func (v *Mover) AcknowledgeRevert() error {
-	return v.restorer.revert.records.update(func([]restoreRecord) []restoreRecord { return nil })
+func (rs *Restorer) AcknowledgeRevert() error {
+	return rs.revert.records.update(func([]restoreRecord) []restoreRecord { return nil })
 }
 
 // reviewRevert returns the report about this office's revert, or false if there is none.
-func (rs *restorer) reviewRevert(ctx context.Context) (apitypes.RestoreReport, bool) {
+func (rs *Restorer) reviewRevert(ctx context.Context) (apitypes.RestoreReport, bool) {
 	records := rs.revert.records.list()
 	if len(records) == 0 {
 		return apitypes.RestoreReport{}, false
@@ -72,7 +72,7 @@ func (rs *restorer) reviewRevert(ctx context.Context) (apitypes.RestoreReport, b
 }
 
 // watchRevert is the step of the task that keeps the names in the alert current.
-func (rs *restorer) watchRevert(ctx context.Context) (time.Duration, error) {
+func (rs *Restorer) watchRevert(ctx context.Context) (time.Duration, error) {
 	report, ok := rs.reviewRevert(ctx)
 	switch {
 	case !ok:
@@ -84,7 +84,7 @@ func (rs *restorer) watchRevert(ctx context.Context) (time.Duration, error) {
 }
 
 // revertConditions adds the alert that says what is missing after a revert, where it still exists, and what has come back.
-func (rs *restorer) revertConditions(add func(alerts.Condition)) {
+func (rs *Restorer) revertConditions(add func(alerts.Condition)) {
 	records := rs.revert.records.list()
 	if len(records) == 0 {
 		return
@@ -116,7 +116,7 @@ func (rs *restorer) revertConditions(add func(alerts.Condition)) {
 }
 
 // describeNewerCopies names the backup and the replicas that have data which this office lacks.
-func (rs *restorer) describeNewerCopies() (text []*phrase.Message) {
+func (rs *Restorer) describeNewerCopies() (text []*phrase.Message) {
 	if at := rs.HeldBackup(); !at.IsZero() {
 		text = append(text, phrase.New("The backup of %s is newer.", apitypes.FormatTime(at, rs.Company.Now())))
 	}
@@ -137,7 +137,7 @@ func (rs *restorer) describeNewerCopies() (text []*phrase.Message) {
 }
 
 // hasHeldMail also returns true if the queue cannot be read.
-func (rs *restorer) hasHeldMail() bool {
+func (rs *Restorer) hasHeldMail() bool {
 	queues, err := rs.Store.Queue().List()
 	return err != nil || slices.ContainsFunc(queues, func(q queue.DestRow) bool { return q.Held > 0 })
 }

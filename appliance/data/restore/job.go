@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"context"

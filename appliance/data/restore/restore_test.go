@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"slices"
@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -32,15 +33,15 @@ func TestEachMailboxComesFromItsNewestBackup(t *testing.T) {
 func TestAReplicaInABackupIsNotTheCurrentMailbox(t *testing.T) {
 	u, checkpoint := &domain.User{Mailbox: mesh.MailboxID{1}, HomeVersion: 2}, &replica.Checkpoint{}
 	for name, c := range map[string]struct {
-		arrival               Arrival
+		arrival               arrival.Record
 		wasTakenOver          bool
 		hosted                map[mesh.MailboxID]uint64
 		isMissing, isOutdated bool
 	}{
-		"a completed move":        {arrival: Arrival{Version: 2, Ready: true, Replica: checkpoint, IsFinal: true}},
-		"a replica":               {arrival: Arrival{Version: 2, Ready: true, Replica: checkpoint}, isOutdated: true},
-		"an incomplete replica":   {arrival: Arrival{Version: 2, Replica: checkpoint}, isMissing: true},
-		"taken over since":        {arrival: Arrival{Version: 2, Ready: true, Served: true}, wasTakenOver: true, isOutdated: true},
+		"a completed move":        {arrival: arrival.Record{Version: 2, Ready: true, Replica: checkpoint, IsFinal: true}},
+		"a replica":               {arrival: arrival.Record{Version: 2, Ready: true, Replica: checkpoint}, isOutdated: true},
+		"an incomplete replica":   {arrival: arrival.Record{Version: 2, Replica: checkpoint}, isMissing: true},
+		"taken over since":        {arrival: arrival.Record{Version: 2, Ready: true, Served: true}, wasTakenOver: true, isOutdated: true},
 		"taken over before, live": {wasTakenOver: true, hosted: map[mesh.MailboxID]uint64{u.Mailbox: 2}},
 	} {
 		r := restoreRecord{Mailboxes: c.hosted, LostAt: time.Now()}

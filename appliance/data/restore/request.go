@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"cmp"
@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -21,16 +20,6 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
-
-// restorer restores an office or its mail from a backup.
-type restorer struct {
-	dependencies
-	job     *job[apitypes.RestoreState]
-	records *recordStore
-	revert  *revertState
-	waits   waitState
-	taking  sync.Mutex // held while restored mail is received
-}
 
 // OpenedBackup gives read access to the data in a downloaded backup.
 type OpenedBackup struct {
@@ -59,18 +48,6 @@ func (b *OpenedBackup) deliveries(m mesh.MailboxID, now time.Time) ([]byte, erro
 	return b.delivered[m], nil
 }
 
-func newRestorer(d dependencies) *restorer {
-	return &restorer{dependencies: d, records: &recordStore{d: d.Host, file: recordsFile},
-		revert: &revertState{records: recordStore{d: d.Host, file: revertFile}},
-		job:    newJob(d.Log, func(s *apitypes.RestoreState) *apitypes.Progress { return &s.Progress })}
-}
-
-func (rs *restorer) ops() []api.Route {
-	return []api.Route{api.Restore.HandleWithConfirmation(rs.confirm, rs.begin), api.RestoreStatus.Handle(rs.restoring),
-		api.RestoreReports.Handle(rs.allReports), api.OfficeRestoreReports.Handle(rs.localReports),
-		api.AwaitedRestores.Handle(rs.awaited), api.DeclineRestore.HandleWithConfirmation(rs.confirmDecline, rs.decline)}
-}
-
 func errWrongKey() error {
 	return apitypes.Errorf(apitypes.Usage, "backup.key",
 		"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.")
@@ -81,14 +58,14 @@ func errRestoreRunning() error {
 }
 
 // branchOnly reports whether an office must never receive the backup key.
-func (rs *restorer) branchOnly(id mesh.NodeID) bool {
+func (rs *Restorer) branchOnly(id mesh.NodeID) bool {
 	x, ok := rs.Company.State().Node(id)
 	return ok && x.Member() && !x.Candidate()
 }
 
 // confirm returns the confirmation for api.Restore. Only an office's restore point needs one, because it
 // puts mail that was deleted long ago back into the users' own folders.
-func (rs *restorer) confirm(_ context.Context, r apitypes.RestoreRequest) (apitypes.Confirmation, error) {
+func (rs *Restorer) confirm(_ context.Context, r apitypes.RestoreRequest) (apitypes.Confirmation, error) {
 	if r.AsOf == "" || r.User != "" || r.Missing || rs.Machine.IsEmpty() {
 		return apitypes.Confirmation{}, nil
 	}
@@ -101,7 +78,7 @@ func (rs *restorer) confirm(_ context.Context, r apitypes.RestoreRequest) (apity
 }
 
 // begin implements api.Restore. It runs at the user's home, or here if that is a branch-only office.
-func (rs *restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
+func (rs *Restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	if r.Missing && (r.User != "" || r.Office == "") {
 		return out, apitypes.Errorf(apitypes.Usage, "restore.missing", "To restore missing mailboxes, specify an office and no user.")
 	}
@@ -134,7 +111,7 @@ func (rs *restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out a
 }
 
 // restoring implements api.RestoreStatus. Any master candidate may be restoring the mail of a user at a branch-only office.
-func (rs *restorer) restoring(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
+func (rs *Restorer) restoring(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	out = rs.job.get()
 	u, ok := rs.Company.State().Login(r.User)
 	if !ok || strings.EqualFold(out.User, u.Address) {
@@ -169,7 +146,7 @@ type keptBackup struct {
 }
 
 // restore starts restoring an office or its mail, and describes the backup that it found.
-func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
+func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	if err := rs.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
@@ -258,7 +235,7 @@ func explainKey(err error) error {
 }
 
 // start runs work as the restore job. user is the address that receives the mail, or "" for all users.
-func (rs *restorer) start(src keptBackup, user, step string, work func(context.Context) error) (out apitypes.RestoreState, err error) {
+func (rs *Restorer) start(src keptBackup, user, step string, work func(context.Context) error) (out apitypes.RestoreState, err error) {
 	describe := func(s *apitypes.RestoreState) {
 		s.User, s.Office, s.BackupTime, s.BackupBytes = user, src.kept.Office, src.kept.At, src.kept.SizeBytes
 		x, ok := rs.Company.State().Node(src.of)
@@ -281,7 +258,7 @@ func (rs *restorer) start(src keptBackup, user, step string, work func(context.C
 
 // recipient returns the user with an address. It checks that a branch-only home accepts restored mail,
 // because opening the backup takes long.
-func (rs *restorer) recipient(ctx context.Context, address string) (*domain.User, error) {
+func (rs *Restorer) recipient(ctx context.Context, address string) (*domain.User, error) {
 	u, ok := rs.Company.State().Login(address)
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address).
@@ -298,7 +275,7 @@ func (rs *restorer) recipient(ctx context.Context, address string) (*domain.User
 }
 
 // restoreUserAsOf starts restoring one user's mail from whichever backup held it on the request's date.
-func (rs *restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
+func (rs *Restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	if r.Office != "" && len(rs.nodesNamed(r.Office)) == 0 && r.From == "" {
 		return out, apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.Office)
 	}
@@ -335,7 +312,7 @@ func (rs *restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 }
 
 // find locates the latest backup of an office, which may no longer be a member.
-func (rs *restorer) find(ctx context.Context, office string) (from backup.Dial, of mesh.NodeID, kept backup.Summary, err error) {
+func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, of mesh.NodeID, kept backup.Summary, err error) {
 	var silent []string
 	deadline := time.Now().Add(api.OfficeTimeout)
 	for _, keeper := range rs.storages() {
@@ -366,7 +343,7 @@ func (rs *restorer) find(ctx context.Context, office string) (from backup.Dial, 
 
 // bring adds the data in a backup to existing mailboxes. If the backup is from another company, then
 // is that company's configuration and users are matched by address; otherwise it is nil.
-func (rs *restorer) bring(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, only mesh.MailboxID, then *domain.Machine) error {
+func (rs *Restorer) bring(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, only mesh.MailboxID, then *domain.Machine) error {
 	if r.User != "" {
 		record := restoreRecord{Mailboxes: map[mesh.MailboxID]uint64{}} // restoring one user's mail needs no report
 		return rs.withPartialBackup(ctx, src, func(old *OpenedBackup) error { return rs.mailboxes(ctx, r, src, old, only, then, &record) })
@@ -394,7 +371,7 @@ func (rs *restorer) bring(ctx context.Context, r apitypes.RestoreRequest, src ke
 }
 
 // mailboxes restores the requested mailboxes of an open backup and adds them to record.
-func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, old *OpenedBackup, only mesh.MailboxID,
+func (rs *Restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, old *OpenedBackup, only mesh.MailboxID,
 	then *domain.Machine, record *restoreRecord) error {
 	var boxes []mesh.MailboxID
 	if err := old.Mail.Mailboxes(func(id mesh.MailboxID) bool { boxes = append(boxes, id); return true }); err != nil {
@@ -466,7 +443,7 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 }
 
 // owner returns the current user of a mailbox in a backup, or nil.
-func (rs *restorer) owner(id mesh.MailboxID, then *domain.Machine) *domain.User {
+func (rs *Restorer) owner(id mesh.MailboxID, then *domain.Machine) *domain.User {
 	if then == nil { // the address may belong to another user by now
 		u, _ := rs.Company.State().UserByMailbox(id)
 		return u
@@ -487,7 +464,7 @@ func (rs *restorer) owner(id mesh.MailboxID, then *domain.Machine) *domain.User 
 
 // missed returns an error if nothing was restored for a reason that the administrator can fix. It also records whose mail
 // must be restored at another office.
-func (rs *restorer) missed(r apitypes.RestoreRequest, src keptBackup, elsewhere map[string]int) error {
+func (rs *Restorer) missed(r apitypes.RestoreRequest, src keptBackup, elsewhere map[string]int) error {
 	homes := slices.Sorted(maps.Keys(elsewhere))
 	s := rs.job.get()
 	none := func(format string, args ...any) error {

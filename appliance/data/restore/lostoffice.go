@@ -1,4 +1,4 @@
-package mailboxmove
+package restore
 
 import (
 	"bytes"
@@ -72,7 +72,7 @@ func openLost(ctx context.Context, src keptBackup) (*lostOffice, error) {
 }
 
 // become turns this node into the office in a backup. It can be repeated after an interruption.
-func (rs *restorer) become(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, o *lostOffice) error {
+func (rs *Restorer) become(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, o *lostOffice) error {
 	if err := rs.Machine.CheckNotRunning(ctx, o.self); err != nil {
 		return err
 	}
