@@ -144,20 +144,18 @@ func (n *Node) ensureMailbox(ctx context.Context, m mesh.MailboxID) (isHere bool
 
 func newRestorer(n *Node) *restore.Restorer {
 	return restore.New(n.host("restore"), restore.Deps{
-		Machine: n.cluster.Recovery, Outbox: movingOutbox{n}, EnsureMailbox: n.ensureMailbox,
-		Rules: func() *rules.Store { return n.userData.Rules() },
+		Backups: n.backups, Machine: n.cluster.Recovery, Outbox: movingOutbox{n},
+		EnsureMailbox: n.ensureMailbox, References: n.references.List, RetryDeferred: n.space.RetryDeferred,
+		Rules:            func() *rules.Store { return n.userData.Rules() },
+		HandoverRules:    func() []part.HandoverRule { return n.parts.handoverRules() },
+		OutgoingReplicas: func() []replicas.Outgoing { return n.replicas.Outgoing() },
+		BulkTransport:    func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*restore.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
-		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
-		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
-		NewerBackup: n.backups.Newer, ReleaseNewerBackup: n.backups.ReleaseNewer,
-		HeldBackup: n.backups.HeldFor, OutgoingReplicas: func() []replicas.Outgoing { return n.replicas.Outgoing() },
 		ReviewList: func(ctx context.Context, u *domain.User) (apitypes.ReviewedList, error) {
 			return n.lists.Review(ctx, u)
 		},
-		BackupDialer: n.backups.Dialer, BackupMayExist: n.backups.MayExist, RetryDeferred: n.space.RetryDeferred,
-		HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},

@@ -133,9 +133,9 @@ func (rs *Restorer) findNewer(ctx context.Context, machines []mesh.NodeID, relea
 		if !slices.Contains(machines, x.ID) {
 			continue
 		}
-		at, err := rs.NewerBackup(ctx, x.ID)
+		at, err := rs.Backups.Newer(ctx, x.ID)
 		if err == nil && releases && !at.IsZero() {
-			err = rs.ReleaseNewerBackup(ctx, x.ID, at)
+			err = rs.Backups.ReleaseNewer(ctx, x.ID, at)
 		}
 		if errors.Is(err, peer.ErrOffline) {
 			err = away(x.Name)

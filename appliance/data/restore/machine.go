@@ -138,7 +138,7 @@ func (rs *Restorer) releaseNewer(ctx context.Context, src keptBackup) {
 	if x, ok := rs.Company.State().Node(src.of); !ok || !x.Member() {
 		return
 	}
-	if err := rs.ReleaseNewerBackup(ctx, src.of, src.kept.At); err != nil {
+	if err := rs.Backups.ReleaseNewer(ctx, src.of, src.kept.At); err != nil {
 		rs.Log.Warn("could not tell an office that its backup was restored", "peer", src.kept.Office, "err", err)
 	}
 }

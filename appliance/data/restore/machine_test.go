@@ -52,8 +52,17 @@ func replacedTwice(t *testing.T) *Restorer {
 		}()
 		return here, nil
 	}
-	return New(c.Host(), Deps{BackupDialer: func(mesh.NodeID) backup.Dial { return dial }, BackUpSoon: func() {}})
+	return New(c.Host(), Deps{Backups: fixedBackups{dial: dial}})
 }
+
+// fixedBackups reaches the same storage at every office.
+type fixedBackups struct {
+	Backups
+	dial backup.Dial
+}
+
+func (b fixedBackups) Dialer(mesh.NodeID) backup.Dial { return b.dial }
+func (fixedBackups) BackUpSoon()                      {}
 
 func TestSeveralReplacedMachinesNeedAnID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

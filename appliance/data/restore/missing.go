@@ -256,7 +256,7 @@ func (rs *Restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 // may still be needed for those that were skipped.
 func (rs *Restorer) backUpIfComplete() {
 	if len(rs.job.get().Skipped) == 0 {
-		rs.BackUpSoon()
+		rs.Backups.BackUpSoon()
 	}
 }
 

@@ -34,9 +34,20 @@ type Outbox interface {
 	Rescan()
 }
 
+// Backups gives access to the company's backups. backup.Backups documents the methods.
+type Backups interface {
+	Dialer(storageNode mesh.NodeID) backup.Dial
+	MayExist(ctx context.Context, lost mesh.NodeID) bool
+	Newer(ctx context.Context, office mesh.NodeID) (time.Time, error)
+	ReleaseNewer(ctx context.Context, office mesh.NodeID, at time.Time) error
+	HeldFor() time.Time
+	BackUpSoon()
+}
+
 // Deps holds the dependencies of a Restorer.
 type Deps struct {
-	Outbox Outbox
+	Backups Backups
+	Outbox  Outbox
 	// Rules returns the store of mail rules.
 	Rules func() *rules.Store
 	// EnsureMailbox creates the mailbox of a user hosted at this office if it does not exist yet.
@@ -47,15 +58,6 @@ type Deps struct {
 	// BulkTransport returns an HTTP transport for large transfers to another office on behalf of a
 	// user.
 	BulkTransport func(to mesh.NodeID, user string) http.RoundTripper
-	// BackupDialer returns a function that connects to the backup service on storageNode.
-	BackupDialer func(storageNode mesh.NodeID) backup.Dial
-	// BackupMayExist reports whether a lost machine may have a backup.
-	BackupMayExist func(ctx context.Context, lost mesh.NodeID) bool
-	// NewerBackup and ReleaseNewerBackup are backup.Backups.Newer and ReleaseNewer.
-	NewerBackup        func(ctx context.Context, office mesh.NodeID) (time.Time, error)
-	ReleaseNewerBackup func(ctx context.Context, office mesh.NodeID, at time.Time) error
-	// HeldBackup returns the result of NewerBackup for this office. It does not block.
-	HeldBackup func() time.Time
 	// RetryDeferred makes all offices retry the mail that this office has deferred. It does not block.
 	RetryDeferred func()
 	// OpenBackup opens the backup that was downloaded into dir on disk.
@@ -64,8 +66,6 @@ type Deps struct {
 	// folders with new UIDVALIDITY values. names maps each old UIDVALIDITY to the folder's name in the
 	// backup.
 	ReattachFolderShares func(ctx context.Context, user mesh.ID, names map[uint32]string) error
-	// BackUpSoon schedules a backup of this office. It does not block.
-	BackUpSoon func()
 	// References lists the settings that point at a user, address or office, such as forwarding and
 	// shares; see api.References.
 	References func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error)

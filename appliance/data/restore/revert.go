@@ -117,7 +117,7 @@ func (rs *Restorer) revertConditions(add func(alerts.Condition)) {
 
 // describeNewerCopies names the backup and the replicas that have data which this office lacks.
 func (rs *Restorer) describeNewerCopies() (text []*phrase.Message) {
-	if at := rs.HeldBackup(); !at.IsZero() {
+	if at := rs.Backups.HeldFor(); !at.IsZero() {
 		text = append(text, phrase.New("The backup of %s is newer.", apitypes.FormatTime(at, rs.Company.Now())))
 	}
 	var diverged []mesh.MailboxID

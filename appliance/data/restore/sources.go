@@ -31,7 +31,7 @@ func limitListing(ctx context.Context, storage string, limit time.Duration) (con
 // storages returns the company's offices, followed by its bucket, which is slower to read.
 func (rs *Restorer) storages() (all []backupStorage) {
 	for _, x := range placement.Offices(rs.Company.State()) {
-		all = append(all, backupStorage{x.Name, x.ID, rs.BackupDialer(x.ID), !rs.Offices.IsReachable(x.ID)})
+		all = append(all, backupStorage{x.Name, x.ID, rs.Backups.Dialer(x.ID), !rs.Offices.IsReachable(x.ID)})
 	}
 	if url, dial := backup.DialBucket(rs.Host); dial != nil {
 		all = append(all, backupStorage{name: url, dial: dial})

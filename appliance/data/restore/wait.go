@@ -201,7 +201,7 @@ func (rs *Restorer) releaseWithoutBackup(ctx context.Context, all map[mesh.Mailb
 	known := map[mesh.NodeID]bool{rs.Offices.Self(): true} // this machine was restored from a backup
 	mayHaveBackup := func(id mesh.NodeID) bool {
 		if _, ok := known[id]; !ok {
-			known[id] = rs.BackupMayExist(ctx, id)
+			known[id] = rs.Backups.MayExist(ctx, id)
 		}
 		return known[id]
 	}
