@@ -203,36 +203,53 @@ func (v *Mover) sendOld(ctx context.Context, c *move.Conn, box *mailstore.Mailbo
 	return move.HandOver(ctx, v.deps(), c, box, base, progress)
 }
 
+var (
+	errHomesDiffer   = errors.New("the offices do not yet agree on the user's current and previous home offices")
+	errNotFormerHome = errors.New("the user is not known to have been hosted here; make this office a master candidate")
+)
+
+// beginMerge reserves a local mailbox for another machine's mail until end is called. It first repairs the mailbox from
+// formerHome, unless that is 0. The caller holds v.merging.
+func (v *Mover) beginMerge(ctx context.Context, m mesh.MailboxID, formerHome mesh.NodeID) (_ *mailstore.Mailbox, end func(), err error) {
+	setPhase(ctx, "prepare the mailbox")
+	if _, err := v.EnsureMailbox(ctx, m); err != nil { // completes a takeover
+		return nil, nil, err
+	}
+	if formerHome != 0 {
+		if err := v.Repairs().RepairFrom(ctx, m, formerHome); err != nil {
+			return nil, nil, err
+		}
+	}
+	if end, err = v.receive(m); err != nil {
+		return nil, nil, err
+	}
+	box, err := v.Store.Mail().Mailbox(m)
+	if err != nil {
+		end()
+		return nil, nil, err
+	}
+	return box, end, nil
+}
+
 // merge takes the mail of a mailbox that a user who is hosted here had at the peer.
 func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *domain.User, q moveQuestion) error {
 	sender, _ := v.Company.State().Node(peer)
 	theirs, isFormerHome := checkFormerHome(u, sender, q.Takeover)
 	if u.Home != v.Offices.Self() || u.HomeVersion != q.Version {
-		return c.Write(&moveReply{Error: "the offices do not yet agree on the user's current and previous home offices"})
+		return c.Write(&moveReply{Error: errHomesDiffer.Error()})
 	}
 	if !isFormerHome {
-		return c.Write(&moveReply{Error: "the user is not known to have been hosted here; make this office a master candidate"})
+		return c.Write(&moveReply{Error: errNotFormerHome.Error()})
 	}
 	refuse := func(err error) error { return errors.Join(err, c.Write(&moveReply{Error: err.Error()})) }
 	setPhase(ctx, "wait for another old mailbox")
 	v.merging.Lock() // one at a time: each may hold 256 MB of calendars
 	defer v.merging.Unlock()
-	setPhase(ctx, "prepare the mailbox")
-	if _, err := v.EnsureMailbox(ctx, u.Mailbox); err != nil { // completes a takeover
-		return refuse(err)
-	}
-	if err := v.Repairs().RepairFrom(ctx, u.Mailbox, peer); err != nil {
-		return refuse(err)
-	}
-	end, err := v.receive(u.Mailbox)
+	box, end, err := v.beginMerge(ctx, u.Mailbox, peer)
 	if err != nil {
 		return refuse(err)
 	}
 	defer end()
-	box, err := v.Store.Mail().Mailbox(u.Mailbox)
-	if err != nil {
-		return refuse(err)
-	}
 	split, err := findSeparation(v.Store.Rows(), box, peer, theirs)
 	if err != nil {
 		return refuse(err)

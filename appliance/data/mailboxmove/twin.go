@@ -159,24 +159,17 @@ func (v *Mover) takeFromTwin(ctx context.Context, s io.ReadWriter, q moveQuestio
 	case u.Deleted != 0:
 		return c.Write(&moveReply{})
 	case u.Home != v.Offices.Self():
-		return refuse(errors.New("the offices do not yet agree on the user's current and previous home offices"))
+		return refuse(errHomesDiffer)
 	case !isTrusted && !slices.Contains(u.Before, q.Home):
-		return refuse(errors.New("the user is not known to have been hosted here; make this office a master candidate"))
+		return refuse(errNotFormerHome)
 	}
 	v.merging.Lock()
 	defer v.merging.Unlock()
-	if _, err := v.EnsureMailbox(ctx, u.Mailbox); err != nil {
-		return refuse(err)
-	}
-	end, err := v.receive(u.Mailbox)
+	box, end, err := v.beginMerge(ctx, u.Mailbox, 0)
 	if err != nil {
 		return refuse(err)
 	}
 	defer end()
-	box, err := v.Store.Mail().Mailbox(u.Mailbox)
-	if err != nil {
-		return refuse(err)
-	}
 	// Version names the rows with the handover's progress. A time is far above the home versions that name the others.
 	record := takeover.Record{From: q.Home, Version: uint64(choice.At), AsOf: choice.At - recoverableSeconds, Position: noSharedPosition()}
 	if err := c.Write(&moveReply{Takeover: &record}); err != nil {
