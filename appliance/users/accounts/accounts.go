@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/scheduler"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
@@ -68,13 +69,13 @@ type Deps struct {
 // Accounts creates, changes and deletes users, groups, aliases, rooms, shared mailboxes, devices
 // and administrators. It is safe for concurrent use.
 type Accounts struct {
-	h         part.Host
-	d         Deps
-	state     *domain.Machine
-	scheduler scheduler
-	unread    unreadMailboxes
-	details   detailsCache
-	thefts    theftProgress
+	h       part.Host
+	d       Deps
+	state   *domain.Machine
+	dueWork dueWork
+	unread  unreadMailboxes
+	details detailsCache
+	thefts  theftProgress
 }
 
 // New returns the implementation of the account operations for a node. Its background tasks run
@@ -87,7 +88,7 @@ func New(h part.Host, d Deps) *Accounts {
 func (acc *Accounts) Part() part.Part {
 	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(), Inherit: inherit,
 		Conditions: func(now time.Time, add func(alerts.Condition)) { acc.stolen(now, add); acc.alertUnread(now, add) },
-		Tasks:      []task.Task{{Name: "scheduled account changes", Wake: &acc.scheduler.changed, Step: acc.runDue}}}
+		Tasks:      []task.Task{{Name: "scheduled account changes", Wake: &acc.dueWork.changed, Step: scheduler.Step(acc.h, acc.due)}}}
 }
 
 func (acc *Accounts) ops() []api.Route {

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/scheduler"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
@@ -190,7 +191,7 @@ func (acc *Accounts) ownRules(ctx context.Context, u *domain.User) (*apitypes.Ma
 	if !acc.h.Offices.IsOnline(u.Home) {
 		return nil, apitypes.Errorf(apitypes.Unavailable, "leaving.home", "%s is not responding.", acc.state.NodeName(u.Home))
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepIn-time.Second) // before another office does the same
+	ctx, cancel := context.WithTimeout(ctx, scheduler.StepIn-time.Second) // before another office does the same
 	defer cancel()
 	now, err := api.MailRules.Call(ctx, acc.d.APIClient(), u.Address)
 	if err != nil {

@@ -14,26 +14,13 @@ import (
 )
 
 // The scheduler makes the changes that become due without a request: the members of dynamic groups, planned
-// offboardings and deletions, the steps after a theft, and the removal of obsolete settings. The master makes them at
-// once. If it runs an older version, another master candidate steps in.
-
-const (
-	// stepIn is how long an office waits for the master, and for each candidate before it.
-	stepIn = 5 * time.Second
-	// restAfter is the pause after a round, in which further changes accumulate. retryAfter is the pause after a failure.
-	restAfter  = time.Second
-	retryAfter = 30 * time.Second
-	// lookAgain limits the wait for a date, because the clock may be set in the meantime.
-	lookAgain = time.Hour
-)
+// offboardings and deletions, the steps after a theft, and the removal of obsolete settings.
 
 var errClockDisputed = errors.New("a step is due by this office's clock, which other offices contradict")
 
-// scheduler is the state of runDue.
-type scheduler struct {
+// dueWork is the state of the scheduled task.
+type dueWork struct {
 	changed task.Signal
-	// dueSince is when work became due, or zero. No work is done before restUntil.
-	dueSince, restUntil time.Time
 	// filledAt is the last revision at which all dynamic groups had the right members.
 	filledAt domain.Revision
 }
@@ -47,56 +34,11 @@ var leavingUsers = domain.Select(func(u *domain.User) bool {
 
 func (acc *Accounts) onChange(c domain.Change) {
 	if c.Parts&(domain.Users|domain.Groups|domain.Values|domain.Nodes) != 0 {
-		acc.scheduler.changed.Notify()
+		acc.dueWork.changed.Notify()
 	}
 }
 
-// runDue is the scheduler's task.Step.
-func (acc *Accounts) runDue(ctx context.Context) (time.Duration, error) {
-	s, now := &acc.scheduler, time.Now()
-	todo, next := acc.due()
-	if len(todo) == 0 {
-		if s.dueSince = (time.Time{}); next.IsZero() {
-			return task.UntilWoken, nil
-		}
-		return min(max(next.Sub(acc.h.Company.Now()), time.Second), lookAgain), nil
-	}
-	if s.dueSince.IsZero() {
-		s.dueSince = now
-	}
-	if wait := max(acc.patience()-now.Sub(s.dueSince), s.restUntil.Sub(now)); wait > 0 {
-		return wait, nil
-	}
-	if acc.h.Offices.Master() == 0 {
-		return stepIn, nil
-	}
-	rest := restAfter
-	for _, do := range todo {
-		if err := do(ctx); err != nil && ctx.Err() == nil {
-			acc.h.Log.Warn("scheduled user or group task failed", "err", err)
-			rest = retryAfter
-		}
-	}
-	s.dueSince, s.restUntil = time.Time{}, time.Now().Add(rest)
-	return rest, nil
-}
-
-// patience is how long this office waits for others to do the due work.
-func (acc *Accounts) patience() time.Duration {
-	master := acc.h.Offices.Master()
-	if master == acc.h.Offices.Self() {
-		return 0
-	}
-	before := 1
-	for _, x := range acc.state.Members() {
-		if x.Candidate() && x.ID < acc.h.Offices.Self() && x.ID != master {
-			before++
-		}
-	}
-	return time.Duration(before) * stepIn
-}
-
-// due returns the work that is due now, and the time at which more will be due, or zero if that is unknown.
+// due is a scheduler.Due.
 func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) {
 	if acc.h.Company.CheckCanAdminister() != nil { // a master candidate does it
 		return nil, next
@@ -104,7 +46,7 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 	propose := func(b domain.Body) {
 		todo = append(todo, func(ctx context.Context) error { _, err := acc.h.Company.Propose(ctx, b); return err })
 	}
-	leaving, changes := acc.state.Selected(leavingUsers), acc.state.UserChanges(acc.scheduler.filledAt, domain.Groups|domain.Values)
+	leaving, changes := acc.state.Selected(leavingUsers), acc.state.UserChanges(acc.dueWork.filledAt, domain.Groups|domain.Values)
 	inForce := func(id mesh.ID) bool {
 		_, user := acc.state.User(id)
 		_, group := acc.state.Group(id)
@@ -125,7 +67,7 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 		}
 	}
 	if len(todo) == 0 {
-		acc.scheduler.filledAt = changes.Revision
+		acc.dueWork.filledAt = changes.Revision
 	}
 	if len(gone) > 0 {
 		propose(&domain.SetSettings{Values: gone})

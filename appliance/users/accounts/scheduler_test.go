@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/scheduler"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -35,7 +36,7 @@ func kept(t *testing.T, master mesh.NodeID, f func(acc *Accounts, do func(domain
 }
 
 func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
-	for master, late := range map[mesh.NodeID]time.Duration{1: 0, 2: stepIn} {
+	for master, late := range map[mesh.NodeID]time.Duration{1: 0, 2: scheduler.StepIn} {
 		kept(t, master, func(acc *Accounts, do func(domain.Body)) {
 			g := domain.Group{ID: identity.NewID(), Address: "everybody@company.test"}
 			do(&domain.PutGroup{Group: g})
@@ -54,7 +55,7 @@ func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
 				t.Errorf("office %d leads: %d members", master, size())
 			}
 			do(&domain.DeleteGroup{ID: g.ID})
-			time.Sleep(late + restAfter)
+			time.Sleep(late + scheduler.RestAfter)
 			synctest.Wait()
 			if left := acc.state.Settings().Values; len(left) > 0 {
 				t.Errorf("of a group that is gone stays %v", left)
