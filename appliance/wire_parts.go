@@ -38,6 +38,7 @@ func makeParts(n *Node) (parts, error) {
 		newSettings(n).Part(),
 		meshPart(n),
 		n.cluster.Members.TwinsPart(),
+		theftPart(n),
 		n.accounts.Part(),
 		n.logins.Part(),
 		n.security.credentials.Part(),

@@ -7,6 +7,10 @@ import (
 	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/mailflow/outbound"
+	"posthouse/appliance/monitor/webhook"
 	"posthouse/appliance/security/accessrules"
 	"posthouse/appliance/security/apitokens"
 	"posthouse/appliance/security/apppasswords"
@@ -19,6 +23,7 @@ import (
 	"posthouse/appliance/security/signins"
 	"posthouse/appliance/security/sso"
 	"posthouse/appliance/security/sso/provider"
+	"posthouse/appliance/security/theft"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/login"
 	"posthouse/appliance/webapp/userdata"
@@ -115,6 +120,14 @@ func ssoPart(n *Node) Part {
 	return sso.New(n.host("sso"), sso.Deps{Portal: n.userData.Portal(), PortalUser: userdata.PortalUser,
 		EditCredentials: n.security.credentials.Edit, HTTPSPort: autoconfig.PortOf(n.cfg.Listen.HTTPS, 443),
 		Network: provider.Environment{Dial: n.env.DialSearch, Now: n.now}}).Part()
+}
+
+func theftPart(n *Node) Part {
+	return theft.New(n.host("theft"), theft.Deps{Accounts: n.accounts, Archives: n.archives, Backups: n.backups, APIClient: n.API,
+		EditCredentials: n.security.credentials.EditOnBehalf, ReplaceCodeKey: n.security.factors.ReplaceKey,
+		ReplicasAt: replicas.StoredAt, IsLost: replicas.IsLost, MachineOf: backup.MachineOf,
+		RouteHosts: outbound.SignInHosts, RouteSecretVersion: outbound.OldestSecretVersion, BucketURL: backup.BucketURL,
+		WebhookHost: webhook.Host}).Part()
 }
 
 func newCertificates(n *Node) *manager.Manager {

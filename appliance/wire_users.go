@@ -12,7 +12,6 @@ import (
 	"posthouse/appliance/data/diskwatch"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/officemail"
-	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/clocks"
@@ -42,11 +41,7 @@ import (
 func newAccounts(n *Node) *accounts.Accounts {
 	return accounts.New(n.host("accounts"), accounts.Deps{APIClient: n.API,
 		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.Moves.HasMailbox(ctx, u) },
-		RouteHosts: func() []string { return outbound.SignInHosts(n.state) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
-		RouteSecretVersion: func(host string) uint64 {
-			return outbound.OldestSecretVersion(n.state, host)
-		},
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
 			return n.life.CheckReady() == nil && n.space.IsMailboxFull(home, m)
 		},
@@ -54,17 +49,13 @@ func newAccounts(n *Node) *accounts.Accounts {
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
 			return n.mailboxes.Usage(ctx, u)
 		},
-		StoredAt: func(id mesh.NodeID) (archives, backups []*domain.Node) {
-			return n.archives.StoredAt(id), n.backups.StoredAt(id)
-		},
 		IsClockDisputed:   func(ctx context.Context) bool { return clocks.IsDisputed(ctx, n.host("clocks")) },
 		CheckRehome:       replicaChecks{n}.CheckRehome,
 		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
 		IsForwardingBlocked: n.forwardingPolicy().Blocks, ListReferences: n.listReferences,
 		EditCredentials: func(ctx context.Context, a credentials.Account, c credentials.Change) error {
 			return n.security.credentials.EditOnBehalf(ctx, a, c)
-		},
-		ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})
+		}})
 }
 
 func newDirectories(n *Node) *ldapsync.Directories {

@@ -362,6 +362,10 @@ const (
 	// MailboxAbandoned reports that a mailbox still receives mail although all users who had access
 	// to it have left the company.
 	MailboxAbandoned = "mailbox.unread"
+)
+
+// Stolen machines. Package security/theft raises these alerts.
+const (
 	// PasswordsExposed reports that an office's server was stolen and that some users still have a
 	// password that the thief could crack.
 	PasswordsExposed = "office.stolen"

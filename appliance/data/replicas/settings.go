@@ -54,3 +54,16 @@ func PlacementOf(state *domain.Machine, home mesh.NodeID) Placement {
 	}
 	return Placement{}
 }
+
+// StoredAt returns the current and former offices whose replicas an office stores.
+func StoredAt(state *domain.Machine, office mesh.NodeID) (of []*domain.Node) {
+	if !IsEnabled(state) {
+		return nil
+	}
+	for _, x := range state.Nodes() {
+		if PlacementOf(state, x.ID).Office == office {
+			of = append(of, x)
+		}
+	}
+	return of
+}

@@ -8,9 +8,7 @@ package accounts
 import (
 	"context"
 	"net/netip"
-	"time"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -29,10 +27,6 @@ type Deps struct {
 	// (to). It returns how many of them have a mailbox replica at the new office. It fails if a user
 	// would get an empty mailbox there although another office has a replica.
 	CheckRehome func(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (replicated int, err error)
-	// RouteHosts returns the smart hosts of the routes that have credentials. Optional.
-	RouteHosts func() []string
-	// RouteSecretVersion returns the version of the oldest secret for one of those hosts. It is required with RouteHosts.
-	RouteSecretVersion func(host string) uint64
 	// SourceOf returns the LDAP directory, if any, that a user or group comes from.
 	SourceOf func(mesh.ID) Source
 	// IsOverQuota reports whether a mailbox exceeds its quota.
@@ -55,13 +49,8 @@ type Deps struct {
 	// EditCredentials changes an account's app passwords and second factors. The master office
 	// applies the change.
 	EditCredentials func(context.Context, credentials.Account, credentials.Change) error
-	// ReplaceCodeKey replaces the company's secret key from which all authenticator and recovery
-	// codes are derived, which invalidates those codes.
-	ReplaceCodeKey func(context.Context) error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
-	// StoredAt returns the offices whose archives and backups an office stores. It may be nil.
-	StoredAt func(mesh.NodeID) (archives, backups []*domain.Node)
 	// IsClockDisputed reports whether more offices contradict this office's clock than confirm it.
 	IsClockDisputed func(context.Context) bool
 }
@@ -75,7 +64,6 @@ type Accounts struct {
 	dueWork dueWork
 	unread  unreadMailboxes
 	details detailsCache
-	thefts  theftProgress
 }
 
 // New returns the implementation of the account operations for a node. Its background tasks run
@@ -87,7 +75,7 @@ func New(h part.Host, d Deps) *Accounts {
 // Part returns the operations, health conditions and scheduled tasks to register with the node.
 func (acc *Accounts) Part() part.Part {
 	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(), Inherit: inherit,
-		Conditions: func(now time.Time, add func(alerts.Condition)) { acc.stolen(now, add); acc.alertUnread(now, add) },
+		Conditions: acc.alertUnread,
 		Tasks:      []task.Task{{Name: "scheduled account changes", Wake: &acc.dueWork.changed, Step: scheduler.Step(acc.h, acc.due)}}}
 }
 
@@ -97,7 +85,6 @@ func (acc *Accounts) ops() []api.Route {
 		api.ChangeUser.HandleWithConfirmation(acc.changingUser, acc.ChangeUser),
 		api.DeleteUser.HandleWithConfirmation(acc.deletingUser, api.NoResult(acc.DeleteUser)), api.RestoreUser.Handle(acc.RestoreUser),
 		api.OffboardUser.HandleWithConfirmation(acc.askingToLeave, acc.OffboardUser), api.UndoOffboarding.Handle(acc.UndoOffboarding),
-		api.TheftReport.Handle(acc.TheftReport), api.ReportStolen.HandleWithConfirmation(acc.sayingStolen, acc.ReportStolen),
 		api.UserDefaults.Handle(acc.NewUserDefaults), api.ChangeUserDefaults.Handle(acc.ChangeNewUserDefaults),
 		api.FindUsers.Handle(acc.FindUsers), api.UserDetails.Handle(acc.UserDetails),
 		api.SharedMailboxes.Handle(acc.SharedMailboxes), api.CreateSharedMailbox.HandleWithConfirmation(acc.creatingShared,

@@ -84,7 +84,7 @@ func (acc *Accounts) toAdminister(r *apitypes.AdministratorChange, account mesh.
 	}
 	u, ok := acc.state.Login(named[0])
 	switch {
-	case !ok || !isPerson(u):
+	case !ok || !IsPerson(u):
 		return nil, apitypes.Errorf(apitypes.NotFound, "admin.person", "%s is not a user in this company.", named[0])
 	case u.Disabled:
 		return nil, apitypes.Errorf(apitypes.Conflict, "admin.person", "%s is disabled. Enable the user first.", u.Address)

@@ -2,23 +2,21 @@ package accounts
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// This file removes app passwords and second factors when an account is reset, closed or
-// exposed by a theft. See "Resets and removal" in appliance/security/DESIGN.md.
+// This file removes app passwords and second factors when an account is reset or closed.
+// See "Resets and removal" in appliance/security/DESIGN.md.
 
-// hasCredentials reports whether a user has an app password or a second factor.
-func hasCredentials(u *domain.User) bool {
+// HasCredentials reports whether a user has an app password or a second factor.
+func HasCredentials(u *domain.User) bool {
 	return u.Attributes[credentials.AppPasswordsAttribute] != "" || credentials.FactorsOf(u).IsEnrolled()
 }
 
@@ -74,7 +72,7 @@ func (acc *Accounts) CheckCanResetCredentials(ctx context.Context, u *domain.Use
 // password reset, as lines for a confirmation. It returns nil if none would be lost. It returns an
 // error if the caller may not remove them.
 func (acc *Accounts) DescribePasswordReset(ctx context.Context, u *domain.User) ([]string, error) {
-	if !acc.isPasswordReset(ctx, u) || !hasCredentials(u) {
+	if !acc.isPasswordReset(ctx, u) || !HasCredentials(u) {
 		return nil, nil
 	}
 	return describeRemoval(u), acc.CheckCanResetCredentials(ctx, u)
@@ -100,7 +98,7 @@ func (acc *Accounts) finishPasswordReset(ctx context.Context, id mesh.ID) error 
 		return nil
 	}
 	// Even if this office knows of none, the master may be adding one for a session that has just ended.
-	change := credentials.Change{RevokeAllAppPasswords: true, RemoveAllFactors: true, ResetFactors: hasCredentials(u)}
+	change := credentials.Change{RevokeAllAppPasswords: true, RemoveAllFactors: true, ResetFactors: HasCredentials(u)}
 	err := acc.d.EditCredentials(context.WithoutCancel(ctx), credentials.Account{ID: id}, change)
 	if err != nil && change.ResetFactors {
 		acc.h.Log.Warn("cannot remove credentials after a password reset", "user", u.Address, "err", err)
@@ -131,83 +129,6 @@ func (acc *Accounts) prepareDeletion(ctx context.Context, u *domain.User) error 
 	return acc.revokeAppPasswords(ctx, u)
 }
 
-// isExposed reports whether the thief of an office could read or add the user's credentials, and the user has any.
-func isExposed(x *domain.Node, wasCandidate bool, u *domain.User) bool {
-	return hadHashOf(x, wasCandidate, u) && (hasCredentials(u) || credentials.FactorsOf(u).Identity != nil)
-}
-
-// exposedAccounts returns the accounts whose credentials must be removed after the theft of an office.
-func (acc *Accounts) exposedAccounts(x *domain.Node, wasCandidate bool) (exposed []credentials.Account) {
-	for _, u := range acc.state.Users() {
-		if isExposed(x, wasCandidate, u) {
-			exposed = append(exposed, credentials.Account{ID: u.ID})
-		}
-	}
-	for _, a := range acc.state.Admins() {
-		account := credentials.Account{ID: a.ID, IsAdmin: true}
-		if f := account.Factors(acc.state); wasCandidate && (f.IsEnrolled() || f.Identity != nil) {
-			exposed = append(exposed, account)
-		}
-	}
-	return exposed
-}
-
-// removeExposedCredentials follows up on a theft. It replaces the secret behind the codes before it removes factors, so that
-// nobody enrolls again under the stolen one.
-func (acc *Accounts) removeExposedCredentials(ctx context.Context, x *domain.Node, wasCandidate bool) error {
-	// A candidate could add tokens. Any office had the mail of its users, in which an administrator may have kept one.
-	if err := credentials.RevokeTokens(ctx, acc.h.Company, func(t credentials.Token) bool {
-		u := acc.LinkedUser(t.Admin)
-		return wasCandidate || u != nil && hadHashOf(x, false, u)
-	}); err != nil {
-		return err
-	}
-	if wasCandidate {
-		if err := acc.d.ReplaceCodeKey(ctx); err != nil {
-			return err
-		}
-	}
-	// Where a factor is mandatory, a reset would let the thief enroll from anywhere with the cracked password.
-	mode := signin.PolicyOf(acc.state).Mode
-	isMandatory := mode == signin.External || mode == signin.Required
-	for _, account := range acc.exposedAccounts(x, wasCandidate) {
-		err := acc.d.EditCredentials(ctx, account, credentials.Change{RevokeAllAppPasswords: true, RemoveAllFactors: true, UnpinIdentity: true,
-			SignOutEverywhere: true, ResetFactors: !isMandatory || account.Factors(acc.state).IsUnreadable})
-		if e, ok := errors.AsType[*apitypes.Error](err); err != nil && (!ok || e.Kind != apitypes.NotFound) {
-			return err
-		}
-	}
-	if isMandatory {
-		return acc.endEnrollmentWindows(ctx, x, wasCandidate)
-	}
-	return nil
-}
-
-// endEnrollmentWindows keeps a password that was cracked after a theft from enrolling from anywhere. An earlier reset
-// or welcome link would allow that, and the stolen office could record a welcome link for each of its users.
-func (acc *Accounts) endEnrollmentWindows(ctx context.Context, x *domain.Node, wasCandidate bool) error {
-	var exposed []credentials.Account
-	for _, u := range acc.state.Users() {
-		if hadHashOf(x, wasCandidate, u) {
-			exposed = append(exposed, credentials.Account{ID: u.ID})
-		}
-	}
-	if wasCandidate {
-		for _, a := range acc.state.Admins() {
-			exposed = append(exposed, credentials.Account{ID: a.ID, IsAdmin: true})
-		}
-	}
-	for _, account := range exposed {
-		if f := account.Factors(acc.state); f.ResetAt == 0 && f.WelcomedAt == 0 {
-			continue
-		}
-		if err := acc.d.EditCredentials(ctx, account, credentials.Change{EndEnrollmentWindow: true}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // leftoverCredentials returns the commands that remove the credentials of offboarded users and deleted
 // administrators. They remain if the master was editing them at that moment, or an older office closed the account.
 func (acc *Accounts) leftoverCredentials(users []*domain.User) (commands []domain.Body) {
@@ -230,13 +151,13 @@ func (acc *Accounts) leftoverCredentials(users []*domain.User) (commands []domai
 // pushDevicePrefix starts the attributes that hold a user's devices for notifications (package push).
 const pushDevicePrefix = "push.device."
 
-// devicesRemoved is the warning for a user who lost devices to makeRoom.
+// devicesRemoved is the warning for a user who lost devices to MakeRoom.
 const devicesRemoved = "To make room in the account's settings, notifications were turned off on some of the user's devices."
 
-// makeRoom adds to changes the removal of as many notification devices as is needed for them to fit a user's
+// MakeRoom adds to changes the removal of as many notification devices as is needed for them to fit a user's
 // attributes. All other attributes together stay within the limit, so that is always enough, unless a newer
 // version has added more.
-func makeRoom(u *domain.User, changes map[string]string) (removed int, fits bool) {
+func MakeRoom(u *domain.User, changes map[string]string) (removed int, fits bool) {
 	count := len(u.Attributes)
 	for key, value := range changes {
 		if had := u.Attributes[key] != ""; had && value == "" {

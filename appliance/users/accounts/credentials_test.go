@@ -14,10 +14,10 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 )
 
 // protectedUser is eva at the branch-only office plzen, with a password, an app password and a passkey.
@@ -30,6 +30,31 @@ type protectedUser struct {
 }
 
 const evaAddress = "eva@company.test"
+
+// withBranch is a company with the office plzen, which cannot lead, and eva@company.test, who lives there
+// and has a password.
+func withBranch(t *testing.T) (acc *Accounts, eva domain.User, do func(domain.Body)) {
+	acc = company(t, 0)
+	do = func(b domain.Body) {
+		t.Helper()
+		if _, err := acc.h.Company.Propose(t.Context(), b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	secret := func(u domain.User) *domain.Sealed {
+		v, err := acc.state.SealVerifier(u.ID, []byte("hash"), u.Home)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	eva = domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: "eva@company.test", Home: 1}
+	eva.Verifier = secret(eva)
+	do(&domain.CreateUser{User: eva})
+	do(&domain.AdmitNode{ID: 2, Name: "plzen", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: domain.Level})
+	do(&domain.SetHome{User: eva.ID, Home: 2, IfVersion: 1})
+	return acc, eva, do
+}
 
 func newProtectedUser(t *testing.T) protectedUser {
 	acc, eva, _ := withBranch(t)
@@ -128,7 +153,7 @@ func TestWhichChangesRemoveCredentials(t *testing.T) {
 		}},
 		"the end of the last day": {do: func(p protectedUser) {
 			_, err := p.acc.OffboardUser(p.ctx, apitypes.Offboarding{Address: evaAddress, LastDay: time.Now().Format(time.DateOnly)})
-			if p.check(err); !hasCredentials(p.user()) {
+			if p.check(err); !HasCredentials(p.user()) {
 				t.Error("the credentials are gone before the last day has ended")
 			}
 			companyOf(p.acc).now = func() time.Time { return time.Now().AddDate(0, 0, 2) }
@@ -176,13 +201,13 @@ func TestOffboardingWithoutRoom(t *testing.T) {
 		p := newProtectedUser(t)
 		p.fill(c.filler)
 		_, err := p.acc.OffboardUser(p.ctx, c.r)
-		if u := p.user(); !u.Disabled || hasCredentials(u) || gone(u) != c.isHandedOver || (err == nil) != c.isHandedOver {
+		if u := p.user(); !u.Disabled || HasCredentials(u) || gone(u) != c.isHandedOver || (err == nil) != c.isHandedOver {
 			t.Errorf("%+v: %v, with the attributes %v", c, err, u.Attributes)
 		}
 	}
 }
 
-// makeRoom relies on this.
+// MakeRoom relies on this.
 func TestKnownAttributesFitWithoutDevices(t *testing.T) {
 	var keys []string
 	for _, label := range apitypes.UserLabels {
@@ -226,52 +251,20 @@ func TestLeftoverCredentialsAreRemoved(t *testing.T) {
 	p.do(&domain.SetSettings{Values: map[string]string{deleted: "x"}})
 	karla := credentials.Account{ID: p.acc.state.Admins()[0].ID, IsAdmin: true}
 	p.protect(karla)
-	if p.runDue(); hasCredentials(p.user()) || p.acc.state.Settings().Values[deleted] != "" || !karla.Factors(p.acc.state).IsEnrolled() {
+	if p.runDue(); HasCredentials(p.user()) || p.acc.state.Settings().Values[deleted] != "" || !karla.Factors(p.acc.state).IsEnrolled() {
 		t.Errorf("attributes %v, settings %v", p.user().Attributes, p.acc.state.Settings().Values)
 	}
 	p.do(lateEdit)
 	_, err = p.acc.UndoOffboarding(p.ctx, evaAddress)
-	if p.check(err); hasCredentials(p.user()) {
+	if p.check(err); HasCredentials(p.user()) {
 		t.Error("undoing the offboarding revives the credentials")
-	}
-}
-
-func TestTheftRemovesExposedCredentials(t *testing.T) {
-	for _, wasCandidate := range []bool{false, true} {
-		p := newProtectedUser(t)
-		p.fill(pushDevicePrefix)
-		p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey: string(signin.Required)}})
-		state, isKeyReplaced := p.acc.state, false
-		p.acc.d.ReplaceCodeKey = func(context.Context) error { isKeyReplaced = true; return nil }
-		rotate := api.RotateDKIMKeys.Handle(func(context.Context, api.None) ([]apitypes.DKIMKey, error) { return nil, nil })
-		p.acc.d.APIClient = func() *api.Client { return api.NewInProcessClient(api.Handler([]api.Route{rotate}, nil)) }
-		other, _ := state.Login("person1@company.test")
-		elsewhere := []credentials.Account{{ID: other.ID}, {ID: state.Admins()[0].ID, IsAdmin: true}}
-		for _, account := range elsewhere {
-			p.protect(account)
-		}
-		if report, err := p.acc.TheftReport(p.ctx, "plzen"); err != nil || report.CredentialResets != 1 {
-			t.Errorf("the report is %+v, %v", report, err)
-		}
-		p.do(&domain.RevokeNode{Node: 2})
-		plzen, _ := state.Node(2)
-		p.check(p.acc.noteTheft(p.ctx, plzen, &theft{Version: 1, Since: time.Now(), WasCandidate: wasCandidate, IsPending: true}))
-		p.runDue()
-		if f := credentials.FactorsOf(p.user()); hasCredentials(p.user()) || f.Identity != nil || f.NotBefore == 0 || f.ResetAt != 0 {
-			t.Errorf("the stolen office's user has %+v", f)
-		}
-		for _, account := range elsewhere {
-			if account.Factors(state).IsEnrolled() == wasCandidate || isKeyReplaced != wasCandidate {
-				t.Errorf("candidate %v: %+v has %+v, key replaced %v", wasCandidate, account, account.Factors(state), isKeyReplaced)
-			}
-		}
 	}
 }
 
 func TestEndingSessionsKeepsAStolenPasswordListed(t *testing.T) {
 	p := newProtectedUser(t)
-	p.do(&domain.UpdateUser{User: p.id, Attributes: map[string]string{knownAttribute: fmt.Sprint(p.user().CredVersion)}})
-	if p.check(p.acc.endSessions(p.ctx, p.user())); p.user().Attributes[knownAttribute] != fmt.Sprint(p.user().CredVersion) {
-		t.Errorf("version %d is marked as %s", p.user().CredVersion, p.user().Attributes[knownAttribute])
+	p.do(&domain.UpdateUser{User: p.id, Attributes: map[string]string{StolenPasswordAttribute: fmt.Sprint(p.user().CredVersion)}})
+	if p.check(p.acc.endSessions(p.ctx, p.user())); p.user().Attributes[StolenPasswordAttribute] != fmt.Sprint(p.user().CredVersion) {
+		t.Errorf("version %d is marked as %s", p.user().CredVersion, p.user().Attributes[StolenPasswordAttribute])
 	}
 }

@@ -49,7 +49,7 @@ func (acc *Accounts) filling(group mesh.ID) filling {
 
 // has reports whether a user belongs in the group, which requires being able to sign in.
 func (f filling) has(state *domain.Machine, u *domain.User) bool {
-	return !u.Disabled && isPerson(u) && (f.office == 0 || state.OfficeOf(u) == state.CurrentOffice(f.office))
+	return !u.Disabled && IsPerson(u) && (f.office == 0 || state.OfficeOf(u) == state.CurrentOffice(f.office))
 }
 
 // isWrongAbout reports whether a user must be added to the group or removed from it.

@@ -109,7 +109,7 @@ func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 	}
 	r.Members = acc.addresses(slices.DeleteFunc(sharedWith(u), func(id mesh.ID) bool {
 		x, ok := acc.state.User(id)
-		return id == u.ID || ok && !isPerson(x)
+		return id == u.ID || ok && !IsPerson(x)
 	}))
 	a, err := mesh.ParseAddress(c.MailTo)
 	if err != nil || binding.IsPlaceholder(c.MailTo) || acc.state.Resolve(a).Kind == domain.Unknown ||
@@ -222,7 +222,7 @@ func (acc *Accounts) plan(ctx context.Context, r *apitypes.Offboarding) (l apity
 			return nil, err
 		}
 		attributes, err := acc.choice(r, members, acc.h.Company.ActorName(ctx))
-		if removedDevices, _ := makeRoom(u, attributes); removedDevices > 0 {
+		if removedDevices, _ := MakeRoom(u, attributes); removedDevices > 0 {
 			l.Warning = devicesRemoved
 		}
 		return &domain.UpdateUser{User: u.ID, Attributes: attributes}, err

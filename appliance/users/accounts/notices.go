@@ -9,7 +9,7 @@ import (
 // The subject and the sentence are in English. A failure is only logged, because the change has been made.
 func (acc *Accounts) NotifyOfAccess(ctx context.Context, address, subject, sentence string) {
 	u, ok := acc.ownerOf(address)
-	if !ok || u.Disabled || !isPerson(u) {
+	if !ok || u.Disabled || !IsPerson(u) {
 		return
 	}
 	text := fmt.Sprintf("This was set up by %s.\n\nIf you did not expect this, contact your administrator at once.\n",

@@ -92,7 +92,7 @@ func (f former) text() (text string, whole bool, err error) {
 // mayLeave reports whether a mailbox belongs to a person, who may have been offboarded already.
 func mayLeave(u *domain.User) bool {
 	_, left := formerOf(u)
-	return left || isPerson(u)
+	return left || IsPerson(u)
 }
 
 // checkDays refuses days that are over, or in the wrong order.
@@ -212,7 +212,7 @@ func (acc *Accounts) askingToLeave(ctx context.Context, r apitypes.Offboarding) 
 	q := apitypes.Confirmf("%s will be signed out immediately and will no longer be able to sign in. You can undo all of these changes.",
 		name).WithAction("Close account for %s", name).WithSuccess("%s has been offboarded.", name)
 	q.Lines = l.Describe()
-	if hasCredentials(u) {
+	if HasCredentials(u) {
 		q = q.WithText("%s will be signed out immediately and will no longer be able to sign in. "+
 			"You can undo these changes, except for the removal of app passwords and second factors.", name)
 		q.Lines = append(describeRemoval(u), q.Lines...)
@@ -293,7 +293,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apityp
 		}
 		maps.Copy(attributes, handover)
 		attributes[OffboardedAttribute], whole, err = was.text()
-		if removedDevices, fits = makeRoom(current, attributes); !fits {
+		if removedDevices, fits = MakeRoom(current, attributes); !fits {
 			attributes = noCredentials() // sign-in must end even so
 		}
 		return &domain.UpdateUser{User: u.ID, Disabled: new(true), Attributes: attributes}, err

@@ -33,7 +33,7 @@ func KeepOffice(ctx context.Context, u *domain.User, propose func(context.Contex
 	if u.Attributes[FailoverAttribute] == note[FailoverAttribute] {
 		return nil
 	}
-	makeRoom(u, note)
+	MakeRoom(u, note)
 	_, err := propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: note})
 	return err
 }

@@ -97,7 +97,7 @@ func TestKeepOfficeReplacesADeviceIfAttributesAreFull(t *testing.T) {
 	p := newProtectedUser(t)
 	p.fill(pushDevicePrefix)
 	p.check(KeepOffice(p.ctx, p.user(), p.acc.h.Company.Propose))
-	if u := p.user(); u.Attributes[FailoverAttribute] == "" || len(u.Attributes) != domain.MaxAttributes || !hasCredentials(u) {
+	if u := p.user(); u.Attributes[FailoverAttribute] == "" || len(u.Attributes) != domain.MaxAttributes || !HasCredentials(u) {
 		t.Errorf("the attributes are %v", u.Attributes)
 	}
 }

@@ -24,7 +24,7 @@ type Replacement struct {
 // gain that office's rights.
 func CanInherit(state *domain.Machine, lost string, by *domain.Node) bool {
 	return strings.EqualFold(by.Name, lost) ||
-		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return isPerson(u) && state.OfficeOf(u) == by.ID })
+		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return IsPerson(u) && state.OfficeOf(u) == by.ID })
 }
 
 // PlanReplacement returns what by takes over from the removed nodes named lost, the most recent first. The result is empty if the

@@ -20,7 +20,7 @@ func HasLeft(u *domain.User) bool { return gone(u) }
 
 // CanTakeOver reports whether u can take over a departing colleague's responsibilities. That
 // requires a person who can sign in.
-func (acc *Accounts) CanTakeOver(u *domain.User) bool { return isPerson(u) && !u.Disabled }
+func (acc *Accounts) CanTakeOver(u *domain.User) bool { return IsPerson(u) && !u.Disabled }
 
 // PendingHandover reports whether the handover of an offboarded user's mail is unfinished, because
 // the home office has not confirmed the new forwarding settings yet. The successor is the address

@@ -14,7 +14,7 @@ import (
 )
 
 // The scheduler makes the changes that become due without a request: the members of dynamic groups, planned
-// offboardings and deletions, the steps after a theft, and the removal of obsolete settings.
+// offboardings and deletions, and the removal of obsolete settings.
 
 var errClockDisputed = errors.New("a step is due by this office's clock, which other offices contradict")
 
@@ -74,12 +74,6 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 	}
 	for _, c := range acc.leftoverCredentials(leaving) {
 		propose(c)
-	}
-	for _, x := range acc.state.Nodes() {
-		_, isUnrecorded := acc.thefts.unrecorded.Load(x.ID)
-		if t := acc.theftOf(x); t.IsPending || isUnrecorded && !x.Member() {
-			todo = append(todo, func(ctx context.Context) error { return acc.closeTheft(ctx, x, t) })
-		}
 	}
 	on := func(at time.Time, do func(context.Context) error) {
 		if !at.After(acc.h.Company.Now()) {

@@ -10,6 +10,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
+// StolenPasswordAttribute holds the User.CredVersion of a user's last password whose hash was stolen. Package security/theft sets it.
+const StolenPasswordAttribute = "password.stolen"
+
 type proposeFunc = func(context.Context, domain.Body) (domain.Result, error)
 
 // withSessionsEnded wraps propose so that reopening an account revives no session. Sessions are ended after an account
@@ -67,8 +70,11 @@ func (acc *Accounts) advancePasswordVersion(ctx context.Context, id mesh.ID) err
 	}
 	ctx = apitypes.WithActor(ctx, apitypes.Actor{}) // the audit log must not report a new password
 	_, err := acc.h.Company.Propose(ctx, &domain.SetPassword{User: id, Verifier: u.Verifier, IfVersion: u.CredVersion})
-	if stolen, none := strconv.ParseUint(u.Attributes[knownAttribute], 10, 64); err == nil && none == nil && u.CredVersion <= stolen {
-		stillStolen := map[string]string{knownAttribute: strconv.FormatUint(u.CredVersion+1, 10)}
+	if err != nil {
+		return err
+	}
+	if stolen, none := strconv.ParseUint(u.Attributes[StolenPasswordAttribute], 10, 64); none == nil && u.CredVersion <= stolen {
+		stillStolen := map[string]string{StolenPasswordAttribute: strconv.FormatUint(u.CredVersion+1, 10)}
 		_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: id, Attributes: stillStolen})
 	}
 	return err

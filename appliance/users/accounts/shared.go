@@ -53,7 +53,7 @@ func (acc *Accounts) insiders(addresses []string) (ids []mesh.ID, err error) {
 		if t.ID.IsZero() {
 			return nil, apitypes.Errorf(apitypes.NotFound, "shared.member", "No one in the company has the address %s.", address)
 		}
-		if u, ok := acc.state.User(t.ID); ok && !isPerson(u) {
+		if u, ok := acc.state.User(t.ID); ok && !IsPerson(u) {
 			return nil, apitypes.Errorf(apitypes.Usage, "shared.member", "%s is not a user or group.", address)
 		}
 		if !slices.Contains(ids, t.ID) {
@@ -63,7 +63,8 @@ func (acc *Accounts) insiders(addresses []string) (ids []mesh.ID, err error) {
 	return ids, nil
 }
 
-func isPerson(u *domain.User) bool {
+// IsPerson reports whether u is neither a room nor a shared mailbox.
+func IsPerson(u *domain.User) bool {
 	_, room := RoomOf(u)
 	_, box := sharing.MailboxOf(u)
 	return !room && !box
@@ -226,7 +227,7 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 	}
 	for _, t := range targets {
 		a := acc.TargetAddress(t)
-		if u, ok := acc.state.User(t.ID); ok && !isPerson(u) {
+		if u, ok := acc.state.User(t.ID); ok && !IsPerson(u) {
 			continue
 		}
 		if _, err := acc.insiders([]string{a}); err == nil {

@@ -115,7 +115,7 @@ func (acc *Accounts) UserCounts() map[mesh.NodeID]int {
 }
 
 // works reports whether a mailbox belongs to a person who has not been offboarded.
-func works(u *domain.User) bool { return isPerson(u) && u.Attributes[OffboardedAttribute] == "" }
+func works(u *domain.User) bool { return IsPerson(u) && u.Attributes[OffboardedAttribute] == "" }
 
 // defaultHome returns the office for a new mailbox if the request names none.
 func (acc *Accounts) defaultHome() mesh.NodeID {

@@ -1,4 +1,4 @@
-package accounts
+package theft
 
 import (
 	"encoding/json"
@@ -14,20 +14,20 @@ import (
 )
 
 // reportTheft revokes an office and reports its theft. Its role is then unknown, so it counts as a master candidate.
-func reportTheft(t *testing.T, hq, stolen *parttest.Office) *Accounts {
+func reportTheft(t *testing.T, hq, stolen *parttest.Office) *Service {
 	t.Helper()
-	acc := New(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} }})
+	s := newService(hq)
 	hq.Apply(&domain.RevokeNode{Node: stolen.ID})
-	if _, err := acc.ReportStolen(t.Context(), stolen.ID.String()); err != nil {
+	if _, err := s.ReportStolen(t.Context(), stolen.ID.String()); err != nil {
 		t.Fatal(err)
 	}
-	return acc
+	return s
 }
 
 // theftTexts returns the report on an office as text and as JSON, and the status.
-func theftTexts(t *testing.T, acc *Accounts, office string) map[string]string {
+func theftTexts(t *testing.T, s *Service, office string) map[string]string {
 	t.Helper()
-	report, err := acc.TheftReport(t.Context(), office)
+	report, err := s.TheftReport(t.Context(), office)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func theftTexts(t *testing.T, acc *Accounts, office string) map[string]string {
 		t.Fatal(err)
 	}
 	status := ""
-	acc.stolen(time.Time{}, func(c alerts.Condition) { status += c.Text + " " + c.NextStep + "\n" })
+	s.conditions(time.Time{}, func(c alerts.Condition) { status += c.Text + " " + c.NextStep + "\n" })
 	return map[string]string{"text": strings.Join(report.Describe(), "\n"), "JSON": string(encoded), "status": status}
 }
 
@@ -67,17 +67,17 @@ func TestTheftOfACandidateNamesEveryCredential(t *testing.T) {
 				hq.Apply(&domain.SetSettings{Smarthost: new("relay.test"), Values: c.values, Secrets: map[string]*domain.Sealed{c.secret: box}})
 			}
 			save()
-			acc := reportTheft(t, hq, plzen)
-			for where, text := range theftTexts(t, acc, "plzen") {
+			s := reportTheft(t, hq, plzen)
+			for where, text := range theftTexts(t, s, "plzen") {
 				if !strings.Contains(text, c.want) || strings.Contains(text, "hunter2") {
 					t.Errorf("the %s lacks %q or reveals the secret", where, c.want)
 				}
 			}
-			if text := theftTexts(t, acc, "brno")["text"]; strings.Contains(text, c.want) {
+			if text := theftTexts(t, s, "brno")["text"]; strings.Contains(text, c.want) {
 				t.Errorf("a branch-only office does not have the secret: %s", text)
 			}
 			save()
-			if status := theftTexts(t, acc, "plzen")["status"]; strings.Contains(status, c.want) {
+			if status := theftTexts(t, s, "plzen")["status"]; strings.Contains(status, c.want) {
 				t.Errorf("after the secret was replaced: %s", status)
 			}
 		})
@@ -89,12 +89,12 @@ func TestTheftNamesKeysAndLocalSecrets(t *testing.T) {
 	token := identity.NewID()
 	hq.Apply(&domain.CreateToken{ID: token, Public: make([]byte, 32), Reusable: true, Plain: true})
 	hq.Apply(&domain.AdmitNode{ID: 9, Name: "brno", Key: mesh.KeyHash{9}, Seal: mesh.SealKey{9}, Level: domain.Level, Token: token})
-	acc := New(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} }})
+	s := newService(hq)
 	for office, wanted := range map[string][]string{
 		"brno": {"posthouse token remove " + token.String(), "uploaded", "subscribed calendars"},
 		"hq":   {"company's CA", "old DKIM records", "push notifications", "uploaded"},
 	} {
-		text := theftTexts(t, acc, office)["text"]
+		text := theftTexts(t, s, office)["text"]
 		for _, want := range wanted {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s: no %q", office, want)

@@ -1,4 +1,4 @@
-package accounts
+package theft
 
 import (
 	"context"
@@ -10,60 +10,34 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 )
 
-// withBranch is a company with the office plzen, which cannot lead, and eva@company.test, who lives there
-// and has a password.
-func withBranch(t *testing.T) (acc *Accounts, eva domain.User, do func(domain.Body)) {
-	acc = company(t, 0)
-	do = func(b domain.Body) {
-		t.Helper()
-		if _, err := acc.h.Company.Propose(t.Context(), b); err != nil {
-			t.Fatal(err)
-		}
-	}
-	secret := func(u domain.User) *domain.Sealed {
-		v, err := acc.state.SealVerifier(u.ID, []byte("hash"), u.Home)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-	eva = domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: "eva@company.test", Home: 1}
-	eva.Verifier = secret(eva)
-	do(&domain.CreateUser{User: eva})
-	do(&domain.AdmitNode{ID: 2, Name: "plzen", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: domain.Level})
-	do(&domain.SetHome{User: eva.ID, Home: 2, IfVersion: 1})
-	return acc, eva, do
-}
-
 func TestWhoHasTheOldPasswordAfterATheftIsKnown(t *testing.T) {
-	acc, eva, do := withBranch(t)
-	if now, err := acc.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 1 || now.Mailboxes != 1 || now.WasCandidate {
+	s, eva, do := withBranch(t)
+	if now, err := s.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 1 || now.Mailboxes != 1 || now.WasCandidate {
 		t.Fatalf("before: %+v, %v", now, err)
 	}
 	do(&domain.RevokeNode{Node: 2})
 	const first = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
 	do(&domain.SetSettings{Values: map[string]string{theftValue + mesh.NodeID(2).String(): first}})
-	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{knownAttribute: "1"}})
-	if now, err := acc.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 1 || now.Since.IsZero() {
+	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{accounts.StolenPasswordAttribute: "1"}})
+	if now, err := s.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 1 || now.Since.IsZero() {
 		t.Errorf("after: %+v, %v", now, err)
 	}
-	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{knownAttribute: "0"}}) // the password is a later one
-	if now, err := acc.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 0 {
+	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{accounts.StolenPasswordAttribute: "0"}}) // the password is a later one
+	if now, err := s.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 0 {
 		t.Errorf("with a new password: %+v, %v", now, err)
 	}
 }
 
 func TestTheftOfACandidateNamesTheBucket(t *testing.T) {
-	acc, _, do := withBranch(t)
+	s, _, do := withBranch(t)
 	do(&domain.SetSettings{Values: map[string]string{"backup.bucket": `{"url":"s3://offsite/mail"}`}})
 	for office, isNamed := range map[string]bool{"hq": true, "plzen": false} {
-		report, err := acc.TheftReport(t.Context(), office)
+		report, err := s.TheftReport(t.Context(), office)
 		if text := fmt.Sprint(report.Describe()); err != nil || strings.Contains(text, "s3://offsite/mail") != isNamed {
 			t.Errorf("%s: %s, %v", office, text, err)
 		}
@@ -71,9 +45,9 @@ func TestTheftOfACandidateNamesTheBucket(t *testing.T) {
 }
 
 func TestWhatFollowsFromATheftIsDoneAlsoAfterAFailure(t *testing.T) {
-	acc, eva, do := withBranch(t)
-	propose, leads := companyOf(acc).propose, true
-	companyOf(acc).propose = func(ctx context.Context, b domain.Body) (domain.Result, error) {
+	s, eva, do := withBranch(t)
+	propose, leads := companyOf(s).propose, true
+	companyOf(s).propose = func(ctx context.Context, b domain.Body) (domain.Result, error) {
 		if !leads {
 			return domain.Result{}, errors.New("nobody leads")
 		}
@@ -85,20 +59,20 @@ func TestWhatFollowsFromATheftIsDoneAlsoAfterAFailure(t *testing.T) {
 		return nil
 	}
 	node := api.NewInProcessClient(api.Handler([]api.Route{api.RevokeNode.Handle(api.NoResult(revoke))}, nil))
-	acc.d.APIClient = func() *api.Client { return node }
+	s.d.APIClient = func() *api.Client { return node }
 	open := func(want int) {
 		t.Helper()
-		if now, err := acc.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != want || now.Since.IsZero() {
+		if now, err := s.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != want || now.Since.IsZero() {
 			t.Errorf("%+v, %v", now, err)
 		}
 	}
-	if _, err := acc.ReportStolen(apitypes.WithActor(t.Context(), apitypes.Actor{Name: "karla", Role: apitypes.CompanyAdmin}),
+	if _, err := s.ReportStolen(apitypes.WithActor(t.Context(), apitypes.Actor{Name: "karla", Role: apitypes.CompanyAdmin}),
 		"plzen"); err != nil {
 		t.Fatal(err)
 	}
 	open(1)
 	for _, leads = range []bool{false, true} {
-		todo, _ := acc.due()
+		todo, _ := s.due()
 		if len(todo) != 1 {
 			t.Fatalf("%d things are due", len(todo))
 		}
@@ -107,7 +81,7 @@ func TestWhatFollowsFromATheftIsDoneAlsoAfterAFailure(t *testing.T) {
 		}
 		open(1)
 	}
-	if todo, _ := acc.due(); len(todo) != 0 {
+	if todo, _ := s.due(); len(todo) != 0 {
 		t.Errorf("%d things are due again", len(todo))
 	}
 	do(&domain.SetPassword{User: eva.ID})
@@ -133,11 +107,11 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 			}
 			return nil, err
 		})}, nil))
-	acc := New(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} }, APIClient: func() *api.Client { return client },
-		EditCredentials: func(context.Context, credentials.Account, credentials.Change) error { return nil },
-		ReplaceCodeKey:  func(context.Context) error { resets++; return nil }})
+	s := newService(hq)
+	s.d.APIClient = func() *api.Client { return client }
+	s.d.ReplaceCodeKey = func(context.Context) error { resets++; return nil }
 
-	_, err := acc.ReportStolen(apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin}), "plzen")
+	_, err := s.ReportStolen(apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin}), "plzen")
 	const want = "Access for plzen has been revoked, but the settings are full. The theft could not be recorded. " +
 		"The DKIM keys could not be replaced."
 	if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Text != want {
@@ -147,11 +121,11 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 		t.Fatal("the office is still a member")
 	}
 	for free, wantRotations := range []int{0, 1, 1} {
-		if report, err := acc.TheftReport(t.Context(), "plzen"); err != nil || report.Since.IsZero() || len(report.Administrators) != 1 {
+		if report, err := s.TheftReport(t.Context(), "plzen"); err != nil || report.Since.IsZero() || len(report.Administrators) != 1 {
 			t.Errorf("with %d values removed, the report is %+v, %v", free, report, err)
 		}
 		for range 2 {
-			todo, _ := acc.due()
+			todo, _ := s.due()
 			for _, do := range todo {
 				if err := do(t.Context()); (err == nil) != (free == 2) {
 					t.Errorf("with %d values removed: %v", free, err)
@@ -163,40 +137,40 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 		}
 		hq.Apply(&domain.SetSettings{Values: map[string]string{fmt.Sprint("maintenance.", free): ""}})
 	}
-	if todo, _ := acc.due(); len(todo) > 0 || hq.State.Settings().Values[theftValue+plzen.ID.String()] == "" {
+	if todo, _ := s.due(); len(todo) > 0 || hq.State.Settings().Values[theftValue+plzen.ID.String()] == "" {
 		t.Errorf("the theft was not recorded; %d steps are due", len(todo))
 	}
 }
 
 func TestARemovedMachineCanBeReportedStolen(t *testing.T) {
 	for _, hasLeft := range []bool{false, true} {
-		acc, eva, do := withBranch(t)
+		s, eva, do := withBranch(t)
 		do(&domain.SetHome{User: eva.ID, Home: 1, IfVersion: 2})
 		do(&domain.RevokeNode{Node: 2, Left: hasLeft})
 		do(&domain.AdmitNode{ID: 3, Name: "plzen", Key: mesh.KeyHash{3}, Seal: mesh.SealKey{3}, Level: domain.Level})
 		machine := mesh.NodeID(2).String()
-		if q, err := acc.sayingStolen(t.Context(), machine); err != nil || !strings.Contains(q.Text, "treated as a master candidate") {
+		if q, err := s.confirmReport(t.Context(), machine); err != nil || !strings.Contains(q.Text, "treated as a master candidate") {
 			t.Errorf("confirmation: %+v, %v", q, err)
 		}
-		report, err := acc.ReportStolen(t.Context(), machine)
+		report, err := s.ReportStolen(t.Context(), machine)
 		if err != nil || report.Since.IsZero() || !report.WasCandidate || !report.Disk.IsIncomplete || report.Disk.FormerMailboxes != 1 {
 			t.Errorf("report: %+v, %v", report, err)
 		}
-		stolen, _ := acc.state.Node(2)
-		replacement, _ := acc.state.Node(3)
-		if todo, _ := acc.due(); !stolen.Revoked || !replacement.Member() || len(todo) != 1 {
+		stolen, _ := s.state.Node(2)
+		replacement, _ := s.state.Node(3)
+		if todo, _ := s.due(); !stolen.Revoked || !replacement.Member() || len(todo) != 1 {
 			t.Errorf("stolen %+v, replacement %+v, %d steps due", stolen, replacement, len(todo))
 		}
 	}
 }
 
 func TestATheftIsRecordedIfItsOfficesDoNotFit(t *testing.T) {
-	acc, _, do := withBranch(t)
+	s, _, do := withBranch(t)
 	do(&domain.RevokeNode{Node: 2})
-	x, _ := acc.state.Node(2)
+	x, _ := s.state.Node(2)
 	disk := apitypes.DiskContents{Mailboxes: 7, Archives: strings.Fields(strings.Repeat("an-office ", 1000))}
-	err := acc.noteTheft(t.Context(), x, &theft{Version: 1, Disk: &disk})
-	if got := acc.theftOf(x).Disk; err != nil || got == nil || !got.IsIncomplete || got.Mailboxes != 7 {
+	err := s.noteTheft(t.Context(), x, &record{Version: 1, Disk: &disk})
+	if got := s.theftOf(x).Disk; err != nil || got == nil || !got.IsIncomplete || got.Mailboxes != 7 {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }

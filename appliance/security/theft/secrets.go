@@ -1,4 +1,4 @@
-package accounts
+package theft
 
 import (
 	"encoding/json"
@@ -12,13 +12,13 @@ import (
 
 // exposedSecrets lists the secrets on an office's machine that an administrator must deal with. It omits those that are replaced
 // automatically. A feature that stores a new secret must add it here.
-func (acc *Accounts) exposedSecrets(x *domain.Node, t theft, report *apitypes.TheftReport) (out []apitypes.ExposedSecret) {
+func (s *Service) exposedSecrets(x *domain.Node, t record, report *apitypes.TheftReport) (out []apitypes.ExposedSecret) {
 	add := func(kind, name string, isPending bool) {
 		secret := apitypes.NewExposedSecret(kind, name)
 		secret.IsPending = isPending
 		out = append(out, secret)
 	}
-	settings := acc.state.Settings()
+	settings := s.state.Settings()
 	addStored := func(kind, name, key string) {
 		if secret, isStored := settings.Secrets[key]; isStored {
 			add(kind, name, t.exposes(secret.Version))
@@ -44,7 +44,7 @@ func (acc *Accounts) exposedSecrets(x *domain.Node, t theft, report *apitypes.Th
 			add(apitypes.SecretSmarthost, report.Smarthost, t.exposes(settings.Secrets["smarthost.password"].Version))
 		}
 		for _, host := range report.RouteHosts {
-			add(apitypes.SecretSmarthost, host, t.exposes(acc.d.RouteSecretVersion(host)))
+			add(apitypes.SecretSmarthost, host, t.exposes(s.d.RouteSecretVersion(s.state, host)))
 		}
 		if report.Webhook != "" {
 			addStored(apitypes.SecretWebhook, report.Webhook, "alerts.webhook")
@@ -54,8 +54,8 @@ func (acc *Accounts) exposedSecrets(x *domain.Node, t theft, report *apitypes.Th
 			add(kind, "", false)
 		}
 	}
-	now := domain.TimeOf(acc.h.Company.Now())
-	for _, token := range acc.state.Tokens() { // the configuration file may have the token that the machine joined with
+	now := domain.TimeOf(s.h.Company.Now())
+	for _, token := range s.state.Tokens() { // the configuration file may have the token that the machine joined with
 		isValid := token.Reusable && token.Revoked == 0 && token.Expires > now
 		if isValid && slices.Contains(token.UsedBy, x.ID) {
 			add(apitypes.SecretJoinToken, token.ID.String(), !t.Since.IsZero())
@@ -67,4 +67,4 @@ func (acc *Accounts) exposedSecrets(x *domain.Node, t theft, report *apitypes.Th
 }
 
 // exposes reports whether a secret with a domain.Secret.Version was saved before the theft was reported.
-func (t theft) exposes(version uint64) bool { return version != 0 && version <= t.Index }
+func (t record) exposes(version uint64) bool { return version != 0 && version <= t.Index }

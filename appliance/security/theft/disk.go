@@ -1,36 +1,33 @@
-package accounts
+package theft
 
 import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 // diskOf returns what the company's current settings place on an office's disk.
-func (acc *Accounts) diskOf(x *domain.Node) (d apitypes.DiskContents) {
+func (s *Service) diskOf(x *domain.Node) (d apitypes.DiskContents) {
 	hosted := map[mesh.NodeID]int{}
-	for _, u := range acc.state.Users() {
+	for _, u := range s.state.Users() {
 		if hosted[u.Home]++; u.Home != x.ID && slices.Contains(u.Before, x.ID) {
 			d.FormerMailboxes++
 		}
 	}
 	d.Mailboxes = hosted[x.ID]
 	// After a removal or a failover, the copies that the office stored are placed elsewhere.
-	if d.IsIncomplete = !x.Member() || x.Candidate() && replicas.IsLost(acc.state, x.ID); !x.Member() {
+	if d.IsIncomplete = !x.Member() || x.Candidate() && s.d.IsLost(s.state, x.ID); !x.Member() {
 		return d
 	}
-	for _, of := range acc.state.Nodes() {
-		if hosted[of.ID] > 0 && replicas.IsEnabled(acc.state) && replicas.PlacementOf(acc.state, of.ID).Office == x.ID {
+	for _, of := range s.d.ReplicasAt(s.state, x.ID) {
+		if hosted[of.ID] > 0 {
 			d.Replicas = append(d.Replicas, apitypes.OfficeMailboxes{Office: of.Name, Mailboxes: hosted[of.ID]})
 		}
 	}
-	if acc.d.StoredAt != nil {
-		archives, backups := acc.d.StoredAt(x.ID)
-		d.Archives, d.Backups = sortedNames(archives), sortedNames(backups)
-	}
+	d.Archives = sortedNames(s.d.Archives.StoredAt(x.ID))
+	d.Backups = sortedNames(s.d.Backups.StoredAt(x.ID))
 	return d
 }
 

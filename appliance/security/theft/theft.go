@@ -1,4 +1,4 @@
-package accounts
+package theft
 
 import (
 	"cmp"
@@ -15,24 +15,22 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/backup"
-	"posthouse/appliance/monitor/webhook"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
 )
 
 // The thief of an office's machine can try to crack the password hashes on it. theftValue, followed by the office's
-// node ID, is the settings key of the theft as JSON. knownAttribute holds the User.CredVersion of a user's last
-// password whose hash was stolen.
+// node ID, is the settings key of the theft as JSON.
 const (
-	theftValue     = "stolen."
-	knownAttribute = "password.stolen"
-	marksAtOnce    = 16
-	maxTheftBytes  = 4 << 10 // the limit of a setting
+	theftValue    = "stolen."
+	marksAtOnce   = 16
+	maxTheftBytes = 4 << 10 // the limit of a setting
 )
 
-type theft struct {
+// record is the stored form of a theft.
+type record struct {
 	Version      int       `json:"version"` // always 1
 	Since        time.Time `json:"since"`
 	WasCandidate bool      `json:"lead,omitempty"` // a master candidate holds every user's password hash
@@ -48,19 +46,10 @@ type theft struct {
 	Index uint64 `json:"index,omitempty"`
 }
 
-// theftProgress holds what the settings do not record about thefts. Both maps have mesh.NodeID keys.
-type theftProgress struct {
-	// unrecorded has each theft for which the settings had no room. It is stored as soon as there is room.
-	unrecorded sync.Map
-	// reset has the theft.Since (in Unix seconds) of each theft whose credentials this office has reset. Without it, every retry
-	// of a later step would sign all users out again.
-	reset sync.Map
-}
-
 // lost returns the named office, and its theft if one was reported. A revoked machine can also be selected by its ID.
-func (acc *Accounts) lost(name string) (x *domain.Node, of theft, err error) {
-	if x, err = acc.h.Company.NodeByName(name); err != nil {
-		for _, n := range acc.state.Nodes() {
+func (s *Service) lost(name string) (x *domain.Node, of record, err error) {
+	if x, err = s.h.Company.NodeByName(name); err != nil {
+		for _, n := range s.state.Nodes() {
 			if (strings.EqualFold(n.Name, name) || n.ID.String() == name) && !n.Member() && (x == nil || n.Removed > x.Removed) {
 				x, err = n, nil
 			}
@@ -69,29 +58,29 @@ func (acc *Accounts) lost(name string) (x *domain.Node, of theft, err error) {
 	if err != nil {
 		return nil, of, err
 	}
-	return x, acc.theftOf(x), nil
+	return x, s.theftOf(x), nil
 }
 
-func (acc *Accounts) theftOf(x *domain.Node) (t theft) {
-	if unrecorded, ok := acc.thefts.unrecorded.Load(x.ID); ok && !x.Member() {
-		return unrecorded.(theft)
+func (s *Service) theftOf(x *domain.Node) (t record) {
+	if unrecorded, ok := s.unrecorded.Load(x.ID); ok && !x.Member() {
+		return unrecorded.(record)
 	}
-	err := json.Unmarshal([]byte(acc.state.Settings().Values[theftValue+x.ID.String()]), &t)
+	err := json.Unmarshal([]byte(s.state.Settings().Values[theftValue+x.ID.String()]), &t)
 	if err != nil || t.Version != 1 || x.Member() { // it has joined again with a new key
-		return theft{}
+		return record{}
 	}
 	return t
 }
 
 // hadHashOf reports whether an office had the hash of a user's password.
 func hadHashOf(x *domain.Node, wasCandidate bool, u *domain.User) bool {
-	return isPerson(u) && (wasCandidate || u.Home == x.ID || slices.Contains(u.Before, x.ID))
+	return accounts.IsPerson(u) && (wasCandidate || u.Home == x.ID || slices.Contains(u.Before, x.ID))
 }
 
 // TheftReport reports what is exposed if the named office's machine is stolen, and which steps
 // remain to be taken. It handles the api.TheftReport operation.
-func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.TheftReport, error) {
-	x, t, err := acc.lost(name)
+func (s *Service) TheftReport(_ context.Context, name string) (apitypes.TheftReport, error) {
+	x, t, err := s.lost(name)
 	if err != nil {
 		return apitypes.TheftReport{}, err
 	}
@@ -99,59 +88,58 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 	if !x.Member() && t.Since.IsZero() {
 		out.WasCandidate = true // a removal erases the role
 	}
-	if out.Disk = acc.diskOf(x); t.Disk != nil {
+	if out.Disk = s.diskOf(x); t.Disk != nil {
 		out.Disk = *t.Disk
 	}
-	for _, u := range acc.state.Users() {
+	for _, u := range s.state.Users() {
 		if u.Home == x.ID {
 			out.Mailboxes++
 		}
 		if !hadHashOf(x, out.WasCandidate, u) || u.Disabled {
 			continue
 		}
-		if from := acc.d.SourceOf(u.ID).Name; from != "" {
+		if from := s.d.Accounts.DirectoryName(u.ID); from != "" {
 			if !slices.Contains(out.Directories, from) {
 				out.Directories = append(out.Directories, from)
 			}
-		} else if known, err := strconv.ParseUint(u.Attributes[knownAttribute], 10, 64); u.Verifier != nil &&
+		} else if known, err := strconv.ParseUint(u.Attributes[accounts.StolenPasswordAttribute], 10, 64); u.Verifier != nil &&
 			(t.Since.IsZero() || t.IsPending || err == nil && u.CredVersion <= known) {
 			out.Users = append(out.Users, u.Address)
 		}
 	}
 	if t.Since.IsZero() || t.IsPending {
-		out.CredentialResets = len(acc.exposedAccounts(x, out.WasCandidate))
+		out.CredentialResets = len(s.exposedAccounts(x, out.WasCandidate))
 	}
 	if out.WasCandidate {
-		for _, a := range acc.state.Admins() {
+		for _, a := range s.state.Admins() {
 			if known, had := t.Admins[a.ID.String()]; t.Since.IsZero() || had && a.CredVersion <= known {
 				out.Administrators = append(out.Administrators, a.Name)
 			}
 		}
-		if s := acc.state.Settings(); s.Values["smarthost.user"] != "" {
-			out.Smarthost = s.Smarthost
+		if settings := s.state.Settings(); settings.Values["smarthost.user"] != "" {
+			out.Smarthost = settings.Smarthost
 		}
-		if acc.d.RouteHosts != nil {
-			out.RouteHosts = acc.d.RouteHosts()
-		}
-		out.Bucket, out.Webhook = backup.BucketURL(acc.state), webhook.Host(acc.state)
+		out.RouteHosts = s.d.RouteHosts(s.state)
+		out.Bucket = s.d.BucketURL(s.state)
+		out.Webhook = s.d.WebhookHost(s.state)
 	}
-	out.Secrets = acc.exposedSecrets(x, t, &out)
+	out.Secrets = s.exposedSecrets(x, t, &out)
 	return out, nil
 }
 
-// sayingStolen builds the confirmation for api.ReportStolen.
-func (acc *Accounts) sayingStolen(ctx context.Context, name string) (apitypes.Confirmation, error) {
-	now, err := acc.TheftReport(ctx, name)
+// confirmReport builds the confirmation for api.ReportStolen.
+func (s *Service) confirmReport(ctx context.Context, name string) (apitypes.Confirmation, error) {
+	now, err := s.TheftReport(ctx, name)
 	if err != nil || !now.Since.IsZero() {
 		return apitypes.Confirmation{}, err
 	}
-	if x, _, _ := acc.lost(name); !x.Member() {
+	if x, _, _ := s.lost(name); !x.Member() {
 		q := apitypes.Confirmation{Lines: now.Describe()}.
 			WithText("Office %s has already been removed. Its role is no longer known, so it is treated as a master candidate.", x.Name)
 		return q.WithAction("Report the theft of the machine at the office %s", x.Name).
 			WithSuccess("Access for %s has been revoked. The remaining steps are listed below.", x.Name), nil
 	}
-	q, err := api.RevokeNode.FetchConfirmation(ctx, acc.d.APIClient(), name)
+	q, err := api.RevokeNode.FetchConfirmation(ctx, s.d.APIClient(), name)
 	if err != nil {
 		return q, err
 	}
@@ -163,44 +151,44 @@ func (acc *Accounts) sayingStolen(ctx context.Context, name string) (apitypes.Co
 // ReportStolen records that the named office's machine was stolen and revokes the office's access.
 // Automatic recovery steps, such as replacing the DKIM keys, then run in the background. They
 // complete even if this call fails partway through. It handles the api.ReportStolen operation.
-func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.TheftReport, error) {
-	now, err := acc.TheftReport(ctx, name)
+func (s *Service) ReportStolen(ctx context.Context, name string) (apitypes.TheftReport, error) {
+	now, err := s.TheftReport(ctx, name)
 	if err != nil || !now.Since.IsZero() {
 		return now, err
 	}
-	x, _, err := acc.lost(name)
+	x, _, err := s.lost(name)
 	if err != nil {
 		return now, err
 	}
 	if !x.Member() && !x.Revoked { // the key of a decommissioned office could join again
-		if _, err := acc.h.Company.Propose(ctx, &domain.RevokeNode{Node: x.ID}); err != nil {
+		if _, err := s.h.Company.Propose(ctx, &domain.RevokeNode{Node: x.ID}); err != nil {
 			return now, err
 		}
 	}
-	t := theft{Version: 1, Since: acc.h.Company.Now().UTC().Truncate(time.Second), WasCandidate: now.WasCandidate, IsPending: true,
+	t := record{Version: 1, Since: s.h.Company.Now().UTC().Truncate(time.Second), WasCandidate: now.WasCandidate, IsPending: true,
 		Admins: map[string]uint64{}, Disk: &now.Disk}
-	t.Index, _ = acc.state.Applied()
+	t.Index, _ = s.state.Applied()
 	if t.WasCandidate {
-		for _, a := range acc.state.Admins() {
+		for _, a := range s.state.Admins() {
 			t.Admins[a.ID.String()] = a.CredVersion
 		}
 	}
-	err = acc.noteTheft(ctx, x, &t) // it takes effect as soon as the office is no longer a member
+	err = s.noteTheft(ctx, x, &t) // it takes effect as soon as the office is no longer a member
 	isUnrecorded := errors.Is(err, errSettingsFull)
 	if err != nil && !isUnrecorded {
 		return now, err
 	}
-	lacksKeys := t.WasCandidate && acc.state.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
+	lacksKeys := t.WasCandidate && s.state.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
 
 	if x.Member() { // otherwise the name may be a replacement's
-		if err := api.RevokeNode.Do(ctx, acc.d.APIClient(), x.Name); err != nil {
-			return now, errors.Join(err, acc.noteTheft(context.WithoutCancel(ctx), x, nil))
+		if err := api.RevokeNode.Do(ctx, s.d.APIClient(), x.Name); err != nil {
+			return now, errors.Join(err, s.noteTheft(context.WithoutCancel(ctx), x, nil))
 		}
 	}
 	if isUnrecorded || lacksKeys {
 		return now, settingsFullError(x.Name, isUnrecorded, lacksKeys)
 	}
-	return acc.TheftReport(ctx, x.ID.String())
+	return s.TheftReport(ctx, x.ID.String())
 }
 
 var errSettingsFull = errors.New("the settings have no room to record the theft")
@@ -220,7 +208,7 @@ func settingsFullError(office string, isUnrecorded, lacksKeys bool) error {
 }
 
 // noteTheft stores a theft, or removes it if t is nil. If the error is errSettingsFull, only this office knows of the theft.
-func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) error {
+func (s *Service) noteTheft(ctx context.Context, x *domain.Node, t *record) error {
 	value := ""
 	if t != nil {
 		b, err := json.Marshal(t)
@@ -233,13 +221,13 @@ func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) er
 		}
 		value = string(b)
 	} else {
-		acc.thefts.unrecorded.Delete(x.ID)
+		s.unrecorded.Delete(x.ID)
 	}
-	result, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
-	if _, isUnrecorded := acc.thefts.unrecorded.Load(x.ID); err == nil {
-		acc.thefts.unrecorded.Delete(x.ID)
+	result, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
+	if _, isUnrecorded := s.unrecorded.Load(x.ID); err == nil {
+		s.unrecorded.Delete(x.ID)
 	} else if t != nil && (isUnrecorded || result.Code == domain.Limit) {
-		acc.thefts.unrecorded.Store(x.ID, *t)
+		s.unrecorded.Store(x.ID, *t)
 	}
 	if result.Code == domain.Limit {
 		return errSettingsFull
@@ -249,42 +237,42 @@ func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) er
 
 // closeTheft removes the app passwords and second factors that the office could read or add, marks the users who
 // need a new password, replaces the keys that the office had, and records that this is done.
-func (acc *Accounts) closeTheft(ctx context.Context, x *domain.Node, t theft) (err error) {
-	if since, _ := acc.thefts.reset.Load(x.ID); since != t.Since.Unix() {
-		if err = acc.removeExposedCredentials(ctx, x, t.WasCandidate); err == nil {
-			err = acc.markStolen(ctx, x, t.WasCandidate)
+func (s *Service) closeTheft(ctx context.Context, x *domain.Node, t record) (err error) {
+	if since, _ := s.reset.Load(x.ID); since != t.Since.Unix() {
+		if err = s.removeExposedCredentials(ctx, x, t.WasCandidate); err == nil {
+			err = s.markStolen(ctx, x, t.WasCandidate)
 		}
 		if err == nil {
-			acc.thefts.reset.Store(x.ID, t.Since.Unix())
+			s.reset.Store(x.ID, t.Since.Unix())
 		}
 	}
 	if err == nil && t.IsPending && t.WasCandidate {
-		err = api.RotateDKIMKeys.Do(apitypes.WithActor(ctx, apitypes.Actor{Role: apitypes.CompanyAdmin}), acc.d.APIClient(), api.None{})
+		err = api.RotateDKIMKeys.Do(apitypes.WithActor(ctx, apitypes.Actor{Role: apitypes.CompanyAdmin}), s.d.APIClient(), api.None{})
 	}
 	if err != nil {
 		return fmt.Errorf("follow up on theft of %s: %w", x.Name, err)
 	}
 	t.IsPending = false
-	return acc.noteTheft(ctx, x, &t)
+	return s.noteTheft(ctx, x, &t)
 }
 
 // markStolen records for each affected user that the hash of the current password was stolen.
-func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidate bool) error {
+func (s *Service) markStolen(ctx context.Context, x *domain.Node, wasCandidate bool) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var failed error
 	turns := make(chan struct{}, marksAtOnce)
-	for _, u := range acc.state.Users() {
+	for _, u := range s.state.Users() {
 		if !hadHashOf(x, wasCandidate, u) || u.Verifier == nil {
 			continue
 		}
 		turns <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turns }()
-			mark := map[string]string{knownAttribute: strconv.FormatUint(u.CredVersion, 10)}
-			makeRoom(u, mark)
-			err := panics.Catch(acc.h.Log, "theft follow-up", func() error {
-				_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: mark})
+			mark := map[string]string{accounts.StolenPasswordAttribute: strconv.FormatUint(u.CredVersion, 10)}
+			accounts.MakeRoom(u, mark)
+			err := panics.Catch(s.h.Log, "theft follow-up", func() error {
+				_, err := s.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: mark})
 				return err
 			})
 			if err != nil {
@@ -298,17 +286,17 @@ func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidat
 	return failed
 }
 
-// stolen adds notices for each stolen office that had a credential, or the hash of a password, that is still in use.
-func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
-	for key := range acc.state.Settings().Values {
+// conditions adds notices for each stolen office that had a credential, or the hash of a password, that is still in use.
+func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
+	for key := range s.state.Settings().Values {
 		of, ok := strings.CutPrefix(key, theftValue)
 		id, err := mesh.ParseNodeID(of)
-		x, known := acc.state.Node(id)
-		if !ok || err != nil || !known || acc.theftOf(x).Since.IsZero() {
+		x, known := s.state.Node(id)
+		if !ok || err != nil || !known || s.theftOf(x).Since.IsZero() {
 			continue
 		}
-		selector := cmp.Or(backup.MachineOf(acc.state, id), x.Name) // the name alone would select a replacement
-		t, err := acc.TheftReport(context.Background(), selector)
+		selector := cmp.Or(s.d.MachineOf(s.state, id), x.Name) // the name alone would select a replacement
+		t, err := s.TheftReport(context.Background(), selector)
 		if n := len(t.Users) + len(t.Administrators); err == nil && n > 0 {
 			add(alerts.Noticef(alerts.PasswordsExposed, selector, "%s a password that could be cracked by the thief of the machine at %s.",
 				apitypes.Pluralize(n, "user has", "users have"), x.Name).
