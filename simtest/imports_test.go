@@ -229,7 +229,7 @@ func TestEveryPackageHasDocComment(t *testing.T) {
 var shared = []string{
 	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/rollback", "cluster/twins",
-	"cluster/stateorder",
+	"cluster/stateorder", "cluster/replacement",
 	"data/replicas/arrival", "data/backup", "data/copyrate", "data/replicas", "core/takeover",
 	"mailflow/connectivity", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall",
 	"mailflow/routing", "mailflow/sendmail", "users/sizelimit", "mailflow/sourceip", "mailflow/tracking",

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/cluster/replacement"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/users/accounts"
@@ -166,7 +167,7 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 	if r.Replaces == "" {
 		return q, nil
 	}
-	plan, err := accounts.PlanReplacement(b.h.Company.State(), r.Replaces, x)
+	plan, err := replacement.Plan(b.h.Company.State(), r.Replaces, x)
 	for _, step := range plan {
 		sentences, lines, err := b.describeReplacement(ctx, step, x)
 		if err != nil {
@@ -183,7 +184,7 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 
 // describeReplacement says which mailboxes the users of a revoked office get at the office that replaces it, and what happens
 // to their groups and rules. It returns the main sentences and further lines.
-func (b *Builder) describeReplacement(ctx context.Context, r accounts.Replacement, by *domain.Node) (sentences, lines []string, err error) {
+func (b *Builder) describeReplacement(ctx context.Context, r replacement.Step, by *domain.Node) (sentences, lines []string, err error) {
 	state, old, replicated := b.h.Company.State(), r.Old, 0
 	users := slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home != old.ID })
 	if r.HasMailboxes {

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/cluster/replacement"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
-	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
@@ -19,7 +19,7 @@ func (ms *Members) replace(ctx context.Context, lost, name string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := accounts.PlanReplacement(ms.cl.state, lost, by)
+	plan, err := replacement.Plan(ms.cl.state, lost, by)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (ms *Members) replace(ctx context.Context, lost, name string) error {
 	return nil
 }
 
-func (ms *Members) takeOver(ctx context.Context, r accounts.Replacement, by *domain.Node) error {
+func (ms *Members) takeOver(ctx context.Context, r replacement.Step, by *domain.Node) error {
 	cl := ms.cl
 	// The office is inherited first, because a machine that already has users no longer counts as new.
 	if r.Inherits {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/cluster/replacement"
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -159,7 +160,7 @@ func (p *plan) findHosts() (err error) {
 	}
 	p.successor = cmp.Or(p.successor, r.NewMachine)
 	if x, ok := state.NodeByName(p.successor); ok && !strings.EqualFold(x.Name, p.Office) && state.CurrentOffice(p.lost.ID) != x.ID &&
-		!accounts.CanInherit(state, p.Office, x) {
+		!replacement.CanInherit(state, p.Office, x) {
 		return apitypes.Errorf(apitypes.Conflict, "recovery.machine", "%s is an office with users of its own, not a new machine.", x.Name)
 	}
 	if x, ok := state.NodeByName(p.successor); ok {

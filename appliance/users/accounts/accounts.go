@@ -103,3 +103,11 @@ func (acc *Accounts) ops() []api.Route {
 		api.DeleteAdministrator.HandleWithConfirmation(acc.deletingAdministrator, api.NoResult(acc.DeleteAdministrator)),
 	}
 }
+
+// inherit passes on an office's defaults for new users, its automatic groups and its administrators.
+func inherit(s *part.Succession) error {
+	s.MoveKey(defaultsKey.Name)
+	s.ReplaceID(fillsValue)
+	s.ReplaceID(rolePrefix)
+	return nil
+}

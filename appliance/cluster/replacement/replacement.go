@@ -1,4 +1,6 @@
-package accounts
+// Package replacement plans what a new machine takes over from a removed office. It changes nothing: package membership carries
+// out the plan, and the confirmation describes it.
+package replacement
 
 import (
 	"cmp"
@@ -6,13 +8,13 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
-// Replacement says what an office takes over from one removed node.
-type Replacement struct {
+// Step says what an office takes over from one removed node.
+type Step struct {
 	Old *domain.Node
 	// HasMailboxes reports that Old still hosts mailboxes, possibly only of deleted users.
 	HasMailboxes bool
@@ -24,12 +26,12 @@ type Replacement struct {
 // gain that office's rights.
 func CanInherit(state *domain.Machine, lost string, by *domain.Node) bool {
 	return strings.EqualFold(by.Name, lost) ||
-		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return IsPerson(u) && state.OfficeOf(u) == by.ID })
+		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return accounts.IsPerson(u) && state.OfficeOf(u) == by.ID })
 }
 
-// PlanReplacement returns what by takes over from the removed nodes named lost, the most recent first. The result is empty if the
+// Plan returns what by takes over from the removed nodes named lost, the most recent first. The result is empty if the
 // replacement is complete, and the error says that there is nothing to replace.
-func PlanReplacement(state *domain.Machine, lost string, by *domain.Node) (plan []Replacement, err error) {
+func Plan(state *domain.Machine, lost string, by *domain.Node) (plan []Step, err error) {
 	users := append(state.Users(), state.DeletedUsers(0)...)
 	canInherit := CanInherit(state, lost, by)
 	err = apitypes.Errorf(apitypes.NotFound, "node.nobody",
@@ -44,7 +46,7 @@ func PlanReplacement(state *domain.Machine, lost string, by *domain.Node) (plan 
 			continue
 		}
 		current := state.CurrentOffice(old.ID)
-		r := Replacement{Old: old, HasMailboxes: slices.ContainsFunc(users, func(u *domain.User) bool { return u.Home == old.ID })}
+		r := Step{Old: old, HasMailboxes: slices.ContainsFunc(users, func(u *domain.User) bool { return u.Home == old.ID })}
 		isOpen := current == old.ID && (old.Revoked || r.HasMailboxes) // a decommissioned office has no successor
 		r.Inherits = isOpen && canInherit
 		switch {
@@ -60,14 +62,6 @@ func PlanReplacement(state *domain.Machine, lost string, by *domain.Node) (plan 
 	if len(plan) == 0 && !isReplaced {
 		return nil, err
 	}
-	slices.SortFunc(plan, func(a, b Replacement) int { return cmp.Compare(b.Old.Removed, a.Old.Removed) })
+	slices.SortFunc(plan, func(a, b Step) int { return cmp.Compare(b.Old.Removed, a.Old.Removed) })
 	return plan, nil
-}
-
-// inherit passes on an office's defaults for new users, its automatic groups and its administrators.
-func inherit(s *part.Succession) error {
-	s.MoveKey(defaultsKey.Name)
-	s.ReplaceID(fillsValue)
-	s.ReplaceID(rolePrefix)
-	return nil
 }
