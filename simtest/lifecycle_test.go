@@ -19,7 +19,7 @@ import (
 )
 
 // The lifecycle test follows one user, Eva, through everything that can happen to an account. After
-// each event it compares what users see with a model. DESIGN.md describes its files.
+// each event it compares what users see with a model. See "The lifecycle test" in DESIGN.md.
 
 // lifecycleStep is one event of a sequence.
 type lifecycleStep struct {

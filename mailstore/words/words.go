@@ -12,7 +12,7 @@
 // and a replaced segment remains available for a while to readers that still use it.
 //
 // The same database holds the thread index, which links messages by the message IDs in their
-// headers and caches their stable IDs. mailstore/DESIGN.md describes the row format.
+// headers and caches their stable IDs. DESIGN.md describes the row format.
 package words
 
 import (

@@ -2,7 +2,7 @@
 // mean flows and queueing theory with a message-level model that simulates neither packets nor nodes,
 // and so scales to days of traffic and hundreds of offices.
 //
-// It performs no I/O, and the same seed produces the same run. See simtest/DESIGN.md for the limits
+// It performs no I/O, and the same seed produces the same run. See DESIGN.md for the limits
 // of the model. The commands capacity and what-if of posthouse-sim use it.
 package capacity
 

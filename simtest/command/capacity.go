@@ -115,7 +115,7 @@ func capacities(args []string, term Terminal) error {
 	say("longest delay", "%s", long(a.Simulated.Longest))
 	printLoads(term, a.Loads, a.Outages, cut)
 	fmt.Fprintln(term.Out, "\nOffice 1 is the master, and offices 2 and 3 are master candidates. Further offices are like office 4.")
-	fmt.Fprintf(term.Out, "Simulated %d messages without modeling packets. See simtest/DESIGN.md for the limits of the model.\n",
+	fmt.Fprintf(term.Out, "Simulated %d messages without modeling packets. See simtest/capacity/DESIGN.md for the limits of the model.\n",
 		a.Simulated.Messages)
 	if a.Thinned {
 		fmt.Fprintln(term.Out, "There were too many messages for one run, so fewer offices were simulated, each at its full load.")

@@ -16,7 +16,7 @@ import (
 )
 
 // This file keeps machines that were made from one VM template from sharing a key and an ID. See "Copies of a
-// template" in appliance/cluster/DESIGN.md.
+// template" in DESIGN.md.
 
 // renewal is the state of a node that runs under a new key and ID.
 type renewal struct {

@@ -21,7 +21,7 @@ import (
 const (
 	// maxMessageBytes is above any message that a mailbox can hold.
 	maxMessageBytes = 4 << 30
-	// stableIDSumBytes is the length of the SHA-256 prefix that ends a stable ID; see "Stable IDs" in mailstore/DESIGN.md.
+	// stableIDSumBytes is the length of the SHA-256 prefix that ends a stable ID; see "IDs" in mailstore/access/DESIGN.md.
 	stableIDSumBytes = 11
 )
 
