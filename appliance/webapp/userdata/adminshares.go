@@ -37,16 +37,3 @@ func (p *Service) isFolderShared(ctx context.Context, r apitypes.FolderShare) bo
 			(slices.Contains(f.Members, with) || r.Access == apitypes.AccessRead && slices.Contains(f.Readers, with))
 	})
 }
-
-// shareCalendarAsAdmin handles api.ShareCalendar at the owner's home, and notifies the owner of new access.
-func (p *Service) shareCalendarAsAdmin(ctx context.Context, r apitypes.CalendarShare) error {
-	if isGranted, err := p.share(ctx, r); err != nil || !isGranted {
-		return err
-	}
-	sentence := fmt.Sprintf("Your calendar is now shared with %s.", r.With)
-	if r.Calendar != "" {
-		sentence = fmt.Sprintf("Your calendar or address book “%s” is now shared with %s.", r.Calendar, r.With)
-	}
-	p.Accounts.NotifyOfAccess(ctx, r.Owner, "One of your calendars or address books was shared", sentence)
-	return nil
-}

@@ -1,7 +1,6 @@
 package userdata
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -147,42 +146,4 @@ func (p *Service) guests() (out []calendar.Somebody) {
 func isTeam(u *domain.User) bool {
 	_, isShared := sharing.MailboxOf(u)
 	return isShared && u.Attributes[accounts.OffboardedAttribute] == ""
-}
-
-// booking implements calendar.Deps.Booking.
-func (p *Service) booking(room, who string) (b calendar.Booking) {
-	u, ok := p.findOwner(room)
-	if !ok {
-		return b
-	}
-	if r, ok := accounts.RoomOf(u); ok {
-		b.IsAllOrNothing = p.isAllOrNothing(u)
-		if b.Until = p.Now().Add(r.Horizon); r.Group != "" && !p.isMember(who, r.Group) {
-			b.Group = r.Group
-		}
-	}
-	return b
-}
-
-// similarRooms implements calendar.Deps.Alike: it lists the other rooms of the same office, the closest in capacity first.
-func (p *Service) similarRooms(room string) (out []calendar.Somebody) {
-	u, ok := p.findOwner(room)
-	if !ok {
-		return nil
-	}
-	is, _ := accounts.RoomOf(u)
-	seats := map[string]int{}
-	for _, x := range p.state.Users() {
-		if r, ok := accounts.RoomOf(x); ok && x.ID != u.ID && x.Home == u.Home && r.Type == is.Type && x.Deleted == 0 && !x.Disabled {
-			address := strings.ToLower(x.Address)
-			out = append(out, calendar.Somebody{Name: accounts.DisplayName(x), Address: address, Room: true})
-			if seats[address] = r.Capacity - is.Capacity; r.Capacity < is.Capacity { // too few are worse than too many
-				seats[address] = 10 * (is.Capacity - r.Capacity)
-			}
-		}
-	}
-	slices.SortStableFunc(out, func(a, b calendar.Somebody) int {
-		return cmp.Or(seats[a.Address]-seats[b.Address], strings.Compare(a.Name, b.Name))
-	})
-	return out
 }

@@ -1,73 +1,18 @@
 package userdata
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
-	"posthouse/mesh/domain"
 )
-
-// share handles api.ShareCalendar at the owner's home. isGranted reports whether the colleague has more access than before,
-// and was therefore notified.
-func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGranted bool, err error) {
-	if err := p.Lifecycle.CheckStarted(); err != nil {
-		return false, err
-	}
-	owner, ok := p.state.Login(r.Owner)
-	with, known := p.state.Login(r.With)
-	if !ok || !known {
-		return false, apitypes.Errorf(apitypes.NotFound, "user.unknown", "Both addresses must belong to users in the company.")
-	}
-	if owner.ID == with.ID {
-		return false, apitypes.Errorf(apitypes.Usage, "calendar.share", "%s is the owner and already has access.", owner.Address)
-	}
-	cs, err := p.calendars.Collections(owner.Mailbox)
-	if err != nil {
-		return false, err
-	}
-	name := cmp.Or(r.Calendar, calendars.DefaultCalendar)
-	i := slices.IndexFunc(cs, func(c calendars.Collection) bool {
-		return c.Kind != calendars.Inbox && (strings.EqualFold(c.ID, name) || strings.EqualFold(c.Name, name))
-	})
-	if i < 0 {
-		return false, apitypes.Errorf(apitypes.NotFound, "calendar.unknown", "%s has no calendar or address book named %s.", owner.Address, name)
-	}
-	_, isShared := cs[i].Shares[with.Mailbox.String()]
-	if !isShared && r.Access == apitypes.AccessNone && p.AwaitsRestore(ctx, owner.Mailbox) {
-		return false, apitypes.AwaitsRestore(owner.Address) // the backup may have the share
-	}
-	err = p.changeShares(ctx, owner, cs[i].ID, func(shares map[string]bool) {
-		if r.Access == apitypes.AccessNone {
-			delete(shares, with.Mailbox.String())
-		} else {
-			couldWrite, wasShared := shares[with.Mailbox.String()]
-			isGranted = !wasShared || !couldWrite && r.Access == apitypes.AccessWrite
-			shares[with.Mailbox.String()] = r.Access == apitypes.AccessWrite
-		}
-	})
-	if err == nil && isGranted {
-		p.notifyOfShare(ctx, owner, with, cs[i], r.Access == apitypes.AccessWrite)
-	}
-	return isGranted, err
-}
-
-// changeShares changes who may use a collection; see calendars.Store.ChangeShares.
-func (p *Service) changeShares(ctx context.Context, owner *domain.User, collection string, edit func(map[string]bool)) error {
-	if owner.Attributes[accounts.OffboardedAttribute] != "" {
-		defer p.members.changed.Notify() // the colleague may also have access to the whole mailbox
-	}
-	return p.calendars.ChangeShares(ctx, owner.Mailbox, collection, edit)
-}
 
 // invitable implements scheduling.Deps.Invitees.
 func (p *Service) invitable() (out []scheduling.Invitee) {

@@ -1,7 +1,6 @@
 package userdata
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -31,13 +29,6 @@ func PortalUser(u *domain.User) portal.User {
 		IsAdmin: !account.IsZero(), NotBefore: credentials.FactorsOf(u).NotBefore}
 }
 
-// Language returns the language that a user has chosen for pages and system messages, or the
-// company's language if the user has not chosen one.
-func (p *Service) Language(m mesh.MailboxID) *i18n.Language {
-	code, _ := p.rules.Language(m)
-	return cmp.Or(i18n.ByCode(code), p.Company.Language())
-}
-
 // Display returns a local user's formats and theme.
 func (p *Service) Display(m mesh.MailboxID) (formats i18n.Formats, theme string) {
 	d, err := p.rules.Display(m)
@@ -46,9 +37,6 @@ func (p *Service) Display(m mesh.MailboxID) (formats i18n.Formats, theme string)
 	}
 	return i18n.Formats{Hour12: d.Hour12, DaysBeforeMonday: d.DaysBeforeMonday}, d.Theme
 }
-
-// AddDevices adds a kind of device to Settings > Devices. Call it before the node starts.
-func (p *Service) AddDevices(source layout.DeviceSource) { p.settings.AddDevices(source) }
 
 func (p *Service) newPortal() *portal.Portal {
 	return portal.New(portal.Deps{
