@@ -75,11 +75,11 @@ func (c company) RecordAuditAs(ctx context.Context, actor, text string) error {
 func (s store) Journal() *journal.Journal     { return s.n.store.Journal }
 func (s store) Mail() *mailstore.Store        { return s.n.store.Mail }
 func (s store) Rows() *rows.Store             { return s.n.store.Rows }
-func (s store) Calendars() *calendars.Store   { return s.n.userData.Calendars() }
+func (s store) Calendars() *calendars.Store   { return s.n.calendars.Calendars() }
 func (s store) Publisher() *publish.Publisher { return s.n.publisher }
 func (s store) Queue() *queue.Queue           { return s.n.queue }
 
-func (m notifier) Language(box mesh.MailboxID) *i18n.Language { return m.n.userData.Language(box) }
+func (m notifier) Language(box mesh.MailboxID) *i18n.Language { return m.n.mailSettings.Language(box) }
 
 func (m notifier) Send(ctx context.Context, address, subject, text string) error {
 	_, err := m.n.mailer.Notify(ctx, address, subject, text)

@@ -61,10 +61,16 @@ import (
 	"posthouse/appliance/users/login"
 	"posthouse/appliance/users/references"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/calendarserver"
+	"posthouse/appliance/webapp/foldershares"
 	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/mailaccess"
+	"posthouse/appliance/webapp/mailsettings"
 	"posthouse/appliance/webapp/outbox"
-	"posthouse/appliance/webapp/userdata"
+	"posthouse/appliance/webapp/preferences"
+	"posthouse/appliance/webapp/roombookings"
+	"posthouse/appliance/webapp/sentcopy"
+	"posthouse/appliance/webapp/websignin"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
 	"posthouse/mesh/publish"
@@ -153,11 +159,17 @@ type Node struct {
 	sharing     *sharing.Mailboxes
 
 	// wire_webapp.go
-	autoconfig autoconfig.Service
-	logo       *logo.Service
-	mailAccess *mailaccess.Service
-	outbox     *outbox.Outbox
-	userData   *userdata.Service
+	autoconfig   autoconfig.Service
+	calendars    *calendarserver.Service
+	folderShares *foldershares.Service
+	logo         *logo.Service
+	mailAccess   *mailaccess.Service
+	mailSettings *mailsettings.Service
+	outbox       *outbox.Outbox
+	preferences  *preferences.Preferences
+	roomBookings *roombookings.Service
+	sentCopies   *sentcopy.Service
+	webSignIn    *websignin.Service
 }
 
 // New creates a node. It starts no goroutines and does not access the disk.
@@ -222,7 +234,19 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.lists = newMailingLists(n)
 	n.resend = newResend(n)
 	n.logo = logo.New(n.host("logo"))
-	if n.userData, err = newUserData(n); err != nil {
+	if n.mailSettings, err = newMailSettings(n); err != nil {
+		return nil, err
+	}
+	if n.webSignIn, err = newWebSignIn(n); err != nil {
+		return nil, err
+	}
+	n.folderShares = foldershares.New(n.host("personal"), foldershares.Deps{Accounts: n.accounts, Owners: n.mailSettings})
+	n.sentCopies = sentcopy.New(n.host("personal"), n.mailer)
+	n.roomBookings = roombookings.New(n.host("calendars"), n.mailboxes)
+	if n.calendars, err = newCalendars(n); err != nil {
+		return nil, err
+	}
+	if n.preferences, err = newPreferences(n); err != nil {
 		return nil, err
 	}
 

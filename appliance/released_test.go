@@ -34,7 +34,7 @@ import (
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/timeline"
-	"posthouse/appliance/webapp/userdata"
+	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
@@ -379,7 +379,7 @@ func (r *released) publications(t *testing.T) {
 	p := r.publisher(t)
 	for _, peer := range r.node.Get().Peers {
 		n := 0
-		err := p.Scan(peer.ID, userdata.BusyKind+"/", func(string, publish.Piece) error { n++; return nil })
+		err := p.Scan(peer.ID, calendarserver.BusyKind+"/", func(string, publish.Piece) error { n++; return nil })
 		if err != nil || n == 0 || p.AsOf(peer.ID).IsZero() {
 			t.Errorf("%s has published %d busy times: %v", peer.Name, n, err)
 		}

@@ -39,7 +39,7 @@ func newCluster(n *Node) *membership.Cluster {
 	h.Log = n.log
 	cluster := membership.New(h, n.record, n.version)
 	n.offices.Connect(n.host("api"), offices.Deps{Cluster: cluster, Self: func() mesh.NodeID { return n.record.NodeID },
-		Transport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.Transport(to, user) }})
+		Transport: func(to mesh.NodeID, user string) http.RoundTripper { return n.webSignIn.Transport(to, user) }})
 	cluster.Peers.SetPhase(mesh.Fresh)
 	return cluster
 }

@@ -52,7 +52,7 @@ func openStore(ctx context.Context, n *Node) error {
 			return home, version
 		},
 		Renamed: func(ctx context.Context, m mesh.MailboxID, from, to string) {
-			n.userData.OnFolderRenamed(ctx, m, from, to)
+			n.mailSettings.OnFolderRenamed(ctx, m, from, to)
 			n.retention.OnFolderRenamed(m)
 		},
 		Register: func() {
@@ -79,7 +79,7 @@ func newDiskWatch(n *Node) *diskwatch.Monitor {
 }
 
 func newQueue(n *Node) *queue.Queue {
-	mailLog := localstore.MailLog{State: n.state, History: n.history, RecordInvitation: n.userData.RecordDelivery, Log: n.logger("mail")}
+	mailLog := localstore.MailLog{State: n.state, History: n.history, RecordInvitation: n.calendars.RecordDelivery, Log: n.logger("mail")}
 	return n.store.NewQueue(queue.Deps{
 		Carrier: n.queueCarrier, Route: n.router.Next, Resolve: n.router.ResolveReport, Full: n.space.IsDestinationFull,
 		Seen: n.cluster.Peers.IsDestinationOnline, Lost: n.cluster.Peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
@@ -104,8 +104,8 @@ type mailboxes struct {
 	Repairs  *repair.Service
 }
 
-// awaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
-func (ms *mailboxes) awaitsRestore(ctx context.Context, m mesh.MailboxID) bool {
+// AwaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
+func (ms *mailboxes) AwaitsRestore(ctx context.Context, m mesh.MailboxID) bool {
 	if isHere, err := ms.Prepare(ctx, m); err != nil || !isHere {
 		return true
 	}
@@ -146,10 +146,10 @@ func newRestorer(n *Node) *restore.Restorer {
 	return restore.New(n.host("restore"), restore.Deps{
 		Backups: n.backups, Machine: n.cluster.Recovery, Outbox: movingOutbox{n},
 		EnsureMailbox: n.ensureMailbox, References: n.references.List, RetryDeferred: n.space.RetryDeferred,
-		Rules:            func() *rules.Store { return n.userData.Rules() },
+		Rules:            func() *rules.Store { return n.mailSettings.Rules() },
 		HandoverRules:    func() []part.HandoverRule { return n.parts.handoverRules() },
 		OutgoingReplicas: func() []replicas.Outgoing { return n.replicas.Outgoing() },
-		BulkTransport:    func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
+		BulkTransport:    func(to mesh.NodeID, user string) http.RoundTripper { return n.webSignIn.BulkTransport(to, user) },
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*restore.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
@@ -157,7 +157,7 @@ func newRestorer(n *Node) *restore.Restorer {
 			return n.lists.Review(ctx, u)
 		},
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
-			return n.userData.ReattachFolderShares(ctx, user, names)
+			return n.folderShares.ReattachFolderShares(ctx, user, names)
 		},
 	})
 }
@@ -254,16 +254,16 @@ func oldServerPart(n *Node) (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
-	return importer.Part(n.userData.Portal().RequireSessions), nil
+	return importer.Part(n.webSignIn.Portal().RequireSessions), nil
 }
 
 // filesPart imports users' data from files and exports it.
 func filesPart(n *Node) (Part, error) {
 	s, err := filetransfer.New(n.host("files"), filetransfer.Deps{Settings: func(u *domain.User) (map[string]any, error) {
-		return filetransfer.MailSettings(n.userData.Rules(), n.userData.Signatures(), u)
+		return filetransfer.MailSettings(n.mailSettings.Rules(), n.mailSettings.Signatures(), u)
 	}})
 	if err != nil {
 		return Part{}, err
 	}
-	return s.Part(n.userData.Portal().RequireSessions), nil
+	return s.Part(n.webSignIn.Portal().RequireSessions), nil
 }

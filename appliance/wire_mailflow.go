@@ -86,7 +86,7 @@ func (n *Node) Recall() *recall.Service { return n.recall }
 
 func newResend(n *Node) *resend.Service {
 	return resend.New(n.host("resend"), resend.Deps{Home: n.router.Home, Carrier: n.carrier,
-		PrepareMailbox: n.mailboxes.Prepare, BeforeResend: n.recall.WithdrawAgain, AwaitsRestore: n.mailboxes.awaitsRestore,
+		PrepareMailbox: n.mailboxes.Prepare, BeforeResend: n.recall.WithdrawAgain, AwaitsRestore: n.mailboxes.AwaitsRestore,
 		MayHaveDiverged: func(m mesh.MailboxID) bool { return n.replicas.MayHaveDiverged(m) },
 		HasReplicas:     func() bool { return replicas.IsEnabled(n.state) },
 		IsCurrent:       func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
@@ -95,7 +95,7 @@ func newResend(n *Node) *resend.Service {
 
 func newMailingLists(n *Node) *mailinglists.Service {
 	return mailinglists.New(n.host("mailinglists"), mailinglists.Deps{Users: n.accounts, PrepareMailbox: n.mailboxes.Prepare,
-		Queue: officemail.ListQueue{Mailer: n.mailer}, AwaitsRestore: n.mailboxes.awaitsRestore,
+		Queue: officemail.ListQueue{Mailer: n.mailer}, AwaitsRestore: n.mailboxes.AwaitsRestore,
 		Forwarding: n.forwardingPolicy(), OnExternalChange: n.security.forwarding.Recheck,
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
 			return strings.TrimSuffix(n.cluster.Members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
@@ -106,7 +106,7 @@ func newMailingLists(n *Node) *mailinglists.Service {
 func listParts(n *Node) (operations, pages Part, err error) {
 	h := n.host("mailinglists")
 	admin := listadmin.New(h, listadmin.Deps{Lists: n.lists, Users: n.accounts})
-	s, err := listpages.New(h, listpages.Deps{Lists: n.lists, Moderation: admin, RequireSession: n.userData.Portal().RequireSession})
+	s, err := listpages.New(h, listpages.Deps{Lists: n.lists, Moderation: admin, RequireSession: n.webSignIn.Portal().RequireSession})
 	return admin.Part(), s.Part(), err
 }
 
@@ -197,7 +197,7 @@ func newLocalDelivery(n *Node) *localdelivery.Store {
 			return n.recall.StartDelivery(ctx, d, hooks)
 		},
 		WaitForMailbox: func(ctx context.Context, m mesh.MailboxID) error {
-			if slices.ContainsFunc(n.userData.Rules().ForwardingAddresses(m), n.forwardingPolicy().LeadsOutside) {
+			if slices.ContainsFunc(n.mailSettings.Rules().ForwardingAddresses(m), n.forwardingPolicy().LeadsOutside) {
 				if err := n.cluster.CatchUp.WaitBeforeForwarding(ctx); err != nil {
 					return err
 				}

@@ -26,7 +26,7 @@ import (
 	"posthouse/appliance/security/theft"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/login"
-	"posthouse/appliance/webapp/userdata"
+	"posthouse/appliance/webapp/websignin"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -49,14 +49,14 @@ func newSecurity(n *Node) *security {
 		return networks
 	}})
 	s.history = signins.New(n.host("signins"), signins.Deps{Edit: s.credentials.Edit,
-		Sessions: func() signins.Sessions { return n.userData.Portal() }})
+		Sessions: func() signins.Sessions { return n.webSignIn.Portal() }})
 	record := func(a signin.Attempt, err error) {
 		n.counters.SignIn(err == nil)
 		s.history.Record(a, err)
 	}
 	s.gate = &signin.Gate{State: n.state, Now: n.now, Rules: s.rules, Record: record}
 	s.forwarding = forwarding.New(n.host("forwarding"), forwarding.Deps{Policy: n.forwardingPolicy(),
-		Rules: func() forwarding.Rules { return n.userData.Rules() }})
+		Rules: func() forwarding.Rules { return n.mailSettings.Rules() }})
 	s.policy = policy.New(n.host("two-factor"), policy.Deps{Accounts: n.accounts, Gate: s.gate, Edit: s.credentials.EditOnBehalf,
 		HasAccessRules: s.rules.HasEnabledRules, IsForwardingForbidden: n.forwardingPolicy().IsForbidden,
 		EnrollmentURL: func(u *domain.User) string {
@@ -82,7 +82,7 @@ func twoFactorDeps(n *Node) twofactor.Deps {
 }
 
 func twoFactorUsers(n *Node) twofactor.Users {
-	return twofactor.Users{Deps: twoFactorDeps(n), Portal: n.userData.Portal(), PortalUser: userdata.PortalUser,
+	return twofactor.Users{Deps: twoFactorDeps(n), Portal: n.webSignIn.Portal(), PortalUser: websignin.PortalUser,
 		Authenticate: n.logins.AuthenticateHTTP}
 }
 
@@ -95,19 +95,19 @@ func twoFactorPart(n *Node) (Part, error) {
 // appPasswordsPart lets users and administrators manage app passwords.
 func appPasswordsPart(n *Node) (Part, error) {
 	s, err := apppasswords.New(n.host("apppasswords"), apppasswords.Deps{Edit: n.security.credentials.Edit, Usage: n.security.history.Usage,
-		RequireSession: n.userData.Portal().RequireVerifiedSession, Permit: n.security.gate.Permit, Servers: n.autoconfig.OwnServers,
+		RequireSession: n.webSignIn.Portal().RequireVerifiedSession, Permit: n.security.gate.Permit, Servers: n.autoconfig.OwnServers,
 		SendMail: func(ctx context.Context, l *i18n.Language, to, subject, text string) error {
 			_, err := n.mailer.Write(ctx, l.T("Posthouse at %s", n.cfg.Name), "", to, subject, text)
 			return err
 		}})
-	n.userData.AddDevices(s.Devices)
+	n.preferences.AddDevices(s.Devices)
 	return s.Part(), err
 }
 
 // signInHistoryPart records sign-ins, and lets users and administrators end browser sessions.
 func signInHistoryPart(n *Node) (Part, error) {
-	n.userData.AddDevices(n.security.history.Devices)
-	return n.security.history.Part(n.userData.Portal().RequireVerifiedSession)
+	n.preferences.AddDevices(n.security.history.Devices)
+	return n.security.history.Part(n.webSignIn.Portal().RequireVerifiedSession)
 }
 
 func apiTokensPart(n *Node) Part {
@@ -117,7 +117,7 @@ func apiTokensPart(n *Node) Part {
 
 // ssoPart signs users in through the company's OpenID Connect provider.
 func ssoPart(n *Node) Part {
-	return sso.New(n.host("sso"), sso.Deps{Portal: n.userData.Portal(), PortalUser: userdata.PortalUser,
+	return sso.New(n.host("sso"), sso.Deps{Portal: n.webSignIn.Portal(), PortalUser: websignin.PortalUser,
 		EditCredentials: n.security.credentials.Edit, HTTPSPort: autoconfig.PortOf(n.cfg.Listen.HTTPS, 443),
 		Network: provider.Environment{Dial: n.env.DialSearch, Now: n.now}}).Part()
 }

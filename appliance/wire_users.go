@@ -25,9 +25,10 @@ import (
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/foldershares"
 	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/onboarding"
-	"posthouse/appliance/webapp/userdata"
+	"posthouse/appliance/webapp/websignin"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/imapd"
 	"posthouse/mesh"
@@ -85,7 +86,7 @@ func onboardingPart(n *Node) (Part, error) {
 		},
 		SignIn: twoFactorUsers(n).SignInAfterWelcome,
 		ProxyTo: func(office mesh.NodeID) http.Handler {
-			return n.userData.Portal().ProxyTo(office, func(*http.Request) http.RoundTripper { return n.userData.Transport(office, "") })
+			return n.webSignIn.Portal().ProxyTo(office, func(*http.Request) http.RoundTripper { return n.webSignIn.Transport(office, "") })
 		}})
 	return x.Part(), err
 }
@@ -103,7 +104,7 @@ func (n *Node) listReferences(ctx context.Context, q apitypes.ReferenceQuery) (a
 func newLogins(n *Node) (*login.Service, error) {
 	return login.New(n.host("login"), login.Deps{Accounts: func() login.Accounts { return n.accounts },
 		Directories: func() login.Directories { return n.directories }, Gate: func() *signin.Gate { return n.security.gate },
-		PortalUser: userdata.PortalUser, SessionUser: func(r *http.Request) (portal.User, bool) { return n.userData.Portal().SessionUser(r) },
+		PortalUser: websignin.PortalUser, SessionUser: func(r *http.Request) (portal.User, bool) { return n.webSignIn.Portal().SessionUser(r) },
 		WaitForCatchUp: n.cluster.CatchUp.Wait, HomeError: n.router.ErrHome,
 		Peers:            func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		OnUnknownAccount: func() { n.counters.SignIn(false) },
@@ -137,7 +138,7 @@ func pop3Part(n *Node) Part {
 	return mailListeners(n).POP3Part(func(m mesh.MailboxID) (*access.Mailbox, error) { return n.mailAccess.Local().Mailbox(m) })
 }
 
-func ldapAddressBookPart(n *Node) Part { return mailListeners(n).LDAPPart(n.userData.AddressList) }
+func ldapAddressBookPart(n *Node) Part { return mailListeners(n).LDAPPart(n.calendars.AddressList) }
 
 // newIntake returns the pipeline that checks a received message and passes it to router.
 func newIntake(n *Node, router intake.Router) *intake.Intake {
@@ -149,7 +150,7 @@ func newIntake(n *Node, router intake.Router) *intake.Intake {
 			}
 			return n.store.Journal.Admit(ctx, size)
 		},
-		Router: n.recall.WrapRouter(n.userData.WrapRouter(router), n.router), MaySend: n.router.CanSendAs,
+		Router: n.recall.WrapRouter(n.calendars.WrapRouter(router), n.router), MaySend: n.router.CanSendAs,
 		Random: n.env.Random, History: n.history, Filter: n.filter, Logger: n.logger("intake"),
 		CheckSize: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, sizeBytes int64) *transport.Fault {
 			fault := n.router.SizeLimits().CheckMessage(env, rcpts, body, sizeBytes)
@@ -183,8 +184,8 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 				return n.connections.Add(connections.Connection{Protocol: connections.IncomingSMTP, Client: client}, disconnect)
 			}},
 		IMAP: imapd.Deps{Mailbox: n.mailAccess.Local().Mailbox, Shared: n.sharing.IMAPMailboxes,
-			Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: userdata.IsColleague,
-				SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder},
+			Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: foldershares.IsColleague,
+				SharedFolders: n.folderShares.SharedFolders, ShareFolder: n.folderShares.ShareFolder},
 			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.record.NodeID, Rows: n.store.Rows, Location: mailaccess.SubscriptionRows}},
 		Router: n.router,
 		CheckAccepting: func() error {

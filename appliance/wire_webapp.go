@@ -11,70 +11,61 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/routing"
-	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/ldapd"
-	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
+	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/appliance/webapp/contacts"
 	"posthouse/appliance/webapp/feeds"
 	"posthouse/appliance/webapp/mailaccess"
+	"posthouse/appliance/webapp/mailsettings"
 	"posthouse/appliance/webapp/outbox"
+	"posthouse/appliance/webapp/preferences"
 	"posthouse/appliance/webapp/push"
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/appliance/webapp/unsubscribe"
-	"posthouse/appliance/webapp/userdata"
 	"posthouse/appliance/webapp/webmail"
+	"posthouse/appliance/webapp/websignin"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
-	"posthouse/mailstore/mime"
-	"posthouse/mailstore/rules"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/transport"
 	"posthouse/transport/intake"
 )
 
-// newUserData returns the users' own settings, calendars and contacts, and their pages.
-func newUserData(n *Node) (*userdata.Service, error) {
-	return userdata.New(n.host("personal"), userdata.Deps{Accounts: n.accounts, AwaitTakeover: n.mailboxes.AwaitTakeover,
-		Sign: n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin,
-		AwaitsRestore:   n.mailboxes.awaitsRestore,
-		OnAuthenticated: ui.MarkAuthenticated,
-		Gate:            n.security.gate,
-		IsInternal:      n.security.rules.IsInternal,
-		SubmitMessage:   n.mailer.Submit,
-		ForwardMessage:  n.mailer.Forward, Addresses: n.references.Tracker(),
-		OnForwarded: func(env *transport.Envelope, st *mime.Structure, by rules.Person, to string, kept bool) {
-			n.history.Add(tracking.ForwardStep(env, st, by.Address, to, kept))
-		},
-		IsForwardingBlocked: n.forwardingPolicy().Blocks,
-		OnForwardingBlocked: func(env *transport.Envelope, st *mime.Structure, by rules.Person, to string) {
-			n.history.Add(tracking.BlockedForwardStep(env, st, by.Address, to))
-		},
-		OpenMail: func(ctx context.Context, p portal.User) (access.Mail, error) {
-			return n.OpenMailbox(ctx, p.ID, p.Mailbox)
-		},
-		ListQuarantined: func(ctx context.Context, p portal.User) ([]apitypes.QuarantinedMessage, []string, error) {
-			return n.queueAdmin.ListUserQuarantine(ctx, p.Mailbox,
-				func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
-		},
-		ReleaseQuarantined: func(ctx context.Context, p portal.User, office, id string) error {
-			return n.queueAdmin.ReleaseForUser(ctx, p.Mailbox, p.Address, office, id,
-				func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
-		},
-		Servers:       n.autoconfig.OwnServers,
-		IsCompanyHost: func(name string) bool { return routing.IsCompanyHost(n.state, name) }, LogoURL: n.logo.URL, NewLogger: n.logger})
+func newMailSettings(n *Node) (*mailsettings.Service, error) {
+	return mailsettings.New(n.host("personal"), mailsettings.Deps{Accounts: n.accounts, Mailboxes: n.mailboxes,
+		Addresses: n.references.Tracker(), Mailer: n.mailer, Forwarding: n.forwardingPolicy(), History: n.history, Mail: n.mailAccess,
+		RulesLog: n.logger("rules"), SignaturesLog: n.logger("signatures")})
+}
+
+func newWebSignIn(n *Node) (*websignin.Service, error) {
+	return websignin.New(n.host("portal"), websignin.Deps{Logins: n.logins, Directory: n.directories, Gate: n.security.gate,
+		Settings: n.mailSettings, Logo: n.logo, Sign: n.sign, OnAuthenticated: ui.MarkAuthenticated})
+}
+
+func newCalendars(n *Node) (*calendarserver.Service, error) {
+	return calendarserver.New(n.host("calendars"), calendarserver.Deps{Accounts: n.accounts, Mailboxes: n.mailboxes,
+		Addresses: n.references.Tracker(), Mailer: n.mailer, Settings: n.mailSettings, Networks: n.security.rules, Autoconfig: n.autoconfig,
+		Portal: n.webSignIn.Portal(), Rooms: n.roomBookings, CalendarLog: n.logger("webcalendar"), PlannerLog: n.logger("planner")})
+}
+
+func newPreferences(n *Node) (*preferences.Preferences, error) {
+	return preferences.New(n.host("settings"), preferences.Deps{Settings: n.mailSettings, Signatures: n.mailSettings.Signatures(),
+		Calendars: n.calendars, Accounts: n.accounts, Logins: n.logins, Mail: n.mailAccess, Quarantine: n.queueAdmin,
+		Forwarding: n.forwardingPolicy(), Autoconfig: n.autoconfig, Errors: n.webSignIn})
 }
 
 func portalPart(n *Node) Part {
-	return n.userData.PortalPart(func() map[string]http.Handler { return n.cluster.CatchUp.HoldAll(n.parts.officeHandlers()) })
+	return n.webSignIn.Part(func() map[string]http.Handler { return n.cluster.CatchUp.HoldAll(n.parts.officeHandlers()) })
 }
 
 func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
-	return webmail.NewPart(n.host("webmail"), webmail.Features{Users: n.userData, Sharing: n.sharing, Outbox: n.outbox, Snooze: snoozed,
+	return webmail.NewPart(n.host("webmail"), webmail.Features{Portal: n.webSignIn.Portal(), Settings: n.mailSettings,
+		Calendars: n.calendars, Folders: n.folderShares, SentCopies: n.sentCopies, Sharing: n.sharing, Outbox: n.outbox, Snooze: snoozed,
 		Recall: n.recall, Unsubscribe: unsubscribe.New(n.host("unsubscribe")), RetentionDays: n.retention.Days,
 		TrackStream: func(user mesh.ID, client netip.Addr, disconnect func()) (remove func()) {
 			return n.trackSession(signin.Web, user, client, 0)(disconnect)
@@ -86,22 +77,22 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 
 // pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.
 func pushPart(n *Node) (Part, error) {
-	p, err := push.New(n.host("push"), push.Deps{Portal: n.userData.Portal(), MessagePath: webmail.Notified, MeetingPath: calendar.Notified,
+	p, err := push.New(n.host("push"), push.Deps{Portal: n.webSignIn.Portal(), MessagePath: webmail.Notified, MeetingPath: calendar.Notified,
 		Calendars: func() push.Calendars { return n.Calendars() },
-		Language:  func(m mesh.MailboxID) (string, error) { return n.userData.Rules().Language(m) },
-		Display:   n.userData.Display})
-	n.userData.AddDevices(p.Devices)
+		Language:  func(m mesh.MailboxID) (string, error) { return n.mailSettings.Rules().Language(m) },
+		Display:   n.webSignIn.Display})
+	n.preferences.AddDevices(p.Devices)
 	return p.Part(), err
 }
 
 func contactsPart(n *Node) (Part, error) {
-	pages, err := contacts.New(n.host("contacts"), contacts.Deps{Company: n.userData.AddressList, Groups: n.userData.ContactGroups()})
-	return pages.Part(n.userData.Portal()), err
+	pages, err := contacts.New(n.host("contacts"), contacts.Deps{Company: n.calendars.AddressList, Groups: n.calendars.ContactGroups()})
+	return pages.Part(n.webSignIn.Portal()), err
 }
 
 func feedsPart(n *Node) (Part, error) {
 	f, err := feeds.New(n.host("feeds"))
-	return f.Part(n.userData.Portal()), err
+	return f.Part(n.webSignIn.Portal()), err
 }
 
 func newMailAccess(n *Node) *mailaccess.Service {
@@ -112,7 +103,7 @@ func newMailAccess(n *Node) *mailaccess.Service {
 		ListingDir: filepath.Join(n.cfg.DataDir, "view", "listing"), IndexLog: n.logger("words"),
 		OnJunkMove: func(box mesh.MailboxID, isSpam bool, text transport.Body) {
 			n.filter.QueueTraining(isSpam, text)
-			n.userData.OnSpamReport(box, isSpam, text)
+			n.mailSettings.OnSpamReport(box, isSpam, text)
 		}})
 }
 
@@ -147,7 +138,7 @@ func newOutbox(n *Node) *outbox.Outbox {
 		SendNotice: func(ctx context.Context, id transport.MessageID, name, address, subject, text string) error {
 			return n.mailer.WriteOnce(ctx, id, name, "", address, subject, text)
 		}})
-	return outbox.New(h, outbox.Deps{Queue: queue, Users: outbox.UsersOf(h, userdata.PortalUser), OpenOwn: n.mailAccess.OpenOwn,
+	return outbox.New(h, outbox.Deps{Queue: queue, Users: outbox.UsersOf(h, websignin.PortalUser), OpenOwn: n.mailAccess.OpenOwn,
 		Open: n.mailAccess.OpenCombined})
 }
 
@@ -183,4 +174,4 @@ func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.Mai
 }
 
 // Calendars returns the calendar store of the users hosted at this office. It is available only while the node is running.
-func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
+func (n *Node) Calendars() *calendars.Store { return n.calendars.Calendars() }

@@ -240,7 +240,7 @@ var shared = []string{
 	"users/autoconfig", "webapp/calendar", "webapp/calendarfiles", "mailflow/compose", "webapp/contacts/card",
 	"webapp/contacts/groups", "webapp/eventtext", "webapp/internet", "users/layout", "webapp/outbox", "users/portal",
 	"webapp/preferences", "webapp/rulejob", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
-	"webapp/undo", "webapp/unsubscribe", "mailflow/content/sanitize",
+	"webapp/roombookings", "webapp/undo", "webapp/unsubscribe", "mailflow/content/sanitize",
 }
 
 // A feature is a package that imports core/part. It never imports the node, and reaches other features through

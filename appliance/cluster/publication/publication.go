@@ -12,20 +12,21 @@ import (
 	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/monitor/status"
+	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/appliance/webapp/logo"
-	"posthouse/appliance/webapp/userdata"
+	"posthouse/appliance/webapp/websignin"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh/publish"
 )
 
 // Kinds maps each kind of publication to the offices that may read it.
 var Kinds = map[string]publish.Audience{
-	userdata.BusyKind: publish.Members, userdata.ShareKind: publish.Members, status.PublicationKind: publish.Members,
+	calendarserver.BusyKind: publish.Members, calendarserver.ShareKind: publish.Members, status.PublicationKind: publish.Members,
 	reachability.PublicationKind: publish.Members,
 	mailinglists.PublicationKind: publish.Members,
 	logo.PublicationKind:         publish.Members,
 	failover.PublicationKind:     publish.Candidates,
-	userdata.EndedSessionKind:    publish.Members, audit.PublicationKind: publish.Candidates,
+	websignin.EndedSessionKind:   publish.Members, audit.PublicationKind: publish.Candidates,
 }
 
 // Rows implements publish.Rows.

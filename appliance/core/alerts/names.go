@@ -426,7 +426,7 @@ const (
 const SettingsNearlyFull = "settings.nearly-full"
 
 // BookingsNotCompared reports that rooms and calendars have long been unable to compare their bookings with a reachable
-// office. Package webapp/userdata raises it.
+// office. Package webapp/roombookings raises it.
 const BookingsNotCompared = "room.not-compared"
 
 // AuditFlood reports that one account or branch-only office has added unusually many entries to the audit log today.

@@ -36,7 +36,7 @@ func pageTexts(t *testing.T) []string {
 		"webapp/onboarding/pages", "webapp/onboarding/welcome.go", "data/migration", "webapp/scheduling", "users/portal", "webapp/preferences",
 		"users/passwords/restriction.go", "webapp/eventtext", "mailflow/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "admin/ui", "admin/setup",
-		"mailflow/officemail", "webapp/userdata/calendars.go", "webapp/userdata/mail.go", "webapp/userdata/delegates.go",
+		"mailflow/officemail", "webapp/calendarserver", "webapp/mailsettings", "webapp/websignin",
 		"users/autoconfig", "webapp/listpages", "mailflow/content",
 		"core/charset", "webapp/calendarfiles", "mailflow/recall", "../mailstore/calendars", "../freebusy/recurrence", "security"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {

@@ -26,14 +26,10 @@ import (
 // ownPath serves other offices on behalf of a user: GET lists the user's messages, and POST with an id releases one.
 const ownPath = "/offices/quarantine"
 
-// UserTransport returns a transport that sends requests to another office on behalf of the user.
-type UserTransport func(mesh.NodeID) http.RoundTripper
-
 // ListUserQuarantine returns the quarantined messages for a user and the user's shared mailboxes at
-// all offices, newest first, and the names of the offices that did not respond.
-func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID,
-	userTransport UserTransport) (all []apitypes.QuarantinedMessage,
-	unreachable []string, err error) {
+// all offices, newest first, and the names of the offices that did not respond. box and address are the user's own.
+func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID, address string) (
+	all []apitypes.QuarantinedMessage, unreachable []string, err error) {
 	if all, err = m.own(ctx, box); err != nil {
 		return nil, nil, err
 	}
@@ -49,7 +45,7 @@ func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID,
 			var some []apitypes.QuarantinedMessage
 			err := fmt.Errorf("%s is unreachable", x.Name)
 			if m.h.Offices.IsOnline(x.ID) {
-				err = askOwn(ctx, http.MethodGet, "", userTransport(x.ID), &some)
+				err = askOwn(ctx, http.MethodGet, "", m.h.Offices.Transport(x.ID, address), &some)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -68,7 +64,7 @@ func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID,
 // to the mailbox for which ListUserQuarantine listed it. box is the user's own mailbox, and address
 // identifies the user in the audit log. office names the office that holds the message, and id is the
 // message's ID there.
-func (m *Manager) ReleaseForUser(ctx context.Context, box mesh.MailboxID, address, office, id string, userTransport UserTransport) error {
+func (m *Manager) ReleaseForUser(ctx context.Context, box mesh.MailboxID, address, office, id string) error {
 	x, err := m.h.Company.NodeByName(office)
 	if err != nil {
 		return err
@@ -78,7 +74,7 @@ func (m *Manager) ReleaseForUser(ctx context.Context, box mesh.MailboxID, addres
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	return askOwn(ctx, http.MethodPost, id, userTransport(x.ID), nil)
+	return askOwn(ctx, http.MethodPost, id, m.h.Offices.Transport(x.ID, address), nil)
 }
 
 func askOwn(ctx context.Context, method, id string, by http.RoundTripper, to any) error {

@@ -2,7 +2,7 @@
 //
 // An upload (upload.go) becomes a background job (job.go) that previews, imports and undoes with calendars.Import. Jobs are kept in
 // memory only: after a restart or a mailbox move, the user uploads the file again, and the import adds what is missing. Exports
-// are streamed (export.go). Package userdata serves the page at the user's home office.
+// are streamed (export.go). Package calendarserver serves the page at the user's home office.
 package calendarfiles
 
 import (

@@ -13,7 +13,7 @@ import (
 
 // DeletedMail is a deleted message that can be restored.
 type DeletedMail struct {
-	// Key identifies the message in calls to Deps.RestoreDeleted.
+	// Key identifies the message in the form that restores it.
 	Key string
 	// From and Subject are the message's sender and subject.
 	From, Subject string
@@ -47,9 +47,9 @@ func (p *Preferences) deleted(w http.ResponseWriter, r *http.Request, who portal
 	b := deletedBody{Newer: -1, Older: -1, RestoredFolder: l.FolderName(RestoredFolder, ""), Error: wrong}
 	b.Restored, _ = strconv.Atoi(r.URL.Query().Get("restored"))
 	var err error
-	if b.Messages, b.Total, err = p.d.ListDeleted(who, from, deletedAtOnce); err != nil {
-		p.d.Log.Warn("cannot list deleted mail", "user", who.Address, "err", err)
-		p.d.RenderUnavailable(w, r, l.T("Your deleted messages cannot be shown right now."), "/me/deleted")
+	if b.Messages, b.Total, err = p.listDeleted(who, from, deletedAtOnce); err != nil {
+		p.h.Log.Warn("cannot list deleted mail", "user", who.Address, "err", err)
+		p.d.Errors.RenderUnavailable(w, r, l.T("Your deleted messages cannot be shown right now."), "/me/deleted")
 		return
 	}
 	for i := range b.Messages {
@@ -79,10 +79,10 @@ func (p *Preferences) RestoreDeleted(w http.ResponseWriter, r *http.Request, use
 		p.deleted(w, r, user, i18n.FromRequest(r).T("Select the messages to restore."))
 		return
 	}
-	n, err := p.d.RestoreDeleted(r.Context(), user, keys)
+	n, err := p.restoreDeleted(r.Context(), user, keys)
 	if err != nil {
-		p.d.Log.Warn("cannot restore deleted mail", "user", user.Address, "err", err)
-		p.d.RenderUnavailable(w, r, i18n.FromRequest(r).T("Something went wrong. Try again in a moment."), "/me/deleted")
+		p.h.Log.Warn("cannot restore deleted mail", "user", user.Address, "err", err)
+		p.d.Errors.RenderUnavailable(w, r, i18n.FromRequest(r).T("Something went wrong. Try again in a moment."), "/me/deleted")
 		return
 	}
 	http.Redirect(w, r, "/me/deleted?restored="+strconv.Itoa(n), http.StatusSeeOther)

@@ -27,7 +27,7 @@ type devicesBody struct {
 }
 
 func (p *Preferences) devices(r *http.Request, who portal.User) devicesBody {
-	b := devicesBody{Removing: r.URL.Query().Get("remove"), Servers: p.d.Servers(who), CACertPath: autoconfig.CACertPath}
+	b := devicesBody{Removing: r.URL.Query().Get("remove"), Servers: p.d.Autoconfig.OwnServers(who.Address), CACertPath: autoconfig.CACertPath}
 	lists, isIncomplete := make([][]layout.Device, len(p.sources)), make([]bool, len(p.sources))
 	var asked sync.WaitGroup // several sources wait for other offices
 	for i, source := range p.sources {
@@ -41,7 +41,7 @@ func (p *Preferences) devices(r *http.Request, who portal.User) devicesBody {
 	b.DAVx5 = template.URL(dav.String())
 	var err error
 	if b.ProfileQR, err = layout.NewQR("https://" + r.Host + autoconfig.ProfilePath(who.Address)); err != nil {
-		p.d.Log.Warn("cannot generate QR code", "err", err)
+		p.h.Log.Warn("cannot generate QR code", "err", err)
 	}
 	return b
 }

@@ -20,7 +20,7 @@ func (p *Preferences) setDisplay(w http.ResponseWriter, r *http.Request, user po
 		p.refuse(w, r, user, apitypes.Errorf(apitypes.Usage, "user.display", i18n.Text("This page is out of date. Reload it and try again.")))
 		return
 	}
-	if err := p.d.RuleStore().SetDisplay(r.Context(), user.Mailbox, d); err != nil {
+	if err := p.d.Settings.Rules().SetDisplay(r.Context(), user.Mailbox, d); err != nil {
 		p.refuse(w, r, user, err)
 		return
 	}

@@ -39,7 +39,7 @@ func (p *Preferences) ServeQuarantine(w http.ResponseWriter, r *http.Request, us
 
 func (p *Preferences) heldPage(w http.ResponseWriter, r *http.Request, who portal.User, code int, b heldBody) {
 	var err error
-	if b.Messages, b.Unreachable, err = p.d.ListQuarantined(r.Context(), who); err != nil {
+	if b.Messages, b.Unreachable, err = p.d.Quarantine.ListUserQuarantine(r.Context(), who.Mailbox, who.Address); err != nil {
 		p.failed(w, r, who, "cannot list quarantined mail", err, "/me/held")
 		return
 	}
@@ -49,7 +49,8 @@ func (p *Preferences) heldPage(w http.ResponseWriter, r *http.Request, who porta
 // ReleaseQuarantined delivers a message that was quarantined as spam to the user or to a shared mailbox.
 func (p *Preferences) ReleaseQuarantined(w http.ResponseWriter, r *http.Request, user portal.User) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	if err := p.d.ReleaseQuarantined(r.Context(), user, r.PostFormValue("at"), r.PostFormValue("id")); err != nil {
+	err := p.d.Quarantine.ReleaseForUser(r.Context(), user.Mailbox, user.Address, r.PostFormValue("at"), r.PostFormValue("id"))
+	if err != nil {
 		p.heldPage(w, r, user, http.StatusUnprocessableEntity, heldBody{Error: p.refusal(r, user, err)})
 		return
 	}

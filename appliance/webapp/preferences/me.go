@@ -1,16 +1,21 @@
 package preferences
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/layout"
+	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
 )
@@ -81,8 +86,8 @@ type mineBody struct {
 	DeletedForwardTo           string       // the forwarding address, if its owner was deleted
 	AutoReplyStartNotice       string       // set if the automatic reply starts in the future
 	Numbers                    PhoneNumbers // as entered, if they were rejected
-	CanImport                  bool         // see Deps.CanImport
-	HasLists                   bool         // see Deps.HasMailingLists
+	CanImport                  bool         // users can import mail from the company's previous server
+	HasLists                   bool         // the company has a mailing list
 	Notice, Error              string
 	Language                   string // code of the chosen language, or ""
 	Languages                  []*i18n.Language
@@ -98,11 +103,11 @@ type mineBody struct {
 // ServeSettings serves the five Settings pages.
 func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user portal.User) {
 	if r.URL.Query().Has("signature") {
-		p.d.ServeSignatures(w, r, user)
+		p.d.Signatures.ServePage(w, r, user)
 		return
 	}
 	if r.URL.Query().Has("profile") { // not a path of its own, which an older front office would not forward
-		autoconfig.WriteProfile(w, p.d.Servers(user), user.Address, "")
+		autoconfig.WriteProfile(w, p.d.Autoconfig.OwnServers(user.Address), user.Address, "")
 		return
 	}
 	p.mine(w, r, user, http.StatusOK, undone(r, i18n.FromRequest(r).T(pressAgain)))
@@ -110,17 +115,18 @@ func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user
 
 func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.User, code int, wrong string) {
 	l := i18n.FromRequest(r)
-	rules, err := p.d.Rules(r.Context(), who)
+	rules, err := p.d.Settings.Show(r.Context(), who.Address)
 	if err != nil {
-		p.d.Log.Warn("cannot read user settings", "user", who.Address, "err", err)
-		p.d.RenderUnavailable(w, r, l.T("This page cannot be shown right now."), "/me")
+		p.h.Log.Warn("cannot read user settings", "user", who.Address, "err", err)
+		p.d.Errors.RenderUnavailable(w, r, l.T("This page cannot be shown right now."), "/me")
 		return
 	}
 	b := mineBody{MailRules: rules, HasAutoReply: rules.AutoReply != "", IsForwarding: rules.ForwardTo != "",
 		Error: wrong, Language: chosen(r), Languages: i18n.All,
-		CanImport: p.d.CanImport(), Tab: tabOf(r), Tabs: tabs, Formats: l.Formats()}
+		Tab: tabOf(r), Tabs: tabs, Formats: l.Formats()}
 	b.KeepsCopy = rules.KeepCopy || !b.IsForwarding
-	b.HasLists = p.d.HasMailingLists != nil && p.d.HasMailingLists()
+	b.CanImport = p.h.Company.State().Settings().Values[apitypes.OldServerKey] != ""
+	b.HasLists = slices.ContainsFunc(p.h.Company.State().Users(), accounts.IsList)
 	if binding.IsPlaceholder(rules.ForwardTo) {
 		b.DeletedForwardTo, b.ForwardTo = binding.Display(rules.ForwardTo), ""
 	}
@@ -128,12 +134,13 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 	if done := confirmations[word]; done != "" && !(word == "forward" && rules.ForwardingBlocked) {
 		b.Notice = l.T(done)
 	}
-	if day, err := time.Parse(time.DateOnly, rules.From); err == nil && b.HasAutoReply && rules.From > p.d.Now().Format(time.DateOnly) {
+	today := p.h.Company.Now().Format(time.DateOnly)
+	if day, err := time.Parse(time.DateOnly, rules.From); err == nil && b.HasAutoReply && rules.From > today {
 		if b.AutoReplyStartNotice = l.T("Your automatic reply starts on %s.", l.Date(day, "Monday, 2 January")); word == "vacation" {
 			b.Notice = b.AutoReplyStartNotice
 		}
 	}
-	b.Numbers = p.d.PhoneNumbers(who)
+	b.Numbers = p.phoneNumbers(who)
 	b.Hours = p.workingHoursForm(r, who)
 	for name, to := range map[string]*string{"text": &b.AutoReply, "from": &b.From, "until": &b.Until, "colleagues": &b.InternalAutoReply,
 		"to": &b.ForwardTo, "signature": &b.Signature, "phone": &b.Numbers.Phone, "mobile": &b.Numbers.Mobile} {
@@ -148,13 +155,13 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 		b.usage, _, err = p.usage(who)
 	}
 	if err != nil { // the rest of the page is still useful
-		p.d.Log.Warn("cannot read mailbox rules or usage", "user", who.Address, "err", err)
+		p.h.Log.Warn("cannot read mailbox rules or usage", "user", who.Address, "err", err)
 	}
-	if b.LinkCount, err = p.d.CountLinks(who); err != nil {
-		p.d.Log.Warn("cannot read calendar links", "user", who.Address, "err", err)
+	if b.LinkCount, err = p.d.Calendars.CountLinks(who); err != nil {
+		p.h.Log.Warn("cannot read calendar links", "user", who.Address, "err", err)
 	}
-	if b.OwnSignatures, err = p.d.OwnSignatures(who); err != nil {
-		p.d.Log.Warn("cannot read signatures", "user", who.Address, "err", err)
+	if b.OwnSignatures, err = p.d.Signatures.Own(who); err != nil {
+		p.h.Log.Warn("cannot read signatures", "user", who.Address, "err", err)
 	}
 	if ShowsCredentials(r) {
 		b.devicesBody = p.devices(r, who)
@@ -168,7 +175,7 @@ func (p *Preferences) summarizeRules(r *http.Request, who portal.User) (lines []
 	if err != nil {
 		return nil, 0, err
 	}
-	all, bad := p.d.RuleStore().Senders(who.Mailbox)
+	all, bad := p.d.Settings.Rules().Senders(who.Mailbox)
 	lines, err = p.lines(r.Context(), i18n.FromRequest(r), who, list)
 	return lines, len(all), errors.Join(bad, err)
 }
@@ -186,7 +193,7 @@ func (p *Preferences) refusal(r *http.Request, who portal.User, err error) strin
 	if x, said := errors.AsType[*apitypes.Error](err); said {
 		return TranslateError(i18n.FromRequest(r), x.Text)
 	}
-	p.d.Log.Warn("cannot change user settings", "user", who.Address, "err", err)
+	p.h.Log.Warn("cannot change user settings", "user", who.Address, "err", err)
 	return i18n.FromRequest(r).T("Something went wrong. Try again in a moment.")
 }
 
@@ -200,7 +207,7 @@ func (p *Preferences) refuse(w http.ResponseWriter, r *http.Request, who portal.
 }
 
 func (p *Preferences) setRules(w http.ResponseWriter, r *http.Request, who portal.User, done string, c apitypes.MailRulesChange) {
-	if err := p.d.SetRules(r.Context(), who, c); err != nil {
+	if err := p.d.Settings.ChangeOwnRules(r.Context(), who, c); err != nil {
 		p.refuse(w, r, who, err)
 		return
 	}
@@ -252,7 +259,7 @@ func (p *Preferences) SetInvitations(w http.ResponseWriter, r *http.Request, use
 // signature for that address.
 func (p *Preferences) SetSignature(w http.ResponseWriter, r *http.Request, user portal.User) {
 	if r.URL.Query().Has("signature") {
-		p.d.SaveSignature(w, r, user)
+		p.d.Signatures.HandleForm(w, r, user)
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
@@ -269,18 +276,40 @@ func (p *Preferences) SetPassword(w http.ResponseWriter, r *http.Request, user p
 		p.refuse(w, r, user, apitypes.Errorf(apitypes.Usage, "user.password", i18n.Text("The new passwords do not match.")))
 		return
 	}
-	if err := p.d.SetPassword(r, user, r.PostFormValue("old"), password); err != nil {
+	if err := p.changePassword(r, user, r.PostFormValue("old"), password); err != nil {
 		p.refuse(w, r, user, err)
 		return
 	}
 	var result struct{ LinksRevoked, LinksRemain, NeedsAppPassword bool }
-	result.NeedsAppPassword = p.d.Servers(user).NeedsAppPassword
+	result.NeedsAppPassword = p.d.Autoconfig.OwnServers(user.Address).NeedsAppPassword
 	if r.PostForm.Has("revoke-links") {
-		err := p.d.RevokeLinks(r.Context(), user)
+		err := p.d.Calendars.RevokeLinks(r.Context(), user)
 		if err != nil {
-			p.d.Log.Warn("cannot revoke calendar links", "user", user.Address, "err", err)
+			p.h.Log.Warn("cannot revoke calendar links", "user", user.Address, "err", err)
 		}
 		result.LinksRevoked, result.LinksRemain = err == nil, err != nil
 	}
 	p.render(w, r, http.StatusOK, "password.html", layout.Page{Title: i18n.Text("New password"), User: user, Body: result})
+}
+
+// changePassword verifies the old password, sets the new one, and notifies the user.
+func (p *Preferences) changePassword(r *http.Request, who portal.User, old, password string) error {
+	check := signin.Request{Name: who.Address, Password: old, Protocol: signin.PasswordCheck, From: portal.ClientAddr(r)}
+	switch _, err := p.d.Logins.AuthenticateHTTP(r.Context(), check); {
+	case errors.Is(err, portal.ErrBadCredentials), errors.Is(err, passwords.MainPasswordRequired):
+		return apitypes.Errorf(apitypes.Denied, "login", "The current password is incorrect.")
+	case err != nil:
+		return err
+	}
+	ctx := context.WithoutCancel(r.Context()) // closing the connection must not suppress the message
+	if _, err := p.d.Accounts.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Password: &password}); err != nil {
+		return err
+	}
+	l := p.h.Notify.Language(who.Mailbox)
+	text := l.T("The password of %s was changed in Settings, from the IP address %s.", who.Address, check.From) + "\n\n" +
+		l.T("If you did not change it, contact your administrator immediately.") + "\n"
+	if err := p.h.Notify.Send(ctx, who.Address, l.T("Your password was changed"), text); err != nil {
+		p.h.Log.Warn("cannot notify user of password change", "user", who.Address, "err", err)
+	}
+	return nil
 }

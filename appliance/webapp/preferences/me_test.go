@@ -1,9 +1,7 @@
 package preferences
 
 import (
-	"context"
 	"errors"
-	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -20,7 +18,8 @@ func TestPeopleSeeHowToSetUpTheirDevices(t *testing.T) {
 	servers := autoconfig.Servers{Domain: "company.com", Host: "mail.company.com", IMAPPort: 993, SubmissionPort: 465, HTTPSPort: 443,
 		DAVPath: "/dav/"}
 	page := func() string {
-		s := openSite(t, func(d *Deps) { d.Servers = func(portal.User) autoconfig.Servers { return servers } })
+		s := openSite(t)
+		s.servers = servers
 		return s.get(200, "/me?tab=devices", nil)
 	}
 	public := page()
@@ -52,22 +51,16 @@ func TestRefusalsAreSaidInThePersonsLanguage(t *testing.T) {
 }
 
 func TestPeopleSayTheirTelephoneNumbers(t *testing.T) {
-	n := PhoneNumbers{Phone: "+420 555 000"}
-	s := openSite(t, func(d *Deps) {
-		d.PhoneNumbers = func(portal.User) PhoneNumbers { return n }
-		d.SetPhoneNumbers = func(_ context.Context, _ portal.User, phone, mobile string) error {
-			n.Phone, n.Mobile = phone, mobile
-			return nil
-		}
-	})
+	s := openSite(t)
+	s.setNumbers("+420 555 000", "")
 	s.has(s.get(200, "/me", nil), `value="&#43;420 555 000"`)
 	s.has(s.get(422, "/me/numbers", url.Values{"phone": {"ask <Ida>"}}), "ask &lt;Ida&gt; is not a valid phone number.",
 		`value="ask &lt;Ida&gt;"`)
 	s.has(s.get(200, "/me/numbers", url.Values{"phone": {" 12 "}, "mobile": {"+420 777"}}), "Colleagues can see them in Contacts")
-	if n != (PhoneNumbers{Phone: "12", Mobile: "+420 777"}) {
+	if n := s.pages.phoneNumbers(portal.User{ID: s.office.User("anna").ID}); n != (PhoneNumbers{Phone: "12", Mobile: "+420 777"}) {
 		t.Errorf("kept are %+v", n)
 	}
-	n.Directory = "corp"
+	s.directory = "corp"
 	if page := s.get(200, "/me", nil); !strings.Contains(page, "This information comes from the directory corp.") ||
 		strings.Contains(page, `"/me/numbers"`) {
 		t.Error("what a directory decides can be changed here, or nobody says that it does")
@@ -75,39 +68,24 @@ func TestPeopleSayTheirTelephoneNumbers(t *testing.T) {
 }
 
 func TestAVacationReplySaysWhenItBeginsInTheCompanysTimeZone(t *testing.T) {
-	r, now := apitypes.MailRules{AutoReply: "Away", From: "2027-01-04"}, time.Date(2027, 1, 3, 23, 30, 0, 0, time.UTC)
-	s := openSite(t, func(d *Deps) {
-		d.Rules = func(context.Context, portal.User) (apitypes.MailRules, error) { return r, nil }
-		d.Now = func() time.Time { return now }
-	})
+	s := openSite(t)
+	s.settings = apitypes.MailRules{AutoReply: "Away", From: "2027-01-04"}
+	s.now = time.Date(2027, 1, 3, 23, 30, 0, 0, time.UTC)
 	page := s.get(200, "/me?tab=mail&done=vacation", nil)
 	if !strings.Contains(page, "Your automatic reply starts on Monday, 4 January") || strings.Contains(page, "reply is on") {
 		t.Error("it does not say when it begins")
 	}
-	now = now.In(time.FixedZone("Prague", 3600))
+	s.now = s.now.In(time.FixedZone("Prague", 3600))
 	s.has(s.get(200, "/me?tab=mail&done=vacation", nil), "Your automatic reply is on.")
 }
 
 func TestChangingThePasswordRevokesCalendarLinksOnRequest(t *testing.T) {
-	links, failure := 2, errors.New("disk full")
-	s := openSite(t, func(d *Deps) {
-		d.SetPassword = func(_ *http.Request, _ portal.User, old, _ string) error {
-			if old != "correct" {
-				return apitypes.Errorf(apitypes.Usage, "login", "The current password is incorrect.")
-			}
-			return nil
-		}
-		d.CountLinks = func(portal.User) (int, error) { return links, nil }
-		d.RevokeLinks = func(context.Context, portal.User) error {
-			if failure == nil {
-				links = 0
-			}
-			return failure
-		}
-	})
+	s := openSite(t)
+	s.links = 2
+	s.revokeErr = errors.New("disk full")
 	revoke := url.Values{"old": {"correct"}, "revoke-links": {"yes"}}
 	s.has(s.get(200, "/me/password", revoke), "could not be revoked")
-	failure = nil
+	s.revokeErr = nil
 	s.get(422, "/me/password", url.Values{"old": {"wrong"}, "revoke-links": {"yes"}})
 	s.get(200, "/me/password", url.Values{"old": {"correct"}})
 	s.has(s.get(200, "/me?tab=security", nil), "Also revoke my 2 public calendar links")
@@ -118,11 +96,8 @@ func TestChangingThePasswordRevokesCalendarLinksOnRequest(t *testing.T) {
 }
 
 func TestSettingsShowTheSignaturesInUse(t *testing.T) {
-	s := openSite(t, func(d *Deps) {
-		d.OwnSignatures = func(portal.User) (map[string]compose.Signature, error) {
-			return map[string]compose.Signature{anna.Address: {Text: "Anna <Sales>", HTML: "<b>Anna</b>"}, "info@company.test": {}}, nil
-		}
-	})
+	s := openSite(t)
+	s.signatures = map[string]compose.Signature{anna.Address: {Text: "Anna <Sales>", HTML: "<b>Anna</b>"}, "info@company.test": {}}
 	s.has(s.get(200, "/me?tab=mail", nil), "Anna &lt;Sales&gt;",
 		`href="/me?signature=anna%40company.test"`, "No signature", "Default signature")
 }

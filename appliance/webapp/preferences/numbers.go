@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
 )
 
@@ -15,6 +16,12 @@ type PhoneNumbers struct {
 	// Phone and Mobile are the user's work phone and mobile numbers. Either may be "".
 	Phone, Mobile string
 	Directory     string // name of the directory service that manages the numbers; "" if the user can edit them
+}
+
+func (p *Preferences) phoneNumbers(who portal.User) PhoneNumbers {
+	u, _ := p.h.Company.State().User(who.ID)
+	return PhoneNumbers{Phone: u.Attributes[accounts.PhoneAttribute], Mobile: u.Attributes[accounts.MobileAttribute],
+		Directory: p.d.Accounts.DirectoryName(who.ID)}
 }
 
 // maxNumber is the length of a telephone number, in characters.
@@ -34,7 +41,8 @@ func (p *Preferences) SetPhoneNumbers(w http.ResponseWriter, r *http.Request, us
 			return
 		}
 	}
-	if err := p.d.SetPhoneNumbers(r.Context(), user, phone, mobile); err != nil {
+	change := apitypes.UserChange{Address: user.Address, Phone: &phone, Mobile: &mobile}
+	if _, err := p.d.Accounts.ChangeUser(r.Context(), change); err != nil {
 		p.refuse(w, r, user, err)
 		return
 	}

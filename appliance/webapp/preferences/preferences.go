@@ -9,101 +9,150 @@ import (
 	"context"
 	"embed"
 	"html/template"
-	"log/slog"
 	"net/http"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/appliance/webapp/scheduling"
-	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rules"
+	"posthouse/mesh"
 )
 
 //go:embed pages
 var pages embed.FS
 
-// Deps holds the dependencies of the Settings pages.
-type Deps struct {
-	// Rules returns the user's mail settings, such as forwarding and the automatic reply.
-	Rules func(context.Context, portal.User) (apitypes.MailRules, error)
-	// SetRules changes the settings that Rules returns.
-	SetRules func(context.Context, portal.User, apitypes.MailRulesChange) error
-	// SetPassword verifies the old password and sets the new one.
-	SetPassword func(r *http.Request, user portal.User, old, password string) error
-	// CountLinks returns the number of the user's public calendar links.
-	CountLinks func(portal.User) (int, error)
-	// RevokeLinks revokes all of the user's public calendar links.
-	RevokeLinks func(context.Context, portal.User) error
-	// PhoneNumbers returns the user's phone numbers in the company address list.
-	PhoneNumbers func(portal.User) PhoneNumbers
-	// SetPhoneNumbers changes the user's phone numbers in the company address list.
-	SetPhoneNumbers func(ctx context.Context, user portal.User, phone, mobile string) error
-	// WorkingHours returns the user's working hours, which are zero until SetWorkingHours has stored some.
-	WorkingHours func(portal.User) (scheduling.WorkingHours, error)
-	// SetWorkingHours stores the user's working hours and publishes them to the other offices.
-	SetWorkingHours func(context.Context, portal.User, scheduling.WorkingHours) error
-	// Servers returns the server settings for the user's mail client.
-	Servers func(portal.User) autoconfig.Servers
-	// ListDeleted returns a page of the user's deleted messages, most recently deleted first, and
-	// the total number of deleted messages.
-	ListDeleted func(user portal.User, offset, limit int) (ms []DeletedMail, total int, err error)
-	// RestoreDeleted restores the deleted messages with the given keys, or all of them if keys is
-	// nil. It returns the number of restored messages.
-	RestoreDeleted func(ctx context.Context, user portal.User, keys []string) (int, error)
-	// RuleStore returns the store of the local users' rules and sender lists.
-	RuleStore func() *rules.Store
+// MailSettings holds the local users' mail settings; see mailsettings.Service.
+type MailSettings interface {
+	// Show returns a user's mail settings, such as forwarding and the automatic reply.
+	Show(ctx context.Context, address string) (apitypes.MailRules, error)
+	// ChangeOwnRules changes the settings that Show returns.
+	ChangeOwnRules(context.Context, portal.User, apitypes.MailRulesChange) error
 	// SetRuleList replaces the user's rules.
-	SetRuleList func(context.Context, portal.User, []rules.Rule) error
-	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
-	IsForwardingBlocked func(address string) bool
-	// RuleJobs tests rules on existing messages and applies them.
-	RuleJobs *rulejob.Service
-	// OpenMail opens the user's mailbox on behalf of that user.
-	OpenMail func(context.Context, portal.User) (access.Mail, error)
-	// Mailbox returns the user's mailbox directly from this office's mail store.
-	Mailbox func(portal.User) (*mailstore.Mailbox, error)
-	// ListQuarantined returns the user's messages that were quarantined as spam, and the names of
-	// the offices that did not respond.
-	ListQuarantined func(context.Context, portal.User) (ms []apitypes.QuarantinedMessage, unreachable []string, err error)
-	// ReleaseQuarantined delivers a message that was quarantined as spam to the user.
-	ReleaseQuarantined func(ctx context.Context, user portal.User, office, id string) error
-	// ServeSignatures serves the page for the signatures of the user's addresses, and SaveSignature
-	// handles its forms. They use the same URL paths as the main Settings page and its signature
-	// form, because offices with an older version do not forward other paths.
-	ServeSignatures, SaveSignature Page
-	// OwnSignatures returns the signatures of the addresses that do not use the default one.
-	OwnSignatures func(portal.User) (map[string]compose.Signature, error)
-	// CanImport reports whether users can import mail from the company's previous mail server.
-	CanImport func() bool
-	// HasMailingLists, if not nil, reports whether the company has a mailing list.
-	HasMailingLists func() bool
-	// RenderUnavailable renders a page that explains why a request cannot be served now; see
-	// portal.Deps.RenderUnavailable.
-	RenderUnavailable func(w http.ResponseWriter, r *http.Request, reason, retryURL string)
-	// Now returns the current time in the company's time zone, which determines when automatic
-	// replies start and end.
-	Now func() time.Time
-	Log *slog.Logger
+	SetRuleList(context.Context, portal.User, []rules.Rule) error
+	// Rules returns the store of rules, sender lists and display settings.
+	Rules() *rules.Store
+	// RuleJobs returns the service that tests rules on existing messages and applies them.
+	RuleJobs() *rulejob.Service
 }
 
-// Preferences serves the Settings pages.
+// Signatures holds the signatures of users' addresses; see signatures.Service.
+type Signatures interface {
+	// ServePage serves their page, and HandleForm its forms. They use the same URL paths as the main Settings page and its
+	// signature form, because offices with an older version do not forward other paths.
+	ServePage(http.ResponseWriter, *http.Request, portal.User)
+	HandleForm(http.ResponseWriter, *http.Request, portal.User)
+	// Own returns the signatures of the addresses that do not use the default one.
+	Own(portal.User) (map[string]compose.Signature, error)
+}
+
+// Calendars holds the local users' calendar settings; see calendarserver.Service.
+type Calendars interface {
+	// CountLinks returns the number of the user's public calendar links.
+	CountLinks(portal.User) (int, error)
+	// RevokeLinks revokes all of the user's public calendar links.
+	RevokeLinks(context.Context, portal.User) error
+	// StoredHours returns a user's working hours, which are zero until SetWorkingHours has stored some.
+	StoredHours(mesh.MailboxID) (scheduling.WorkingHours, error)
+	// SetWorkingHours stores the user's working hours and publishes them to the other offices.
+	SetWorkingHours(context.Context, portal.User, scheduling.WorkingHours) error
+}
+
+// Accounts changes user accounts; see accounts.Accounts.
+type Accounts interface {
+	// ChangeUser applies a change to a user's account.
+	ChangeUser(context.Context, apitypes.UserChange) (apitypes.User, error)
+	// DirectoryName returns the name of the LDAP directory that manages a user, or "" for a user created in Posthouse.
+	DirectoryName(user mesh.ID) string
+}
+
+// Logins verifies passwords; see login.Service.
+type Logins interface {
+	// AuthenticateHTTP implements portal.Deps.Authenticate.
+	AuthenticateHTTP(context.Context, signin.Request) (portal.User, error)
+}
+
+// Mail opens mailboxes; see mailaccess.Service.
+type Mail interface {
+	// Open opens a mailbox on behalf of a user.
+	Open(ctx context.Context, user mesh.ID, mailbox mesh.MailboxID) (access.Mail, error)
+}
+
+// Quarantine holds the spam of the user with a given mailbox and address; see queueadmin.Manager.
+type Quarantine interface {
+	// ListUserQuarantine returns the user's messages, and the names of the offices that did not respond.
+	ListUserQuarantine(ctx context.Context, box mesh.MailboxID, address string) ([]apitypes.QuarantinedMessage, []string, error)
+	// ReleaseForUser delivers the message that an office holds under the given ID.
+	ReleaseForUser(ctx context.Context, box mesh.MailboxID, address, office, id string) error
+}
+
+// ForwardingPolicy is the company's policy on forwarding; see forwarding.Policy.
+type ForwardingPolicy interface {
+	// Blocks reports whether forwarding to an address is forbidden.
+	Blocks(address string) bool
+}
+
+// Autoconfig describes the servers; see autoconfig.Service.
+type Autoconfig interface {
+	// OwnServers returns the server settings for a user's clients.
+	OwnServers(address string) autoconfig.Servers
+}
+
+// ErrorPages renders errors; see websignin.Service.
+type ErrorPages interface {
+	// RenderUnavailable renders a page that explains why a request cannot be served now and links to retryURL.
+	RenderUnavailable(w http.ResponseWriter, r *http.Request, reason, retryURL string)
+}
+
+// Deps holds what the Settings pages need from other features.
+type Deps struct {
+	Settings   MailSettings
+	Signatures Signatures
+	Calendars  Calendars
+	Accounts   Accounts
+	Logins     Logins
+	Mail       Mail
+	Quarantine Quarantine
+	Forwarding ForwardingPolicy
+	Autoconfig Autoconfig
+	Errors     ErrorPages
+}
+
+// Preferences serves the Settings pages, which run at the user's home.
 type Preferences struct {
+	h       part.Host
 	d       Deps
 	pages   layout.Templates
 	sources []layout.DeviceSource
 }
 
-// New parses the templates of the Settings pages. Use Pages to get their handlers.
-func New(d Deps) (*Preferences, error) {
+// New parses the templates of the Settings pages.
+func New(h part.Host, d Deps) (*Preferences, error) {
 	ps, err := layout.New(pages, template.FuncMap{"isInProgress": isInProgress, "link": newLink})
-	return &Preferences{d: d, pages: ps}, err
+	return &Preferences{h: h, d: d, pages: ps}, err
+}
+
+// Part serves the pages to the users that sessions authenticates.
+func (p *Preferences) Part(sessions *portal.Portal) part.Part {
+	handlers := sessions.RequireSessions(p.Pages())
+	handlers["GET /me/settings.css"] = p.StyleSheetHandler()
+	settings := handlers["GET /me"]
+	verified := sessions.RequireVerifiedSession(p.ServeSettings)
+	handlers["GET /me"] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if ShowsCredentials(r) {
+			verified.ServeHTTP(w, r)
+		} else {
+			settings.ServeHTTP(w, r)
+		}
+	})
+	return part.Part{Name: "preferences", PublicHandlers: handlers}
 }
 
 // Page handles a request from a signed-in user.
@@ -140,5 +189,5 @@ func (p *Preferences) StyleSheetHandler() http.Handler {
 
 func (p *Preferences) render(w http.ResponseWriter, r *http.Request, code int, name string, x layout.Page) {
 	x.Title, x.Section = i18n.FromRequest(r).T(x.Title), "settings"
-	p.pages.Respond(p.d.Log, w, r, code, name, x)
+	p.pages.Respond(p.h.Log, w, r, code, name, x)
 }

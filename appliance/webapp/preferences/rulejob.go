@@ -59,7 +59,7 @@ func canApplyIn(f access.Folder) bool {
 func (p *Preferences) serveFolderChoice(w http.ResponseWriter, r *http.Request, user portal.User, code int, index, problem string) {
 	l, ctx := i18n.FromRequest(r), r.Context()
 	list, _, listErr := p.listed(user)
-	previous, jobErr := p.d.RuleJobs.Status(user.Mailbox)
+	previous, jobErr := p.d.Settings.RuleJobs().Status(user.Mailbox)
 	lines, linesErr := p.lines(ctx, l, user, list)
 	folders, err := p.jobFolders(ctx, l, user)
 	if err := errors.Join(listErr, jobErr, linesErr, err); err != nil {
@@ -76,7 +76,7 @@ func (p *Preferences) serveFolderChoice(w http.ResponseWriter, r *http.Request, 
 }
 
 func (p *Preferences) jobFolders(ctx context.Context, l *i18n.Language, user portal.User) (out []target, err error) {
-	mail, err := p.d.OpenMail(ctx, user)
+	mail, err := p.d.Mail.Open(ctx, user.ID, user.Mailbox)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (p *Preferences) jobFolders(ctx context.Context, l *i18n.Language, user por
 // serveJob serves the progress, the confirmation or the result of the user's job.
 func (p *Preferences) serveJob(w http.ResponseWriter, r *http.Request, user portal.User, code int, problem string) {
 	l := i18n.FromRequest(r)
-	job, err := p.d.RuleJobs.Status(user.Mailbox)
+	job, err := p.d.Settings.RuleJobs().Status(user.Mailbox)
 	if err == nil && job == nil {
 		p.rulesPage(w, r, user, code, rulesBody{Error: problem})
 		return
@@ -122,7 +122,7 @@ func (p *Preferences) startJob(w http.ResponseWriter, r *http.Request, user port
 		err = mailstore.ErrNoFolder
 	}
 	if err == nil {
-		err = p.d.RuleJobs.Count(r.Context(), user.Mailbox, rule, name)
+		err = p.d.Settings.RuleJobs().Count(r.Context(), user.Mailbox, rule, name)
 	}
 	var problem string
 	switch {
@@ -141,7 +141,7 @@ func (p *Preferences) startJob(w http.ResponseWriter, r *http.Request, user port
 
 // changeJob handles the buttons of serveJob.
 func (p *Preferences) changeJob(w http.ResponseWriter, r *http.Request, user portal.User) {
-	jobs, ctx := p.d.RuleJobs, r.Context()
+	jobs, ctx := p.d.Settings.RuleJobs(), r.Context()
 	id, _ := strconv.ParseInt(r.PostFormValue("job"), 10, 64) // no job has the ID 0
 	err := rulejob.ErrOutdated
 	switch r.PostFormValue("do") {
@@ -173,7 +173,7 @@ func (p *Preferences) showJobChange(w http.ResponseWriter, r *http.Request, user
 	default:
 		ctx, cancel := context.WithTimeout(r.Context(), jobWait)
 		defer cancel()
-		p.d.RuleJobs.Wait(ctx, user.Mailbox)
+		p.d.Settings.RuleJobs().Wait(ctx, user.Mailbox)
 		http.Redirect(w, r, jobURL, http.StatusSeeOther)
 	}
 }

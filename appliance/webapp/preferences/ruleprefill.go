@@ -32,7 +32,7 @@ func (p *Preferences) listOf(r *http.Request, user portal.User) string {
 	if err != nil || ref.ID.SharedNumber != 0 {
 		return ""
 	}
-	mail, err := p.d.OpenMail(r.Context(), user)
+	mail, err := p.d.Mail.Open(r.Context(), user.ID, user.Mailbox)
 	if err != nil {
 		return ""
 	}

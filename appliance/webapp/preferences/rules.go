@@ -173,7 +173,7 @@ func (p *Preferences) lines(ctx context.Context, l *i18n.Language, who portal.Us
 	if len(list) == 0 {
 		return nil, nil
 	}
-	mail, err := p.d.OpenMail(ctx, who)
+	mail, err := p.d.Mail.Open(ctx, who.ID, who.Mailbox)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (p *Preferences) lines(ctx context.Context, l *i18n.Language, who portal.Us
 	for i, r := range list {
 		x := ruleLine{Index: i, First: i == 0, Last: i == len(list)-1, CanEdit: isEditable(r), CanApply: appliesToExistingMail(r)}
 		x.When, x.Then = sentence(l, r, folders)
-		x.IsBlocked = p.d.IsForwardingBlocked(r.Then.Forward)
+		x.IsBlocked = p.d.Forwarding.Blocks(r.Then.Forward)
 		if to := r.Then.Folder; to != "" && !slices.ContainsFunc(folders, func(f target) bool { return f.Name == to }) {
 			x.MissingFolder = to
 		}
@@ -192,7 +192,7 @@ func (p *Preferences) lines(ctx context.Context, l *i18n.Language, who portal.Us
 
 // listed returns a user's rules. If they cannot be decoded, the list is empty and unreadable is true.
 func (p *Preferences) listed(who portal.User) (list []rules.Rule, unreadable bool, err error) {
-	list, err = p.d.RuleStore().List(who.Mailbox)
+	list, err = p.d.Settings.Rules().List(who.Mailbox)
 	if errors.Is(err, rules.ErrUnreadable) {
 		return nil, true, nil
 	}
@@ -222,7 +222,7 @@ func (p *Preferences) rulesPage(w http.ResponseWriter, r *http.Request, who port
 		b.Lines, err = p.lines(r.Context(), l, who, list)
 	}
 	if err == nil {
-		b.Job, err = p.d.RuleJobs.Status(who.Mailbox)
+		b.Job, err = p.d.Settings.RuleJobs().Status(who.Mailbox)
 	}
 	if err != nil {
 		p.failed(w, r, who, "cannot read user's rules", err, "/me/rules")
@@ -237,8 +237,8 @@ func (p *Preferences) rulesPage(w http.ResponseWriter, r *http.Request, who port
 
 // failed reports that a page or an action is temporarily unavailable.
 func (p *Preferences) failed(w http.ResponseWriter, r *http.Request, who portal.User, what string, err error, again string) {
-	p.d.Log.Warn(what, "user", who.Address, "err", err)
-	p.d.RenderUnavailable(w, r, i18n.FromRequest(r).T("Something went wrong. Try again in a moment."), again)
+	p.h.Log.Warn(what, "user", who.Address, "err", err)
+	p.d.Errors.RenderUnavailable(w, r, i18n.FromRequest(r).T("Something went wrong. Try again in a moment."), again)
 }
 
 const changedMeanwhile = i18n.Text("Your rules have changed since you opened this page. Review them and try again.")
@@ -291,7 +291,7 @@ func (p *Preferences) ChangeRules(w http.ResponseWriter, r *http.Request, user p
 			list = slices.Insert(list, n, was)
 		}
 	}
-	if err := p.d.SetRuleList(r.Context(), user, list); err != nil {
+	if err := p.d.Settings.SetRuleList(r.Context(), user, list); err != nil {
 		p.rulesPage(w, r, user, http.StatusUnprocessableEntity, rulesBody{Error: p.refusal(r, user, err)})
 		return
 	}
@@ -356,7 +356,7 @@ func (p *Preferences) EditRule(w http.ResponseWriter, r *http.Request, user port
 
 func (p *Preferences) editPage(w http.ResponseWriter, r *http.Request, who portal.User, code int, b editBody) {
 	l := i18n.FromRequest(r)
-	mail, err := p.d.OpenMail(r.Context(), who)
+	mail, err := p.d.Mail.Open(r.Context(), who.ID, who.Mailbox)
 	if err == nil {
 		b.Folders, err = p.targets(r.Context(), l, mail)
 	}
@@ -475,7 +475,7 @@ func (p *Preferences) SaveRule(w http.ResponseWriter, r *http.Request, user port
 		} else {
 			index, list = len(list), append(list, rule)
 		}
-		err = p.d.SetRuleList(ctx, user, list)
+		err = p.d.Settings.SetRuleList(ctx, user, list)
 	}
 	if err != nil {
 		b.Error = p.refusal(r, user, err)
@@ -495,7 +495,7 @@ func (p *Preferences) SaveRule(w http.ResponseWriter, r *http.Request, user port
 // try returns the recent messages that match a rule, and the number tested. Messages that have left the inbox help to judge the
 // rule, but it is applied only in the inbox.
 func (p *Preferences) try(ctx context.Context, l *i18n.Language, who portal.User, rule rules.Rule) (out []found, of int, err error) {
-	mail, err := p.d.OpenMail(ctx, who)
+	mail, err := p.d.Mail.Open(ctx, who.ID, who.Mailbox)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -516,7 +516,7 @@ func (p *Preferences) try(ctx context.Context, l *i18n.Language, who portal.User
 	page.Messages = slices.DeleteFunc(page.Messages, func(m access.Message) bool { return own[m.Folder] })
 	page.Messages = page.Messages[:min(len(page.Messages), tried)]
 	for _, m := range page.Messages {
-		if isMatch, err := p.d.RuleJobs.Matches(ctx, mail, rule, &m); err != nil {
+		if isMatch, err := p.d.Settings.RuleJobs().Matches(ctx, mail, rule, &m); err != nil {
 			return nil, 0, err
 		} else if !isMatch {
 			continue
@@ -542,7 +542,7 @@ func (p *Preferences) apply(w http.ResponseWriter, r *http.Request, who portal.U
 	}
 	var mail access.Mail
 	if err == nil {
-		mail, err = p.d.OpenMail(ctx, who)
+		mail, err = p.d.Mail.Open(ctx, who.ID, who.Mailbox)
 	}
 	var flags []mailstore.Flag
 	if rule.Then.Read {
@@ -571,7 +571,7 @@ func (p *Preferences) apply(w http.ResponseWriter, r *http.Request, who portal.U
 		}
 	}
 	if err != nil {
-		p.d.Log.Warn("cannot apply rule to existing messages", "user", who.Address, "err", err)
+		p.h.Log.Warn("cannot apply rule to existing messages", "user", who.Address, "err", err)
 		b = rulesBody{Error: l.T("The rule was saved but could not be applied to all of the messages.")}
 	}
 	p.rulesPage(w, r, who, http.StatusOK, b)
@@ -585,7 +585,7 @@ func (p *Preferences) moveBack(w http.ResponseWriter, r *http.Request, who porta
 			ids = append(ids, id)
 		}
 	}
-	mail, err := p.d.OpenMail(r.Context(), who)
+	mail, err := p.d.Mail.Open(r.Context(), who.ID, who.Mailbox)
 	if err == nil && len(ids) > 0 {
 		ids, err = mail.Move(r.Context(), ids, inbox)
 	}

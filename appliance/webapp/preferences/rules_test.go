@@ -1,7 +1,6 @@
 package preferences
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,11 +15,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/mailflow/compose"
-	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/rulejob"
-	"posthouse/appliance/webapp/scheduling"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal/journaltest"
@@ -36,8 +33,8 @@ type site struct {
 	pages *Preferences
 	mail  access.Mail
 	kept  *rules.Store
-	held  []apitypes.QuarantinedMessage
-	jobs  *rulejob.Service
+	*features
+	jobs *rulejob.Service
 	// gate, while it is set, makes a job receive its error from it each time it opens the mailbox.
 	gate atomic.Pointer[chan error]
 	// isSignedOut makes the server of serve redirect every request to the sign-in page.
@@ -46,7 +43,7 @@ type site struct {
 
 var anna = portal.User{Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Name: "Anna"}
 
-func openSite(t *testing.T, more ...func(*Deps)) *site {
+func openSite(t *testing.T) *site {
 	t.Helper()
 	s, j := &site{t: t, mux: http.NewServeMux()}, journaltest.NewDisk(t).Open(t)
 	store := mailstore.New(j, mailstore.Options{KeepDeleted: 14, Quota: func(mesh.MailboxID) int64 { return 1 << 20 }})
@@ -66,50 +63,21 @@ func openSite(t *testing.T, more ...func(*Deps)) *site {
 	}
 	s.mail = box
 	s.startJobs(table)
-	d := Deps{
-		Now:          time.Now,
-		Rules:        func(context.Context, portal.User) (apitypes.MailRules, error) { return apitypes.MailRules{}, nil },
-		PhoneNumbers: func(portal.User) PhoneNumbers { return PhoneNumbers{} },
-		Servers:      func(portal.User) autoconfig.Servers { return autoconfig.Servers{} },
-		RuleStore:    func() *rules.Store { return s.kept },
-		SetRuleList: func(ctx context.Context, who portal.User, list []rules.Rule) error {
-			if len(list) > 0 && list[len(list)-1].Then.Forward == "nobody@company.test" {
-				return apitypes.Errorf(apitypes.NotFound, "rules.forward", "There is nobody at %s.", "nobody@company.test")
-			}
-			return s.kept.SetList(ctx, who.Mailbox, list)
-		},
-		OpenMail:     func(context.Context, portal.User) (access.Mail, error) { return s.mail, nil },
-		Mailbox:      func(who portal.User) (*mailstore.Mailbox, error) { return store.Mailbox(who.Mailbox) },
-		WorkingHours: func(portal.User) (h scheduling.WorkingHours, err error) { return h, nil },
-		CountLinks:   func(portal.User) (int, error) { return 0, nil },
-		CanImport:    func() bool { return false },
-		RuleJobs:     s.jobs, IsForwardingBlocked: func(string) bool { return false },
-		OwnSignatures: func(portal.User) (map[string]compose.Signature, error) { return nil, nil },
-		ListQuarantined: func(context.Context, portal.User) ([]apitypes.QuarantinedMessage, []string, error) {
-			return s.held, []string{"plzen"}, nil
-		},
-		ReleaseQuarantined: func(_ context.Context, _ portal.User, office, id string) error {
-			if office != "hq" || id != "7" {
-				return apitypes.Errorf(apitypes.NotFound, "quarantine.unknown", "The message is not in quarantine.")
-			}
-			s.held = nil
-			return nil
-		},
-		RenderUnavailable: func(w http.ResponseWriter, _ *http.Request, text, _ string) {
-			http.Error(w, text, http.StatusServiceUnavailable)
-		},
-		Log: slog.New(slog.DiscardHandler),
-	}
-	for _, f := range more {
-		f(&d)
-	}
-	p, err := New(d)
+	office := parttest.NewOffice(t)
+	office.Mail = store
+	s.features = &features{office: office}
+	h := office.Host()
+	h.Company = testCompany{h.Company, s.features}
+	p, err := New(h, Deps{Settings: s, Signatures: s, Calendars: s, Accounts: s, Logins: s, Mail: s, Quarantine: s, Forwarding: s,
+		Autoconfig: s, Errors: s})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.pages = p
+	user := anna
+	user.ID = office.User("anna").ID
 	for pattern, page := range p.Pages() {
-		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, anna) })
+		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, user) })
 	}
 	return s
 }

@@ -43,7 +43,7 @@ func (p *Preferences) ServeSenders(w http.ResponseWriter, r *http.Request, user 
 }
 
 func (p *Preferences) sendersPage(w http.ResponseWriter, r *http.Request, who portal.User, code int, b sendersBody) {
-	all, err := p.d.RuleStore().Senders(who.Mailbox)
+	all, err := p.d.Settings.Rules().Senders(who.Mailbox)
 	if errors.Is(err, rules.ErrUnreadable) {
 		b.Error, err = i18n.FromRequest(r).T("Your sender list could not be read and is being ignored. Contact your administrator."), nil
 	}
@@ -91,7 +91,7 @@ func (p *Preferences) SetSender(w http.ResponseWriter, r *http.Request, user por
 		http.Error(w, "The form is incomplete.", http.StatusBadRequest)
 		return
 	}
-	err := p.d.RuleStore().SetSender(r.Context(), user.Mailbox, x, is)
+	err := p.d.Settings.Rules().SetSender(r.Context(), user.Mailbox, x, is)
 	if errors.Is(err, rules.ErrTooMany) {
 		err = apitypes.Errorf(apitypes.Usage, "rules.senders",
 			"The list can have at most %d senders. Remove one first, or list entire domains instead.", rules.MaxSenders)
@@ -113,7 +113,7 @@ func (p *Preferences) put(r *http.Request, who portal.User, is rules.Opinion) er
 	if err != nil || is == "" {
 		return nil // there is none
 	}
-	mail, err := p.d.OpenMail(r.Context(), who)
+	mail, err := p.d.Mail.Open(r.Context(), who.ID, who.Mailbox)
 	if err != nil {
 		return err
 	}

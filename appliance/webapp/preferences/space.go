@@ -36,7 +36,7 @@ func (u usage) Percent() int64 {
 func (u usage) WarningBytes() int64 { return u.Quota * 4 / 5 }
 
 func (p *Preferences) usage(who portal.User) (u usage, box *mailstore.Mailbox, err error) {
-	if box, err = p.d.Mailbox(who); err != nil {
+	if box, err = p.h.Store.Mail().Mailbox(who.Mailbox); err != nil {
 		return u, nil, err
 	}
 	u.Quota = box.Quota()

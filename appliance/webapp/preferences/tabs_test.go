@@ -1,20 +1,22 @@
 package preferences
 
 import (
-	"context"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/rules"
+	"posthouse/mesh/domain"
 )
 
 func TestEveryAnchorIsOnItsPage(t *testing.T) {
-	s := openSite(t, func(d *Deps) { d.HasMailingLists = func() bool { return true } })
+	s := openSite(t)
+	s.office.Apply(&domain.UpdateUser{User: s.office.AddUser("talk").ID, Attributes: map[string]string{accounts.ListAttribute: "{}"}})
 	for _, tab := range tabs {
 		page := s.get(200, "/me?tab="+tab.Name, nil)
 		for id := range strings.FieldsSeq(tab.Sections) {
@@ -35,11 +37,8 @@ func TestDisplaySettingsAreCheckedAndStored(t *testing.T) {
 }
 
 func TestRefusedForwardingKeepsItsPageAndValues(t *testing.T) {
-	s := openSite(t, func(d *Deps) {
-		d.SetRules = func(context.Context, portal.User, apitypes.MailRulesChange) error {
-			return apitypes.Errorf(apitypes.Usage, "rules.forward", "You cannot forward messages to your own address.")
-		}
-	})
+	s := openSite(t)
+	s.settingsErr = apitypes.Errorf(apitypes.Usage, "rules.forward", "You cannot forward messages to your own address.")
 	s.has(s.get(422, "/me/forward", url.Values{"to": {anna.Address}}), `value="anna@company.test"`, `name="keep" value="yes">`)
 	s.has(s.get(422, "/me/forward", url.Values{"to": {anna.Address}, "keep": {"yes"}}), `name="keep" value="yes" checked>`)
 }

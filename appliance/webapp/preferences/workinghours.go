@@ -42,13 +42,13 @@ type zoneRegion struct {
 
 // workingHoursForm returns the user's working hours, or the submitted ones if r is a request to change them.
 func (p *Preferences) workingHoursForm(r *http.Request, who portal.User) hoursForm {
-	stored, err := p.d.WorkingHours(who)
+	stored, err := p.d.Calendars.StoredHours(who.Mailbox)
 	if err != nil {
-		p.d.Log.Warn("cannot read working hours", "user", who.Address, "err", err)
+		p.h.Log.Warn("cannot read working hours", "user", who.Address, "err", err)
 	}
 	hours, isOwn := stored.Resolve()
 	if !isOwn {
-		if hours = freebusy.Office(layout.TimeZone(r, p.d.Now().Location())); hours.Zone == time.Local {
+		if hours = freebusy.Office(layout.TimeZone(r, p.h.Company.Now().Location())); hours.Zone == time.Local {
 			hours.Zone = time.UTC // the machine's zone has no name
 		}
 	}
@@ -111,7 +111,7 @@ func (p *Preferences) SetWorkingHours(w http.ResponseWriter, r *http.Request, us
 		err = apitypes.Errorf(apitypes.Usage, "user.hours", i18n.Text("Select a time zone from the list."))
 	default:
 		h.Zone = zone.String()
-		err = p.d.SetWorkingHours(r.Context(), user, h)
+		err = p.d.Calendars.SetWorkingHours(r.Context(), user, h)
 	}
 	if err != nil {
 		p.refuse(w, r, user, err)

@@ -1,7 +1,6 @@
 package preferences
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -10,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/browsertest"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
@@ -20,14 +18,7 @@ import (
 const hoursPage = "/me?tab=calendar"
 
 func TestWorkingHoursForm(t *testing.T) {
-	var stored scheduling.WorkingHours
-	s := openSite(t, func(d *Deps) {
-		d.WorkingHours = func(portal.User) (scheduling.WorkingHours, error) { return stored, nil }
-		d.SetWorkingHours = func(_ context.Context, _ portal.User, h scheduling.WorkingHours) error {
-			stored = h
-			return nil
-		}
-	})
+	s := openSite(t)
 	const path = "/me/invitations?hours"
 	f := url.Values{"work-day": {"0", "2"}, "work-from": {"22:30"}, "work-to": {"22:30"}, "work-zone": {"Asia/Calcutta"}}
 	entered := []string{`value="0" checked`, `value="1">`, `value="2" checked`, `name="work-from" value="22:30"`,
@@ -39,11 +30,12 @@ func TestWorkingHoursForm(t *testing.T) {
 	s.has(s.get(422, path, f), "Select a time zone")
 	f.Del("work-day")
 	s.has(s.get(422, path, f), "Select at least one day")
+	stored := *s.hours.Load()
 	if want := (scheduling.WorkingHours{Days: 5, From: 1350, To: 360, Zone: "Asia/Calcutta"}); stored != want {
 		t.Errorf("stored %v", stored)
 	}
 
-	stored = scheduling.WorkingHours{}
+	s.hours.Store(nil)
 	r, w := httptest.NewRequest("GET", hoursPage, nil), httptest.NewRecorder()
 	r.AddCookie(&http.Cookie{Name: "posthouse-zone", Value: "America%2FNew_York"})
 	s.mux.ServeHTTP(w, r)
@@ -59,13 +51,7 @@ func TestEveryOfferedZoneExists(t *testing.T) {
 }
 
 func TestPartWorkingHours(t *testing.T) {
-	saved := make(chan scheduling.WorkingHours, 1)
-	s := openSite(t, func(d *Deps) {
-		d.SetWorkingHours = func(_ context.Context, _ portal.User, h scheduling.WorkingHours) error {
-			saved <- h
-			return nil
-		}
-	})
+	s := openSite(t)
 	b, origin := browsertest.Start(t), s.serve()
 	for name, selectDevice := range map[string]func(){"desktop": b.Desktop, "phone": b.Phone} {
 		selectDevice()
@@ -78,7 +64,7 @@ func TestPartWorkingHours(t *testing.T) {
 		}
 		b.Click("#working-hours button")
 		b.WaitText(".done", "Working hours saved.")
-		if h := <-saved; h != (scheduling.WorkingHours{Days: 0b11110, From: 8 * 60, To: 18 * 60, Zone: "Asia/Tokyo"}) {
+		if h := *s.hours.Swap(nil); h != (scheduling.WorkingHours{Days: 0b11110, From: 8 * 60, To: 18 * 60, Zone: "Asia/Tokyo"}) {
 			t.Errorf("%s: %v", name, h)
 		}
 	}

@@ -30,8 +30,8 @@ func company(t *testing.T) *Planner {
 			}
 			return x
 		},
-		UnreachableHome: func(portal.User) string { return "" }, CompanyName: func() string { return "X" },
-		TimeZone: func() *time.Location { return time.UTC }, Now: func() time.Time { return monday.Add(7 * time.Hour) },
+		UnreachableHome: func(portal.User) string { return "" },
+		TimeZone:        func() *time.Location { return time.UTC }, Now: func() time.Time { return monday.Add(7 * time.Hour) },
 		Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

@@ -1,7 +1,6 @@
 // Package scheduling implements the pages for finding a meeting time and viewing room availability.
-// It also renders the sign-in page and the service-unavailable page for package portal. Choosing a
-// time opens the event form of package calendar, whose availability grid uses this package's bars
-// and suggestions.
+// Choosing a time opens the event form of package calendar, whose availability grid uses this
+// package's bars and suggestions.
 //
 // The pages work without JavaScript. Package portal authenticates the requests.
 package scheduling
@@ -81,13 +80,6 @@ type Deps struct {
 	// UnreachableHome returns the name of the user's home office if that office is unreachable and
 	// this office is serving the user instead. Otherwise it returns "".
 	UnreachableHome func(portal.User) string
-	// CompanyName returns the company name shown on the sign-in page.
-	CompanyName func() string
-	// LogoURL, if not nil, returns the URL of the company logo shown on the sign-in page.
-	LogoURL func() string
-	// ProviderLabel returns the single sign-on provider's name for the button "Sign in with …", or
-	// "" if single sign-on is off.
-	ProviderLabel func() string
 	// TimeZone returns the company's time zone, which is used if the browser has not reported its
 	// own.
 	TimeZone func() *time.Location
@@ -99,21 +91,16 @@ type Deps struct {
 type Planner struct {
 	d     Deps
 	pages layout.Templates
-	doors layout.LoginRenderer
 }
 
 // New parses the templates of the scheduling pages and returns the Planner that serves them.
 func New(d Deps) (*Planner, error) {
-	doors, err := layout.NewLoginRenderer()
-	if err != nil {
-		return nil, err
-	}
 	ps, err := layout.New(pages, template.FuncMap{
 		"iso":  func(t time.Time) string { return t.Format(time.DateOnly) },
 		"hour": func(t time.Time) string { return t.Format("15:04") }, // for fields and URLs
 		"at":   func(page string, day time.Time) nav { return nav{page, day} },
 	})
-	return &Planner{d, ps, doors}, err
+	return &Planner{d, ps}, err
 }
 
 // StyleSheetHandler returns a handler for the style sheet of the scheduling pages.
@@ -132,24 +119,6 @@ type nav struct {
 func (p *Planner) render(w http.ResponseWriter, r *http.Request, code int, name string, x layout.Page) {
 	x.Title = i18n.FromRequest(r).T(x.Title)
 	p.pages.Respond(p.d.Log, w, r, code, name, x)
-}
-
-// RenderLogin renders the sign-in form with the HTTP status code. errorText is shown above the
-// form, name prefills the user name, and next is the page to open after sign-in.
-func (p *Planner) RenderLogin(w http.ResponseWriter, r *http.Request, code int, errorText, name, next string) {
-	l := layout.Login{Company: p.d.CompanyName(), Provider: p.d.ProviderLabel(), Error: errorText, Name: name, Next: next}
-	if p.d.LogoURL != nil {
-		l.LogoURL = p.d.LogoURL()
-	}
-	p.doors.Respond(p.d.Log, w, r, code, l)
-}
-
-// RenderUnavailable renders a page that explains why a request cannot be served now and links to
-// retryURL.
-func (p *Planner) RenderUnavailable(w http.ResponseWriter, r *http.Request, reason, retryURL string) {
-	body := map[string]string{"Text": reason, "Again": retryURL}
-	p.render(w, r, http.StatusServiceUnavailable, "away.html", layout.Page{Title: i18n.Text("Temporarily unavailable"),
-		User: portal.User{Company: p.d.CompanyName()}, Body: body})
 }
 
 // clock tells a page the time zone and format of its times.

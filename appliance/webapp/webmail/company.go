@@ -20,10 +20,12 @@ import (
 
 // company implements the fields of Deps that read the company configuration. Deps documents its methods.
 type company struct {
-	h       part.Host
-	state   *domain.Machine
-	users   UserData
-	sharing *sharing.Mailboxes
+	h        part.Host
+	state    *domain.Machine
+	settings Settings
+	contacts Calendars
+	folders  FolderShares
+	sharing  *sharing.Mailboxes
 }
 
 func (c company) owners() (hosted []compose.Owner) {
@@ -36,11 +38,11 @@ func (c company) owners() (hosted []compose.Owner) {
 }
 
 func (c company) autoReply(who portal.User) (AutoReply, error) {
-	r, err := c.users.Rules().Get(who.Mailbox)
+	r, err := c.settings.Rules().Get(who.Mailbox)
 	if err != nil || r.Vacation == "" {
 		return AutoReply{}, err
 	}
-	away, err := c.users.Rules().Away(who.Mailbox)
+	away, err := c.settings.Rules().Away(who.Mailbox)
 	return AutoReply{Text: r.Vacation, InternalText: away.Colleagues, From: away.From, Until: r.Until}, err
 }
 
@@ -99,7 +101,7 @@ func (c company) people(_ context.Context, who portal.User, find string, limit i
 	}
 	slices.SortFunc(out, func(a, b Person) int { return strings.Compare(access.Fold(a.Name), access.Fold(b.Name)) })
 	out = out[:min(limit, len(out))]
-	own, err := c.users.FindContacts(who.Mailbox, find, limit)
+	own, err := c.contacts.FindContacts(who.Mailbox, find, limit)
 	if err != nil {
 		c.h.Log.Warn("cannot search the user's address books", "user", who.Address, "err", err)
 	}
@@ -110,7 +112,7 @@ func (c company) people(_ context.Context, who portal.User, find string, limit i
 }
 
 func (c company) colleagues(who portal.User) (out []Person) {
-	for _, u := range c.users.Colleagues(who.ID) {
+	for _, u := range c.folders.Colleagues(who.ID) {
 		out = append(out, Person{Name: accounts.DisplayName(u), Address: u.Address})
 	}
 	for _, g := range c.state.Groups() {

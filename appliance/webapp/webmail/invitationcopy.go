@@ -14,7 +14,7 @@ import (
 	"posthouse/mesh"
 )
 
-// Delegation lets a delegate read and answer the copies of a colleague's invitations; see userdata.Service.
+// Delegation lets a delegate read and answer the copies of a colleague's invitations; see calendarserver.Service.
 type Delegation interface {
 	CopiedInvitation(ctx context.Context, who portal.User, owner mesh.MailboxID, data []byte) (
 		meeting *schedule.Meeting, name string, busy []freebusy.Busy, err error)

@@ -23,29 +23,44 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// UserData holds the users' settings and contacts; see userdata.Service.
-type UserData interface {
-	Portal() *portal.Portal
+// Settings holds the users' mail settings; see mailsettings.Service.
+type Settings interface {
 	Rules() *rules.Store
 	Signatures() *signatures.Service
-	ContactGroups() *groups.Service
 	Senders(portal.User) []string
-	Colleagues(user mesh.ID) []*domain.User
+	ChangeOwnRules(context.Context, portal.User, apitypes.MailRulesChange) error
+}
+
+// Calendars holds the users' calendars and contacts; see calendarserver.Service.
+type Calendars interface {
+	ContactGroups() *groups.Service
 	FindContacts(m mesh.MailboxID, query string, limit int) ([]mail.Address, error)
+	Delegation
+}
+
+// FolderShares shares folders; see foldershares.Service.
+type FolderShares interface {
+	Colleagues(user mesh.ID) []*domain.User
 	SharedFolders(ctx context.Context, address string) ([]apitypes.SharedFolder, error)
 	ShareFolder(context.Context, apitypes.FolderShare) (apitypes.SharedFolder, error)
+}
+
+// SentCopies files sent messages at an unreachable home; see sentcopy.Service.
+type SentCopies interface {
 	SaveSentCopy(ctx context.Context, who portal.User, text []byte) error
-	ChangeOwnRules(context.Context, portal.User, apitypes.MailRulesChange) error
-	Delegation
 }
 
 // Features holds the other features that the webmail of a node uses.
 type Features struct {
-	Users   UserData
-	Sharing *sharing.Mailboxes
-	Outbox  *outbox.Outbox
-	Snooze  *snooze.Service
-	Recall  Recaller
+	Portal     *portal.Portal
+	Settings   Settings
+	Calendars  Calendars
+	Folders    FolderShares
+	SentCopies SentCopies
+	Sharing    *sharing.Mailboxes
+	Outbox     *outbox.Outbox
+	Snooze     *snooze.Service
+	Recall     Recaller
 	// RetentionDays returns after how many days a user's Trash and Junk are emptied, or 0 for never.
 	RetentionDays func(*domain.User) (trashDays, junkDays int)
 	// SentStatus reports the delivery status of sent messages.
@@ -65,7 +80,7 @@ func NewPart(h part.Host, f Features) (part.Part, error) {
 	outboxRows := p.MailboxRows
 	p.Name, p.Run, p.Calls = "webmail", append(p.Run, s.Run), f.Unsubscribe.Calls()
 	p.MailboxRows = func(m mesh.MailboxID) []string { return append(MailboxRows(m), outboxRows(m)...) }
-	p.PublicHandlers = f.Users.Portal().RequireSessionsWithFallbacks(s.Pages(), s.Away())
+	p.PublicHandlers = f.Portal.RequireSessionsWithFallbacks(s.Pages(), s.Away())
 	p.PublicHandlers["GET "+staticPath] = s.Static()
 	p.PublicHandlers["GET "+layout.Prefix] = layout.Static()
 	p.PublicHandlers["GET "+layout.ManifestPath] = layout.Manifest(h.Company.Name)
@@ -73,20 +88,21 @@ func NewPart(h part.Host, f Features) (part.Part, error) {
 }
 
 func newDeps(h part.Host, f Features) Deps {
-	c, calendars := company{h, h.Company.State(), f.Users, f.Sharing}, h.Store.Calendars
+	c, calendars := company{h, h.Company.State(), f.Settings, f.Calendars, f.Folders, f.Sharing}, h.Store.Calendars
 	return Deps{
 		Mail: func(ctx context.Context, who portal.User) (access.Mail, error) {
 			return f.Sharing.OpenCombined(ctx, who.ID, who.Mailbox)
 		},
 		Owners: c.owners, Aliases: c.aliases, Domains: c.domains, Shared: c.shared, Colleagues: c.colleagues, People: c.people, Away: c.away,
 		Colleague: c.colleague, Named: c.hasUserNamed, OurHost: c.isOfficeHost, OurAddress: c.isOwnAddress, AutoReply: c.autoReply,
-		Senders: f.Users.Senders, SharedFolders: f.Users.SharedFolders, ShareFolder: f.Users.ShareFolder, KeepSent: f.Users.SaveSentCopy,
-		Rules: f.Users.Rules, OwnSignatures: f.Users.Signatures().Own, Groups: f.Users.ContactGroups(),
+		Senders: f.Settings.Senders, SharedFolders: f.Folders.SharedFolders, ShareFolder: f.Folders.ShareFolder,
+		KeepSent: f.SentCopies.SaveSentCopy,
+		Rules:    f.Settings.Rules, OwnSignatures: f.Settings.Signatures().Own, Groups: f.Calendars.ContactGroups(),
 		Outbox: f.Outbox, Check: f.Outbox.CheckAddresses, Snooze: f.Snooze, Unsubscribe: f.Unsubscribe, Recall: f.Recall,
 		TrackStream: f.TrackStream, MaxMessage: h.Company.MaxMessageBytes, Rows: h.Store.Rows, Zone: h.Company.TimeZone, Now: h.Now, Log: h.Log,
-		Signature: func(who portal.User) (string, error) { return f.Users.Rules().Signature(who.Mailbox) },
+		Signature: func(who portal.User) (string, error) { return f.Settings.Rules().Signature(who.Mailbox) },
 		SetAutoReply: func(ctx context.Context, who portal.User, r AutoReply) error {
-			return f.Users.ChangeOwnRules(ctx, who,
+			return f.Settings.ChangeOwnRules(ctx, who,
 				apitypes.MailRulesChange{AutoReply: &r.Text, InternalAutoReply: &r.InternalText, From: &r.From, Until: &r.Until})
 		},
 		Usage: func(who portal.User) (used, quota int64, err error) {
@@ -107,7 +123,7 @@ func newDeps(h part.Host, f Features) Deps {
 			report, err := f.SentStatus(ctx, apitypes.DeliveryReportRequest{Login: who.Address, Messages: ms})
 			return report.WithDisplayNames(c.state.OfficeDisplayName), err
 		},
-		Delegation: f.Users,
+		Delegation: f.Calendars,
 		Meeting: func(who portal.User, part []byte) (*schedule.Meeting, error) {
 			return calendars().Meeting(who.Mailbox, part)
 		},

@@ -1,0 +1,66 @@
+// Package sentcopy files a message in a Sent folder that is hosted at another office than the one that sent the message. The copy
+// travels as ordinary mail, so it waits in the queue while that office is unreachable.
+package sentcopy
+
+import (
+	"context"
+	"crypto/rand"
+
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/portal"
+	"posthouse/appliance/users/sharing"
+	"posthouse/mailstore"
+	"posthouse/mesh/domain"
+	"posthouse/transport"
+)
+
+// sentCopy is the envelope ID of a copy for the author's Sent folder. An older home delivers the copy to the inbox.
+const sentCopy = "posthouse-sent-copy"
+
+// Mailer sends the messages that this office generates.
+type Mailer interface {
+	// Submit accepts a message for delivery. It returns a *transport.Fault if the recipient is rejected.
+	Submit(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error
+}
+
+// Service sends copies, and files those that arrive.
+type Service struct {
+	state  *domain.Machine
+	mailer Mailer
+}
+
+// New returns a Service.
+func New(h part.Host, mailer Mailer) *Service { return &Service{h.Company.State(), mailer} }
+
+// Part files the copies. It must be registered before the parts that apply users' sender lists and rules.
+func (p *Service) Part() part.Part { return part.Part{Name: "sent copies", OnArrival: p.fileSentCopy} }
+
+// SaveSentCopy sends a copy of a message to its author's Sent folder. It is used for messages
+// written at an office other than the author's home office.
+func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text []byte) error {
+	env := &transport.Envelope{From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
+	rand.Read(env.ID[:])
+	return p.mailer.Submit(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
+}
+
+// fileSentCopy is the delivery hook that files such a copy, or the copy of a message from a shared mailbox, in Sent. It
+// requires an authenticated sender from an office that is trusted for that user, so no one else can add to the folder.
+func (p *Service) fileSentCopy(_ context.Context, a *part.Arrival) error {
+	if a.Envelope.Login == "" {
+		return nil
+	}
+	u, ok := p.state.Login(a.Envelope.Login)
+	switch {
+	case !ok:
+	case a.Envelope.EnvID == sentCopy && u.Mailbox == a.Recipient.Mailbox:
+		a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
+	case a.Recipient.ORcpt == sharing.SentCopyORcpt:
+		if box, ok := p.state.UserByMailbox(a.Recipient.Mailbox); ok && sharing.PermissionOf(p.state, u, box) == sharing.ReadWrite {
+			a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
+			if by := sharing.WrittenBy.Flag(u.Address); by != "" {
+				a.Flags = append(a.Flags, by)
+			}
+		}
+	}
+	return nil
+}
