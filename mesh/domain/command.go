@@ -18,6 +18,7 @@ type Kind uint16
 const (
 	KindFound         Kind = 1
 	KindPromote       Kind = 2
+	KindFinalize      Kind = 3
 	KindAdmitNode     Kind = 10
 	KindRevokeNode    Kind = 11
 	KindUpdateNode    Kind = 12
@@ -51,14 +52,14 @@ const (
 )
 
 // Level is the feature level of this build, which each node reports. Raise it for a setting that older offices would
-// not enforce; such a setting is rejected until every office has that level. Command kinds, fields and records are
-// never added, because a node stops on one that it does not know. Nor are they removed: obsolete ones are read but
-// never written. DESIGN.md describes where new data goes.
+// not enforce; such a setting is rejected until every office has that level. A new command kind, field or record is
+// never written before Finalize, because a node stops on one that it does not know. Nor is one removed: obsolete ones are
+// read but never written. DESIGN.md describes where new data goes.
 //
 // Level 2 adds replicas, failover and maintenance. Level 3 adds app passwords, two-factor
 // authentication, single sign-on and access rules. Level 4 adds the company's sender lists,
 // footers, retention and mailing lists. Level 5 adds API tokens, and copy limits, which are allowed beside older offices.
-// Level 6 adds restores that keep delivery IDs.
+// Level 6 adds restores that keep delivery IDs, and Finalize.
 const Level uint32 = 6
 
 type kindInfo struct {
@@ -80,6 +81,7 @@ func candidatesOnly(*state, Body, mesh.NodeID) bool { return false }
 var kinds = map[Kind]kindInfo{
 	KindFound:         {"found", 1, candidatesOnly, func() Body { return new(Found) }},
 	KindPromote:       {"promote", 1, candidatesOnly, func() Body { return new(Promote) }},
+	KindFinalize:      {"finalize", FinalLevel, candidatesOnly, func() Body { return new(Finalize) }},
 	KindAdmitNode:     {"admit node", 1, candidatesOnly, func() Body { return new(AdmitNode) }},
 	KindRevokeNode:    {"revoke node", 1, candidatesOnly, func() Body { return new(RevokeNode) }},
 	KindUpdateNode:    {"update node", 1, ownAddresses, func() Body { return new(UpdateNode) }},
@@ -242,7 +244,7 @@ func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]by
 	if err != nil {
 		return nil, err
 	}
-	if r := first(c.Body.check(), checkNewCommand(c.Body)); r.Code != OK {
+	if r := first(m.keepInitialFormat(c.Body), c.Body.check(), checkNewCommand(c.Body)); r.Code != OK {
 		return nil, r.Err()
 	}
 	if err := m.MayPropose(c.Body.kind()); err != nil {
@@ -347,7 +349,7 @@ var (
 func decOptions(extra cbor.ExtraDecErrorCond) cbor.DecOptions {
 	return cbor.DecOptions{
 		DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,
-		MaxArrayElements: maxElements, MaxMapPairs: 2 * MaxValues, MaxNestedLevels: maxNesting, ExtraReturnErrors: extra,
+		MaxArrayElements: maxElements, MaxMapPairs: 2 * FinalLimits().Values, MaxNestedLevels: maxNesting, ExtraReturnErrors: extra,
 		UTF8: cbor.UTF8RejectInvalid,
 	}
 }

@@ -106,6 +106,8 @@ type AskAdmission struct {
 	// From is the network address that the join endpoint saw. At the limit for one address or for all, the oldest open
 	// request is dropped, so that a flood of requests cannot lock other nodes out.
 	From string `cbor:"10,keyasint,omitempty"`
+	// Level is the node's feature level. It is zero unless the company is finalized.
+	Level uint32 `cbor:"11,keyasint,omitempty"`
 }
 
 func (*AskAdmission) kind() Kind { return KindAskAdmission }
@@ -125,9 +127,11 @@ func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
 			continue
 		}
 		if p.Key == b.Key {
-			if p.Code != b.Code { // it reached another office, and the code depends on that office's key
+			// The code changes if the node has reached another office, because it depends on that office's key.
+			if p.Code != b.Code || p.Level != b.Level {
 				q := *p
 				q.Code = b.Code
+				q.Level = b.Level
 				s.pending[p.ID] = &q
 				s.changed |= JoinRequests
 			}
@@ -156,7 +160,7 @@ func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
 		delete(s.pending, slices.MinFunc(open, oldest).ID)
 	}
 	s.pending[b.ID] = &Pending{ID: b.ID, Key: b.Key, Name: b.Name, Host: b.Host, Addresses: b.Addresses, Code: b.Code, Node: b.Node,
-		Seal: b.Seal, Plain: b.Plain, From: b.From, Asked: c.At, Expires: c.At + pendingLife}
+		Seal: b.Seal, Plain: b.Plain, From: b.From, Level: b.Level, Asked: c.At, Expires: c.At + pendingLife}
 	s.changed |= JoinRequests
 	return Result{}, fmt.Sprintf("%s asks to be admitted", b.Name)
 }
@@ -264,8 +268,9 @@ func (b *SetSettings) apply(s *state, c *Command) (Result, string) {
 	set(&v.Postmaster, b.Postmaster)
 	set(&v.Quota, b.Quota)
 	set(&v.TakeBack, b.TakeBack)
-	if v.Values = merged(v.Values, b.Values); len(v.Values) > MaxValues {
-		return no(Limit, "more than %d values in the settings", MaxValues), ""
+	v.Values = merged(v.Values, b.Values)
+	if r := s.limits().checkValues(len(v.Values)); r.Code != OK {
+		return r, ""
 	}
 	var r Result
 	if v.Secrets, r = s.mergedSecrets(b.Secrets); r.Code != OK {

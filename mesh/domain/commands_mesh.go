@@ -36,7 +36,8 @@ func (b *Found) check() Result {
 	}
 	return first(b.Key.check(), checkID("the lineage", b.Lineage), b.Node.check(), checkID("the domain", b.Domain.ID),
 		checkHost("domain", b.Domain.Name),
-		checkUser(&b.User), checkAdmin(&b.Admin), checkText("mesh name", b.MeshName, 200), checkHost("client name", b.Client))
+		InitialLimits().checkAttributes(len(b.User.Attributes)), checkUser(&b.User),
+		checkAdmin(&b.Admin), checkText("mesh name", b.MeshName, 200), checkHost("client name", b.Client))
 }
 
 func (b *Found) apply(s *state, c *Command) (Result, string) {
@@ -170,6 +171,9 @@ func (b *AdmitNode) apply(s *state, c *Command) (Result, string) {
 		case n.Revoked:
 			return no(KeyRevoked, "the key of %s was revoked; make a new one to join again", n.Name), ""
 		}
+	}
+	if r := s.checkJoinLevel(b.Name, b.Level); r.Code != OK {
+		return r, ""
 	}
 	var token *Token
 	if !b.Token.IsZero() {

@@ -19,8 +19,8 @@ func checkUser(u *User) Result {
 			return r
 		}
 	}
-	if len(u.Attributes) > MaxAttributes {
-		return no(Limit, "more than %d attributes of a user", MaxAttributes)
+	if r := FinalLimits().checkAttributes(len(u.Attributes)); r.Code != OK { // apply checks the limit in effect
+		return r
 	}
 	return first(checkValues("attributes", u.Attributes), checkID("the user", u.ID), checkAddress("address", u.Address),
 		checkAddresses("aliases", u.Aliases),
@@ -37,6 +37,9 @@ func (b *CreateUser) check() Result { return checkUser(&b.User) }
 
 func (b *CreateUser) apply(s *state, c *Command) (Result, string) {
 	u := b.User
+	if r := s.limits().checkAttributes(len(u.Attributes)); r.Code != OK {
+		return r, ""
+	}
 	if s.known(u.ID) {
 		return no(Conflict, "that id is in use"), ""
 	}
@@ -119,8 +122,9 @@ func (b *UpdateUser) apply(s *state, c *Command) (Result, string) {
 	set(&u.SendAs, b.SendAs)
 	set(&u.Disabled, b.Disabled)
 	set(&u.Quota, b.Quota)
-	if u.Attributes = merged(u.Attributes, b.Attributes); len(u.Attributes) > MaxAttributes {
-		return no(Limit, "more than %d attributes of a user", MaxAttributes), ""
+	u.Attributes = merged(u.Attributes, b.Attributes)
+	if r := s.limits().checkAttributes(len(u.Attributes)); r.Code != OK {
+		return r, ""
 	}
 	r := ref{refUser, u.ID}
 	if res := s.claim(r, u.Address, u.Aliases); res.Code != OK {

@@ -86,10 +86,11 @@ func ifNamed[T any](change *T, stored T) (named T) {
 	return named
 }
 
-// IsConditional reports whether an encoded command has IfUnchanged set. It implements election.Machine.
+// IsConditional reports whether no other command may come between Prepare and Apply of an encoded command, because it has
+// IfUnchanged set or is a Finalize. It implements election.Machine.
 func (*Machine) IsConditional(command []byte) bool {
 	var w wireCommand
-	return decLax.Unmarshal(command, &w) == nil && len(w.IfUnchanged) > 0
+	return decLax.Unmarshal(command, &w) == nil && (len(w.IfUnchanged) > 0 || w.Kind == KindFinalize)
 }
 
 func (m *Machine) checkUnchanged(c *Command) error {
@@ -102,7 +103,7 @@ func (m *Machine) checkUnchanged(c *Command) error {
 	return no(Stale, "the same data was changed by another request. Try again").Err()
 }
 
-// Shares of MaxValues.
+// Shares of MaxValues, which apply until the company is finalized. Machine.Limits returns those in effect.
 const (
 	ReservedValues    = 32                         // only keys that emergency operations write can use these
 	MaxOrdinaryValues = MaxValues - ReservedValues // no other key can be added beyond this number of values
@@ -121,11 +122,11 @@ var reservedPrefixes = []string{
 	"updates.",          // starting an update of all offices, and stopping one that failed
 }
 
-// ValueCount returns the number of values in the settings, which MaxValues and MaxOrdinaryValues limit.
+// ValueCount returns the number of values in the settings, which Limits bounds.
 func (m *Machine) ValueCount() int { return len(m.Settings().Values) }
 
 // CheckReserve returns a *Refusal with the code Limit if c increases the number of keys that are not reserved for
-// emergencies and leaves more than MaxOrdinaryValues values in the settings. Prepare calls it. So should the proposer, because
+// emergencies and leaves more than Limits.OrdinaryValues in the settings. Prepare calls it. So should the proposer, because
 // older masters do not.
 func (m *Machine) CheckReserve(c *Command) error {
 	b, ok := c.Body.(*SetSettings)
@@ -135,7 +136,8 @@ func (m *Machine) CheckReserve(c *Command) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	stored := m.s.settings.Values
-	if _, isRetry := m.s.results[c.ID]; isRetry || len(merged(stored, b.Values)) <= MaxOrdinaryValues {
+	limit := m.s.limits().OrdinaryValues
+	if _, isRetry := m.s.results[c.ID]; isRetry || len(merged(stored, b.Values)) <= limit {
 		return nil
 	}
 	added := 0
@@ -150,7 +152,7 @@ func (m *Machine) CheckReserve(c *Command) error {
 	}
 	if added > 0 {
 		return no(Limit, "the settings can contain at most %d values. Remove settings that are no longer needed, "+
-			"such as catch-all addresses or footers", MaxOrdinaryValues).Err()
+			"such as catch-all addresses or footers", limit).Err()
 	}
 	return nil
 }

@@ -190,6 +190,7 @@ type state struct {
 	// candidateKeys ends with the current key. It is empty until the mesh is founded.
 	candidateKeys []*CandidateKey
 	authority     *Authority
+	finalization  *Finalization // nil until the company is finalized
 
 	// Indexes, derived from the fields above.
 	domainNames  map[string]*Domain             // domain key → domain, aliases too

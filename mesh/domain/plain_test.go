@@ -58,6 +58,7 @@ func TestCommandPermissionsByNodeKind(t *testing.T) {
 		KindCreateToken:   {{&CreateToken{ID: id(95), Public: make([]byte, 32)}, false}},
 		KindRevokeToken:   {{&RevokeToken{id(95)}, false}},
 		KindAskAdmission:  {{&AskAdmission{ID: id(96), Key: mesh.KeyHash{2}, Seal: mesh.SealKey{1}, Name: "x"}, false}},
+		KindFinalize:      {{&Finalize{}, false}},
 		KindRefusePending: {{&RefusePending{id(96)}, false}},
 		KindSetSettings:   {{&SetSettings{Smarthost: p("thief.example:25")}, false}},
 		KindPutDevice:     {{&PutDevice{Device{ID: id(97), CIDR: "192.0.2.0/24"}}, false}},

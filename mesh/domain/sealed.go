@@ -200,7 +200,7 @@ func (b *Reseal) check() Result {
 	if len(b.Admins) > MaxAdmins {
 		r = first(r, no(Invalid, "more than %d administrators", MaxAdmins))
 	}
-	if len(b.Secrets) > MaxValues || slices.ContainsFunc(b.Secrets, func(x ResealSecret) bool { return len(x.Candidates) > maxSecret }) {
+	if len(b.Secrets) > MaxSecrets || slices.ContainsFunc(b.Secrets, func(x ResealSecret) bool { return len(x.Candidates) > maxSecret }) {
 		r = first(r, no(Invalid, "a secret of the settings is sealed wrongly"))
 	}
 	for _, u := range slices.Concat(b.Users, b.Admins) {

@@ -29,6 +29,8 @@ const (
 	snapMagic   = "PHDS"
 	snapVersion = 1
 	maxRecord   = 2 * MaxCommand
+	// maxSettingsRecord holds all values and secrets of a finalized company at their largest.
+	maxSettingsRecord = 24 << 20
 )
 
 type recordKind uint8
@@ -51,9 +53,18 @@ const (
 	recAdmin
 )
 
+func (k recordKind) maxBytes() uint32 {
+	if k == recSettings {
+		return maxSettingsRecord
+	}
+	return maxRecord
+}
+
 type head struct {
 	Index uint64 `cbor:"1,keyasint"`
 	Term  uint64 `cbor:"2,keyasint"`
+	// Finalization is in the first record, so that an older node stops before it can mistake a larger one for damage.
+	Finalization *Finalization `cbor:"3,keyasint,omitempty"`
 }
 
 // ErrSnapshot means that a snapshot's bytes are damaged.
@@ -86,7 +97,7 @@ func (m *Machine) Snapshot() io.WriterTo {
 }
 
 func (s *state) freeze() *frozen {
-	f := &frozen{head: head{s.index, s.term}, lineages: slices.Clone(s.lineages), settings: s.settings,
+	f := &frozen{head: head{s.index, s.term, s.finalization}, lineages: slices.Clone(s.lineages), settings: s.settings,
 		domains: values(s.domains), nodes: values(s.nodes), users: values(s.users), admins: values(s.admins), groups: values(s.groups),
 		aliases: values(s.aliases),
 		devices: values(s.devices), tokens: values(s.tokens), pending: values(s.pending), journal: make([]Entry, 0, len(s.journal)),
@@ -247,7 +258,7 @@ func readSnapshot(from io.Reader) (*state, error) {
 		if n == 0 {
 			break
 		}
-		if _, err := io.ReadFull(t, hdr[:1]); err != nil || n > maxRecord {
+		if _, err := io.ReadFull(t, hdr[:1]); err != nil || n > recordKind(hdr[0]).maxBytes() {
 			return nil, fmt.Errorf("%w: record of %d bytes", ErrSnapshot, n)
 		}
 		kind := recordKind(hdr[0])
@@ -283,6 +294,7 @@ func (s *state) addRecord(kind recordKind, b []byte) (err error) {
 		var h head
 		err = decStrict.Unmarshal(b, &h)
 		s.index, s.term = h.Index, h.Term
+		s.finalization = h.Finalization
 	case recLineage:
 		var v Lineage
 		err = decStrict.Unmarshal(b, &v)

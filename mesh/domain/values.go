@@ -13,10 +13,11 @@ import (
 // feature that only needs to store data about a user or the company uses them, and needs no command kind of its own.
 // Keys start with the feature's name.
 
-// Limits of the open-ended maps.
+// Limits of the open-ended maps. Finalize raises the first two, so budget against Machine.Limits instead.
 const (
 	MaxAttributes = 32      // per user
-	MaxValues     = 256     // values in the settings; secrets have the same limit
+	MaxValues     = 256     // values in the settings
+	MaxSecrets    = 256     // secrets in the settings
 	maxKey        = 100     // bytes
 	maxValue      = 4 << 10 // bytes
 	maxSecret     = 16 << 10
@@ -156,8 +157,8 @@ func (s *state) mergedSecrets(changes map[string]*Sealed) (map[string]Secret, Re
 		out[k] = Secret{*v, s.index}
 	}
 	switch {
-	case len(out) > MaxValues:
-		return nil, no(Limit, "more than %d secrets", MaxValues)
+	case len(out) > MaxSecrets:
+		return nil, no(Limit, "more than %d secrets", MaxSecrets)
 	case len(out) == 0:
 		out = nil
 	}
