@@ -22,7 +22,7 @@ import (
 )
 
 // An empty mailbox that replaces a lost one has no rules, list members or bookings, so it would mishandle mail.
-// It defers mail until it is restored. See "Mailboxes that await a restore" in appliance/data/DESIGN.md.
+// It defers mail until it is restored. See "Mailboxes that await a restore" in DESIGN.md.
 
 const (
 	firstBackupCheck = 2 * time.Second // delay before looking for the awaited backups again; it doubles each time
