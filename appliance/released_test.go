@@ -367,7 +367,7 @@ func (r *released) history(t *testing.T) {
 func (r *released) publisher(t *testing.T) *publish.Publisher {
 	t.Helper()
 	self := r.node.Get().Node
-	p, err := publish.New(publish.Deps{Self: self, Rows: publication.Rows{Store: r.Rows}, Kinds: publication.Kinds,
+	p, err := publish.New(publish.Deps{Self: self, Rows: publication.Rows{Store: r.Rows}, Kinds: publicationKinds,
 		Now: func() time.Time { return r.now }, Name: mesh.NodeID.String, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/admin/companysettings"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
@@ -22,11 +23,16 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/mailflow/dnscheck"
+	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
+	"posthouse/appliance/webapp/calendarserver"
+	"posthouse/appliance/webapp/logo"
+	"posthouse/appliance/webapp/websignin"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
@@ -107,8 +113,21 @@ func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
 		cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language))
 }
 
+// publicationKinds maps each kind of publication to the offices that may read it.
+var publicationKinds = map[string]publish.Audience{
+	calendarserver.BusyKind:      publish.Members,
+	calendarserver.ShareKind:     publish.Members,
+	status.PublicationKind:       publish.Members,
+	reachability.PublicationKind: publish.Members,
+	mailinglists.PublicationKind: publish.Members,
+	logo.PublicationKind:         publish.Members,
+	failover.PublicationKind:     publish.Candidates,
+	websignin.EndedSessionKind:   publish.Members,
+	audit.PublicationKind:        publish.Candidates,
+}
+
 func buildPublisher(n *Node) (err error) {
-	n.publisher, err = n.cluster.NewPublisher(publication.Rows{Store: n.store.Rows}, publication.Kinds)
+	n.publisher, err = n.cluster.NewPublisher(publication.Rows{Store: n.store.Rows}, publicationKinds)
 	return err
 }
 
@@ -148,11 +167,8 @@ func newSwitchover(n *Node) *joiner.Service {
 }
 
 func newMergeTarget(n *Node) *merge.Target {
-	return merge.New(n.host("merge"), merge.Deps{NeedsCandidates: n.cluster.Members.NeedsCandidates,
-		CheckJoin: func(c join.Caller) *join.Verdict {
-			_, refusal := n.security.policy.CheckJoin(c.Key, c.Request, c.Admin, c.From.Addr().Unmap())
-			return cmp.Or(refusal, n.cluster.Members.CheckRelayJoin(c, true))
-		}})
+	return merge.New(n.host("merge"),
+		merge.Deps{NeedsCandidates: n.cluster.Members.NeedsCandidates, CheckJoin: n.cluster.Members.CheckMergeJoin})
 }
 
 func newReconciler(n *Node) *reconcile.Reconciler {

@@ -9,7 +9,9 @@ import (
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/diskwatch"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
@@ -41,6 +43,7 @@ import (
 
 func newAccounts(n *Node) *accounts.Accounts {
 	return accounts.New(n.host("accounts"), accounts.Deps{APIClient: n.API,
+		HasReplicas: replicas.IsEnabled, AwaitRestore: backup.AwaitRestore, RestoreOf: backup.RestoreOf,
 		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.Moves.HasMailbox(ctx, u) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -131,10 +132,10 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 	admission := &domain.AdmitNode{ID: q.Node, Name: q.Name, Host: q.Host, Key: key, Addresses: addrs, Voter: !q.BranchOnly,
 		Version: q.SoftwareVersion, Level: q.CommandLevel, Token: token, Seal: q.SealKey}
 	merging, approver := ms.cl.d.Merges.Admission(key, q, addrs)
-	if refusal := ms.CheckRelayJoin(join.Caller{Key: key, Request: q, Token: token}, false); refusal != nil && merging == nil {
+	if refusal := ms.checkRelayJoin(join.Caller{Key: key, Request: q, Token: token}, false); refusal != nil && merging == nil {
 		return *refusal
 	}
-	switch needsApproval, refusal := ms.cl.d.CheckJoin(key, q, actor, from.Addr().Unmap()); {
+	switch needsApproval, refusal := ms.checkSignInPolicy(join.Caller{Key: key, Request: q, From: from, Admin: actor}); {
 	case refusal != nil:
 		return *refusal
 	case merging != nil:
@@ -190,4 +191,19 @@ func (ms *Members) fillResponse(a *join.Response) {
 	if ds := cl.state.LocalDomains(); len(ds) > 0 {
 		a.Domain = ds[0].Name
 	}
+}
+
+// checkSignInPolicy returns a refusal if the caller may not join at all, and otherwise whether its administrator's password is not enough.
+func (ms *Members) checkSignInPolicy(c join.Caller) (needsApproval bool, _ *join.Verdict) {
+	needsApproval, refusal := ms.cl.d.CheckJoin(c.Key, c.Request.Name, c.Request.CommandLevel, c.Admin, c.From.Addr().Unmap())
+	if refusal != nil {
+		return false, &join.Verdict{Code: refusal.Code, Text: refusal.Text}
+	}
+	return needsApproval, nil
+}
+
+// CheckMergeJoin returns a refusal if the caller may not offer to join with its users.
+func (ms *Members) CheckMergeJoin(c join.Caller) *join.Verdict {
+	_, refusal := ms.checkSignInPolicy(c)
+	return cmp.Or(refusal, ms.checkRelayJoin(c, true))
 }

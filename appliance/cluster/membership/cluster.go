@@ -126,7 +126,7 @@ type Deps struct {
 	// FirstSettings validates the settings of a new company and returns them as domain.Settings.Values.
 	FirstSettings func(apitypes.InitRequest) (map[string]string, error)
 	// CheckJoin applies the sign-in policy to a join request. admin is "" unless an administrator has signed in.
-	CheckJoin func(key mesh.KeyHash, q *join.Request, admin string, from netip.Addr) (needsApproval bool, refusal *join.Verdict)
+	CheckJoin func(key mesh.KeyHash, name string, level uint32, admin string, from netip.Addr) (needsApproval bool, refusal *apitypes.Error)
 	// CheckCandidate returns an error if an office with the given domain.Level would not enforce the sign-in policy.
 	CheckCandidate func(name string, level uint32) error
 	// CheckClientName returns an error if the office's certificate cannot include the host name.

@@ -78,8 +78,8 @@ func (ms *Members) recordRelays(ctx context.Context, token mesh.ID) error {
 	})
 }
 
-// CheckRelayJoin returns a refusal if a relay server, or its token, prevents a node from joining. bringsUsers is set for a merge.
-func (ms *Members) CheckRelayJoin(c join.Caller, bringsUsers bool) *join.Verdict {
+// checkRelayJoin returns a refusal if a relay server, or its token, prevents a node from joining. bringsUsers is set for a merge.
+func (ms *Members) checkRelayJoin(c join.Caller, bringsUsers bool) *join.Verdict {
 	state, q := ms.cl.state, c.Request
 	if x, ok := state.NodeByKey(c.Key); ok && x.Member() {
 		return nil // it has lost the response

@@ -23,7 +23,7 @@ func TestRelayServersRestrictJoins(t *testing.T) {
 	ms := &Members{cl: &Cluster{state: hq.State}}
 	check := func(name string, token mesh.ID, q join.Request, bringsUsers bool, want string) {
 		t.Helper()
-		got := ms.CheckRelayJoin(join.Caller{Key: mesh.KeyHash{9}, Token: token, Request: &q}, bringsUsers)
+		got := ms.checkRelayJoin(join.Caller{Key: mesh.KeyHash{9}, Token: token, Request: &q}, bringsUsers)
 		if (got == nil) != (want == "") || got != nil && !strings.Contains(got.Text, want) {
 			t.Errorf("%s: got %+v, want %q", name, got, want)
 		}

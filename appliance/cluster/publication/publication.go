@@ -1,5 +1,5 @@
-// Package publication lists the kinds of data that offices publish to each other, and stores that data in the row
-// store. Package mesh/publish distributes it.
+// Package publication stores the data that offices publish to each other in the row store. Package mesh/publish
+// distributes it, and appliance/wire_cluster.go lists its kinds.
 package publication
 
 import (
@@ -7,27 +7,8 @@ import (
 	"context"
 	"strings"
 
-	"posthouse/appliance/admin/audit"
-	"posthouse/appliance/cluster/reachability"
-	"posthouse/appliance/data/replicas/failover"
-	"posthouse/appliance/mailflow/mailinglists"
-	"posthouse/appliance/monitor/status"
-	"posthouse/appliance/webapp/calendarserver"
-	"posthouse/appliance/webapp/logo"
-	"posthouse/appliance/webapp/websignin"
 	"posthouse/mailstore/rows"
-	"posthouse/mesh/publish"
 )
-
-// Kinds maps each kind of publication to the offices that may read it.
-var Kinds = map[string]publish.Audience{
-	calendarserver.BusyKind: publish.Members, calendarserver.ShareKind: publish.Members, status.PublicationKind: publish.Members,
-	reachability.PublicationKind: publish.Members,
-	mailinglists.PublicationKind: publish.Members,
-	logo.PublicationKind:         publish.Members,
-	failover.PublicationKind:     publish.Candidates,
-	websignin.EndedSessionKind:   publish.Members, audit.PublicationKind: publish.Candidates,
-}
 
 // Rows implements publish.Rows.
 type Rows struct{ *rows.Store }

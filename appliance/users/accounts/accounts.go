@@ -8,6 +8,7 @@ package accounts
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -27,6 +28,13 @@ type Deps struct {
 	// (to). It returns how many of them have a mailbox replica at the new office. It fails if a user
 	// would get an empty mailbox there although another office has a replica.
 	CheckRehome func(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (replicated int, err error)
+	// HasReplicas reports whether the company keeps mailbox replicas.
+	HasReplicas func(*domain.Machine) bool
+	// AwaitRestore records that users of a lost machine are about to get empty mailboxes, so that newer backups lack their mail.
+	AwaitRestore func(ctx context.Context, state *domain.Machine, lost mesh.NodeID, propose proposeFunc) error
+	// RestoreOf returns when the backup of a lost machine was restored, or that this is still pending. Both results are zero
+	// for a machine that needed no restore.
+	RestoreOf func(state *domain.Machine, lost mesh.NodeID) (at time.Time, isPending bool)
 	// SourceOf returns the LDAP directory, if any, that a user or group comes from.
 	SourceOf func(mesh.ID) Source
 	// IsOverQuota reports whether a mailbox exceeds its quota.

@@ -9,6 +9,8 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/setting"
+	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -47,6 +49,7 @@ func company(b testing.TB, aliases int) *Accounts {
 	h.Company = &testCompany{Company: h.Company, propose: propose, now: time.Now}
 	h.Offices = &testOffices{Offices: h.Offices, master: hq.ID}
 	return New(h, Deps{SourceOf: func(mesh.ID) Source { return Source{} },
+		HasReplicas: replicas.IsEnabled, AwaitRestore: backup.AwaitRestore, RestoreOf: backup.RestoreOf,
 		IsClockDisputed: func(context.Context) bool { return false },
 		EditCredentials: func(_ context.Context, account credentials.Account, c credentials.Change) error {
 			command, err := c.Command(state, account, time.Now())

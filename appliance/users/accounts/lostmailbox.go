@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"posthouse/appliance/data/backup"
 	"posthouse/mesh/domain"
 )
 
@@ -31,7 +30,7 @@ func (acc *Accounts) mailboxWarning(ctx context.Context, u *domain.User) string 
 	} else {
 		return ""
 	}
-	if at, isPending := backup.RestoreOf(state, backupOf); isPending || !at.IsZero() { // the new mailbox will await that backup
+	if at, isPending := acc.d.RestoreOf(state, backupOf); isPending || !at.IsZero() { // the new mailbox will await that backup
 		return text + " " + fmt.Sprintf("To recover the mail from a backup, run: posthouse recover %s.", state.NodeName(backupOf))
 	}
 	return text + " " + fmt.Sprintf("To recover the mail from a backup, run: posthouse restore %s --user %s", state.NodeName(backupOf),

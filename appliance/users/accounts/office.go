@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/data/backup"
-	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -49,7 +47,7 @@ func noteOffice(u *domain.User, value string) []domain.Body {
 // recordOffice is KeepOffice for a user whom body deletes. A deleted user's mailbox can still follow its
 // replica, but the attributes can no longer be changed.
 func (acc *Accounts) recordOffice(body domain.Body) []domain.Body {
-	if c, ok := body.(*domain.DeleteUser); ok && replicas.IsEnabled(acc.state) {
+	if c, ok := body.(*domain.DeleteUser); ok && acc.d.HasReplicas(acc.state) {
 		if u, ok := acc.state.User(c.User); ok && len(u.Attributes) < domain.MaxAttributes-1 { // recordOwnedGroups needs one too
 			return noteOffice(u, FailoverValue(u.OwnNode(), u.HomeVersion+1))
 		}
@@ -173,7 +171,7 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 	if err == nil && isFailover {
 		err = KeepOffice(ctx, u, acc.h.Company.Propose)
 	} else if err == nil {
-		err = backup.AwaitRestore(ctx, acc.state, u.Home, acc.h.Company.Propose)
+		err = acc.d.AwaitRestore(ctx, acc.state, u.Home, acc.h.Company.Propose)
 	}
 	if err == nil {
 		_, err = acc.h.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})

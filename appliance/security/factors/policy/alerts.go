@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
@@ -93,11 +92,12 @@ func (s *Service) CheckOffice(name string, level uint32) error {
 	return apitypes.Errorf(apitypes.Conflict, "security.older", "%v", describeOlder(name, names)).WithNext("Update %s first.", name)
 }
 
-// CheckJoin returns a refusal if a node may not join at all. admin is the administrator whose password the node
-// has proved, or ""; needsApproval reports that this password is not enough.
-func (s *Service) CheckJoin(key mesh.KeyHash, q *join.Request, admin string, from netip.Addr) (needsApproval bool, refusal *join.Verdict) {
-	if _, isMember := s.state.NodeByKey(key); !isMember && s.CheckOffice(q.Name, q.CommandLevel) != nil {
-		return false, &join.Verdict{Code: "join.version",
+// CheckJoin returns a refusal, with a code of the join protocol, if a node with the given name and domain.Level may not join at all.
+// admin is the administrator whose password the node has proved, or ""; needsApproval reports that this password is not enough.
+func (s *Service) CheckJoin(key mesh.KeyHash, name string, level uint32, admin string,
+	from netip.Addr) (needsApproval bool, refusal *apitypes.Error) {
+	if _, isMember := s.state.NodeByKey(key); !isMember && s.CheckOffice(name, level) != nil {
+		return false, &apitypes.Error{Kind: apitypes.Conflict, Code: "join.version",
 			Text: "This office runs an older version of Posthouse that would not enforce the company's sign-in security."}
 	}
 	a, ok := s.state.Admin(admin)
@@ -108,7 +108,8 @@ func (s *Service) CheckJoin(key mesh.KeyHash, q *join.Request, admin string, fro
 		Proof: signin.Proof{Method: signin.Password}}
 	if !s.d.Gate.Rules.Allows(attempt) {
 		s.d.Gate.Record(attempt, passwords.AccessDenied)
-		return false, &join.Verdict{Code: "join.refused", Text: "An access rule does not allow this administrator to sign in from here."}
+		return false, &apitypes.Error{Kind: apitypes.Denied, Code: "join.refused",
+			Text: "An access rule does not allow this administrator to sign in from here."}
 	}
 	return signin.PolicyOf(s.state).Mode != signin.Off, nil
 }
