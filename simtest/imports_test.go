@@ -225,22 +225,55 @@ func TestEveryPackageHasDocComment(t *testing.T) {
 	}
 }
 
-// shared lists the packages of appliance, apart from core, that a feature may import.
+// layers lists the topic folders of appliance from the lowest layer to the highest. "" is package appliance itself.
+var layers = [][]string{
+	{"core"}, {"users", "security"}, {"mailflow"}, {"webapp"}, {"certs"}, {"data", "cluster"}, {"monitor"}, {"demo"}, {"admin", ""},
+}
+
+// layerOf returns the index in layers of a package, or -1 if it is in no layer.
+func layerOf(pkg string) int {
+	rest, isInAppliance := strings.CutPrefix(pkg+"/", "appliance/")
+	if !isInAppliance {
+		return -1
+	}
+	topic, _, _ := strings.Cut(rest, "/")
+	return slices.IndexFunc(layers, func(topics []string) bool { return slices.Contains(topics, topic) })
+}
+
+func TestTopicFoldersFormLayers(t *testing.T) {
+	for pkg, imports := range packageImports(t) {
+		if !strings.HasPrefix(pkg, "appliance/") {
+			continue
+		}
+		layer := layerOf(pkg)
+		if layer < 0 {
+			t.Errorf("%s is in no layer", pkg)
+			continue
+		}
+		for _, imp := range imports {
+			if layerOf(strings.TrimPrefix(imp, "posthouse/")) > layer {
+				t.Errorf("%s imports %s from a higher layer: move the code down, or pass it in Deps", pkg, imp)
+			}
+		}
+	}
+}
+
+// shared lists the packages of appliance, apart from core, that a feature may import. Keep it sorted.
 var shared = []string{
 	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
-	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/rollback", "cluster/twins",
-	"cluster/stateorder", "cluster/replacement",
-	"data/replicas/arrival", "data/backup", "data/copyrate", "data/replicas", "core/takeover",
-	"mailflow/connectivity", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall",
-	"mailflow/routing", "mailflow/sendmail", "users/sizelimit", "mailflow/sourceip", "mailflow/tracking",
-	"monitor/alertmail", "core/alerts", "core/metrics", "monitor/webhook",
+	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/replacement",
+	"cluster/rollback", "cluster/stateorder", "cluster/twins",
+	"data/backup", "data/copyrate", "data/replicas", "data/replicas/arrival",
+	"mailflow/compose", "mailflow/connectivity", "mailflow/content/sanitize", "mailflow/dnsrecords", "mailflow/mailinglists",
+	"mailflow/officemail", "mailflow/recall", "mailflow/routing", "mailflow/sendmail", "mailflow/sourceip", "mailflow/tracking",
+	"monitor/alertmail", "monitor/webhook",
 	"security/credentials", "security/factors", "security/signin",
-	"users/accounts", "users/authproxy", "users/ldapd", "users/listimport", "users/login", "users/namesearch", "users/passwords",
-	"users/references/binding", "users/references/effects", "users/sharing", "users/welcome",
-	"users/autoconfig", "webapp/calendar", "webapp/calendarfiles", "mailflow/compose", "webapp/contacts/card",
-	"webapp/contacts/groups", "webapp/eventtext", "webapp/internet", "users/layout", "webapp/outbox", "users/portal",
-	"webapp/preferences", "webapp/rulejob", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
-	"webapp/roombookings", "webapp/undo", "webapp/unsubscribe", "mailflow/content/sanitize",
+	"users/accounts", "users/authproxy", "users/autoconfig", "users/layout", "users/ldapd", "users/listimport", "users/login",
+	"users/namesearch", "users/passwords", "users/portal", "users/references/binding", "users/references/effects", "users/sharing",
+	"users/sizelimit", "users/welcome",
+	"webapp/calendar", "webapp/calendarfiles", "webapp/contacts/card", "webapp/contacts/groups", "webapp/eventtext", "webapp/internet",
+	"webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob", "webapp/scheduling", "webapp/signatures",
+	"webapp/snooze", "webapp/templates", "webapp/undo", "webapp/unsubscribe",
 }
 
 // A feature is a package that imports core/part. It never imports the node, and reaches other features through
