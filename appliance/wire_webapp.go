@@ -4,14 +4,11 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"net/netip"
 	"path/filepath"
 
 	"posthouse/appliance/admin/ui"
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/routing"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/ldapd"
 	"posthouse/appliance/users/sharing"
@@ -64,15 +61,15 @@ func portalPart(n *Node) Part {
 }
 
 func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
-	return webmail.NewPart(n.host("webmail"), webmail.Features{Portal: n.webSignIn.Portal(), Settings: n.mailSettings,
-		Calendars: n.calendars, Folders: n.folderShares, SentCopies: n.sentCopies, Sharing: n.sharing, Outbox: n.outbox, Snooze: snoozed,
-		Recall: n.recall, Unsubscribe: unsubscribe.New(n.host("unsubscribe")), RetentionDays: n.retention.Days,
-		TrackStream: func(user mesh.ID, client netip.Addr, disconnect func()) (remove func()) {
-			return n.trackSession(signin.Web, user, client, 0)(disconnect)
-		},
-		SentStatus: func(ctx context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
-			return n.history.SentStatus(ctx, historyDeps(n), q)
-		}})
+	h := n.host("webmail")
+	pages, err := webmail.New(h, webmail.Deps{Mail: n.mailAccess, Directory: webmail.NewCompany(h, n.sharing, n.calendars, n.retention),
+		Settings: n.mailSettings, Signatures: n.mailSettings.Signatures(), Calendars: n.calendars, Folders: n.folderShares,
+		SentCopies: n.sentCopies, Deliveries: n.history.Deliveries(historyDeps(n)), Streams: &n.connections, Recall: n.recall,
+		Groups: n.calendars.ContactGroups(), Outbox: n.outbox, Snooze: snoozed, Unsubscribe: unsubscribe.New(n.host("unsubscribe"))})
+	if err != nil {
+		return Part{}, err
+	}
+	return pages.Part(n.webSignIn.Portal()), nil
 }
 
 // pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.

@@ -272,9 +272,9 @@ var shared = []string{
 	"users/accounts", "users/authproxy", "users/autoconfig", "users/layout", "users/ldapd", "users/listimport", "users/login",
 	"users/namesearch", "users/passwords", "users/portal", "users/references/binding", "users/references/effects", "users/sharing",
 	"users/sizelimit", "users/welcome",
-	"webapp/calendar", "webapp/calendarfiles", "webapp/contacts/card", "webapp/contacts/groups", "webapp/eventtext", "webapp/internet",
-	"webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob", "webapp/scheduling", "webapp/signatures",
-	"webapp/snooze", "webapp/templates", "webapp/undo", "webapp/unsubscribe",
+	"webapp/calendar", "webapp/calendarfiles", "webapp/contacts/card", "webapp/contacts/groups", "webapp/eventtext", "webapp/foldershares",
+	"webapp/internet", "webapp/mailsettings", "webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob",
+	"webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates", "webapp/undo", "webapp/unsubscribe",
 }
 
 // A feature is a package that imports core/part. It never imports the node, and reaches other features through

@@ -55,12 +55,8 @@ func TestPartAPageOfAStolenOfficePressesNoButtons(t *testing.T) {
 		Self: func() mesh.NodeID { return 1 }, HomeOffice: func(string) mesh.NodeID { return 9 },
 		CheckStarted: func() error { return nil }, Now: time.Now, Transport: func(mesh.NodeID) http.RoundTripper { return home },
 		NodeName: func(mesh.NodeID) string { return "plzen" }, Log: slog.New(slog.DiscardHandler)})
-	ours, err := webmail.New(webmail.Deps{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	s.d.PublicRoutes["/webmail"], s.d.PublicRoutes["/webmail/"] = door.RequireSession(nil), door.RequireSession(nil)
-	s.d.PublicRoutes["GET /webmail/static/"] = ours.Static()
+	s.d.PublicRoutes["GET /webmail/static/"] = webmail.Static()
 	ctx, at := chromium(t, s)
 	script(t, ctx, `document.cookie = "__Host-posthouse-person=`+mesh.NodeID(9).String()+`.x; path=/; secure"`)
 

@@ -24,12 +24,18 @@ const (
 	underWay = time.Minute
 )
 
+// Deliveries tells users what became of their messages.
+type Deliveries struct{ tracing tracing }
+
+// Deliveries returns the users' view of the history.
+func (h *History) Deliveries(d Deps) Deliveries { return Deliveries{tracing{d, h}} }
+
 // SentStatus returns the delivery status of messages that a user sent, looked up by Message-ID. It
 // considers only mail sent under that user's name, so that no user learns about another's mail. It
 // queries other offices only for messages that this office did not accept, because the accepting
 // office tracks a message until delivery ends.
-func (h *History) SentStatus(ctx context.Context, d Deps, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
-	tr := tracing{d, h}
+func (d Deliveries) SentStatus(ctx context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
+	tr := d.tracing
 	all, err := tr.sentHere(ctx, q)
 	if err != nil {
 		return all, err
@@ -46,7 +52,7 @@ func (h *History) SentStatus(ctx context.Context, d Deps, q apitypes.DeliveryRep
 	if len(rest) == 0 {
 		return all, nil
 	}
-	if d.Company.CheckCanAdminister() != nil {
+	if tr.Company.CheckCanAdminister() != nil {
 		all.LocalOnly = true
 		return all, nil
 	}
@@ -56,7 +62,7 @@ func (h *History) SentStatus(ctx context.Context, d Deps, q apitypes.DeliveryRep
 	var silent []string
 	go func() {
 		defer close(answers)
-		silent = d.Offices.CallOthers(ctx, sentLimit, func(ctx context.Context, _ string, c *api.Client) error {
+		silent = tr.Offices.CallOthers(ctx, sentLimit, func(ctx context.Context, _ string, c *api.Client) error {
 			some, err := api.OfficeSentStatus.Call(ctx, c, apitypes.DeliveryReportRequest{Login: q.Login, Messages: rest})
 			if err == nil {
 				answers <- some

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
 )
 
@@ -77,4 +78,9 @@ func (r *Registry) entries() []entry {
 // import this package. The function's argument and result are those of Add.
 func (r *Registry) Tracker(c Connection) func(disconnect func()) (remove func()) {
 	return func(disconnect func()) func() { return r.Add(c, disconnect) }
+}
+
+// AddWebStream is Add for an event stream of the webmail.
+func (r *Registry) AddWebStream(user mesh.ID, client netip.Addr, disconnect func()) (remove func()) {
+	return r.Add(Connection{Protocol: string(signin.Web), User: user, Client: client}, disconnect)
 }

@@ -212,8 +212,8 @@ func setAccess(f *sharing.Folder, with mesh.ID, r apitypes.FolderShare) error {
 }
 
 // Colleagues returns the users with whom the given user can share data, sorted by name.
-func (p *Service) Colleagues(userID mesh.ID) []*domain.User {
-	all := slices.DeleteFunc(slices.Clone(p.state.Users()), func(u *domain.User) bool { return u.ID == userID || !IsColleague(u) })
+func Colleagues(state *domain.Machine, userID mesh.ID) []*domain.User {
+	all := slices.DeleteFunc(slices.Clone(state.Users()), func(u *domain.User) bool { return u.ID == userID || !IsColleague(u) })
 	slices.SortStableFunc(all, func(a, b *domain.User) int { return strings.Compare(accounts.DisplayName(a), accounts.DisplayName(b)) })
 	return all
 }

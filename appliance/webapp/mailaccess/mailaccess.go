@@ -148,6 +148,16 @@ func (s *Service) OpenCombined(ctx context.Context, who portal.User) (access.Mai
 	return s.d.Sharing().OpenCombined(ctx, who.ID, who.Mailbox)
 }
 
+// Usage returns the size of a local user's mailbox and its quota, in bytes; a quota of 0 is none.
+func (s *Service) Usage(who portal.User) (used, quota int64, err error) {
+	box, err := s.h.Store.Mail().Mailbox(who.Mailbox)
+	if err != nil {
+		return 0, 0, err
+	}
+	_, used = box.Usage()
+	return used, box.Quota(), nil
+}
+
 // handler serves a mailbox to another office. A request has a user only if that office is trusted for the user.
 func (s *Service) handler(path string, open func(context.Context, *domain.User, mesh.MailboxID) (access.Mail, error)) http.Handler {
 	return access.Handler(path, func(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {

@@ -97,7 +97,7 @@ func (s *Webmail) act(v *request) error {
 	if action == "attach" {
 		return s.forwardSelection(v, sel, back)
 	}
-	if page := sel.folderQuestion(v, s.sharedMailboxes(v.User), back, action); page != nil {
+	if page := sel.folderQuestion(v, s.d.Directory.SharedMailboxes(v.User), back, action); page != nil {
 		return s.render(v, http.StatusOK, "several.html", frame{Title: v.Lang.T("Select folders"), User: v.User, Body: page})
 	}
 	if err := s.extendSelection(v, sel, back, action); err != nil {

@@ -8,15 +8,18 @@ import (
 	"time"
 
 	"posthouse/appliance/users/portal"
+	"posthouse/appliance/webapp/mailsettings"
 )
 
 // storedAutoReply stands for the user's settings.
-type storedAutoReply struct{ atomic.Pointer[AutoReply] }
+type storedAutoReply struct {
+	atomic.Pointer[mailsettings.AutoReply]
+}
 
 // install also sets the clock to a time at which it is 24 December in UTC and 25 December in the company.
-func (s *storedAutoReply) install(d *Deps) {
-	d.AutoReply = func(portal.User) (AutoReply, error) { return *s.Load(), nil }
-	d.SetAutoReply = func(_ context.Context, _ portal.User, r AutoReply) error {
+func (s *storedAutoReply) install(d *fakes) {
+	d.AutoReply = func(portal.User) (mailsettings.AutoReply, error) { return *s.Load(), nil }
+	d.SetAutoReply = func(_ context.Context, _ portal.User, r mailsettings.AutoReply) error {
 		s.Store(&r)
 		return nil
 	}
@@ -27,7 +30,7 @@ func (s *storedAutoReply) install(d *Deps) {
 func TestAutoReplyBanner(t *testing.T) {
 	var stored storedAutoReply
 	server, _, _ := newWebmail(t, stored.install)
-	for reply, want := range map[AutoReply]string{
+	for reply, want := range map[mailsettings.AutoReply]string{
 		{}:                                  "",
 		{Text: "Away"}:                      "Your automatic reply is on.",
 		{Text: "Away", Until: "2027-01-04"}: "Your automatic reply is on until 4 January.",
@@ -48,9 +51,10 @@ func TestTurnOffAutoReply(t *testing.T) {
 	server, _, _ := newWebmail(t, stored.install)
 	client := newFormClient(t, server)
 	turnOff := func() { client.press("/webmail/act", "do", "end-auto-reply", "back", "/webmail") }
-	current, later := AutoReply{"Away", "Ask Tom", "2026-12-20", "2027-01-04"}, AutoReply{Text: "Away again", From: "2027-02-01"}
+	current := mailsettings.AutoReply{Text: "Away", InternalText: "Ask Tom", From: "2026-12-20", Until: "2027-01-04"}
+	later := mailsettings.AutoReply{Text: "Away again", From: "2027-02-01"}
 	stored.Store(&current)
-	if turnOff(); *stored.Load() != (AutoReply{}) || strings.Contains(client.page, "Turn off") {
+	if turnOff(); *stored.Load() != (mailsettings.AutoReply{}) || strings.Contains(client.page, "Turn off") {
 		t.Errorf("%+v is still on", *stored.Load())
 	}
 	if client.undo().wantText("until 4 January"); *stored.Load() != current {

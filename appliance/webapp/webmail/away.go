@@ -50,7 +50,7 @@ func (s *Webmail) showComposeAway(v *request) error {
 }
 
 func (s *Webmail) renderAway(v *request, code int, form *composeForm) error {
-	office, since := s.d.Away(v.User)
+	office, since := s.d.Directory.HomeOutage(v.User)
 	layout := "15:04"
 	if since = since.In(v.Now.Location()); since.Format(time.DateOnly) != v.Now.Format(time.DateOnly) {
 		layout = "Monday, 2 January 15:04"
@@ -76,7 +76,7 @@ func (s *Webmail) postComposeAway(v *request) error {
 	form.Later = newLaterMenu(v, f.Values)
 	switch do := f.Get("do"); {
 	case f.isScheduling():
-		office, _ := s.d.Away(v.User)
+		office, _ := s.d.Directory.HomeOutage(v.User)
 		form.Error = refuseSchedulingAway(v, office, portal.MayHaveBeenProcessed(v.Context()))
 	case do == "discard":
 		return s.redirect(v, "", "")
@@ -98,7 +98,7 @@ func (s *Webmail) postComposeAway(v *request) error {
 // sendAway sends a message at once, and a copy to the user's mailbox. It either responds or sets form.Error.
 func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 	d := &f.edit.Draft
-	office, _ := s.d.Away(v.User)
+	office, _ := s.d.Directory.HomeOutage(v.User)
 	if portal.MayHaveBeenProcessed(v.Context()) {
 		form.Error = v.Lang.T("The connection to the office %s was just lost. This message may already have been sent. "+
 			"Send it again only if no one received it.", office)
@@ -134,8 +134,8 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 		return explainDraftError(v, err)
 	}
 	if !isRepeat {
-		if err := s.d.KeepSent(v.Context(), v.User, message); err != nil {
-			s.d.Log.Warn("cannot save copy of sent message", "user", v.User.Address, "err", err)
+		if err := s.d.SentCopies.SaveSentCopy(v.Context(), v.User, message); err != nil {
+			s.h.Log.Warn("cannot save copy of sent message", "user", v.User.Address, "err", err)
 			return &userError{http.StatusOK, i18n.Text("Your message was sent, but a copy could not be saved.")}
 		}
 	}
@@ -164,7 +164,7 @@ func (s *Webmail) encodeAway(v *request, f *postedForm) (message []byte, revisio
 		return u, err
 	}
 	var b bytes.Buffer
-	if err := compose.Encode(&b, d, v.Now, uploads, s.d.MaxMessage()); err != nil {
+	if err := compose.Encode(&b, d, v.Now, uploads, s.h.Company.MaxMessageBytes()); err != nil {
 		return nil, 0, err
 	} else if len(images) > 0 {
 		return nil, 0, errImageUnavailable

@@ -59,7 +59,7 @@ func (s *Webmail) listSender(v *request, back string, opinion rules.Opinion) err
 
 // setOpinion changes an entry of the user's sender list, and returns the function that restores it.
 func (s *Webmail) setOpinion(v *request, address string, opinion rules.Opinion) (restore func(context.Context) error, err error) {
-	store, mailbox := s.d.Rules(), v.User.Mailbox
+	store, mailbox := s.d.Settings.Rules(), v.User.Mailbox
 	senders, err := store.Senders(mailbox)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ type cardClient struct {
 
 func newCardClient(t *testing.T) cardClient {
 	c := cardClient{t: t}
-	base, mail, _ := newWebmail(t, func(d *Deps) {
+	base, mail, _ := newWebmail(t, func(d *fakes) {
 		c.calendar = calendars.New(calendars.Deps{Rows: d.Rows(), Now: func() time.Time { return at(4, 9, 0) },
 			Ours: func(a string) bool { return strings.HasSuffix(a, "@company.test") },
 			Person: func(m mesh.MailboxID) (calendars.Person, bool) {

@@ -2,7 +2,7 @@ package webmail
 
 import (
 	"cmp"
-	"context"
+	"net/mail"
 	"slices"
 	"strings"
 	"time"
@@ -13,22 +13,40 @@ import (
 	"posthouse/appliance/users/namesearch"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/foldershares"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// company implements the fields of Deps that read the company configuration. Deps documents its methods.
-type company struct {
-	h        part.Host
-	state    *domain.Machine
-	settings Settings
-	contacts Calendars
-	folders  FolderShares
-	sharing  *sharing.Mailboxes
+// Contacts searches users' address books; see calendarserver.Service.
+type Contacts interface {
+	// FindContacts returns up to limit contacts of a mailbox, by partial name or address.
+	FindContacts(m mesh.MailboxID, query string, limit int) ([]mail.Address, error)
 }
 
-func (c company) owners() (hosted []compose.Owner) {
+// Retention is the company's policy for Trash and Junk; see retention.Service.
+type Retention interface {
+	// Days returns after how many days a user's Trash and Junk are emptied, or 0 for never.
+	Days(*domain.User) (trashDays, junkDays int)
+}
+
+// Company implements Directory from the domain state.
+type Company struct {
+	h         part.Host
+	state     *domain.Machine
+	sharing   *sharing.Mailboxes
+	contacts  Contacts
+	retention Retention
+}
+
+// NewCompany returns the Directory of a node.
+func NewCompany(h part.Host, shared *sharing.Mailboxes, contacts Contacts, retention Retention) *Company {
+	return &Company{h, h.Company.State(), shared, contacts, retention}
+}
+
+// Owners implements Directory.
+func (c *Company) Owners() (hosted []compose.Owner) {
 	for _, u := range c.state.Users() {
 		if u.Home == c.h.Offices.Self() && !u.Disabled {
 			hosted = append(hosted, compose.Owner{User: u.ID, Mailbox: u.Mailbox, Address: u.Address})
@@ -37,23 +55,16 @@ func (c company) owners() (hosted []compose.Owner) {
 	return hosted
 }
 
-func (c company) autoReply(who portal.User) (AutoReply, error) {
-	r, err := c.settings.Rules().Get(who.Mailbox)
-	if err != nil || r.Vacation == "" {
-		return AutoReply{}, err
-	}
-	away, err := c.settings.Rules().Away(who.Mailbox)
-	return AutoReply{Text: r.Vacation, InternalText: away.Colleagues, From: away.From, Until: r.Until}, err
-}
-
-func (c company) domains() (names []string) {
+// Domains implements Directory.
+func (c *Company) Domains() (names []string) {
 	for _, d := range c.state.LocalDomains() {
 		names = append(append(names, d.Name), d.Aliases...)
 	}
 	return names
 }
 
-func (c company) shared(who portal.User) (all []SharedMailbox) {
+// SharedMailboxes implements Directory.
+func (c *Company) SharedMailboxes(who portal.User) (all []SharedMailbox) {
 	for _, b := range sharing.AccessibleMailboxes(c.state, who.ID) {
 		x := SharedMailbox{MountedMailbox: c.sharing.Attachable(who.ID, b), Address: b.Address, Title: cmp.Or(b.User.Name, b.Name),
 			DisplayName: b.User.Name, IsList: accounts.IsList(b.User)}
@@ -69,14 +80,16 @@ func (c company) shared(who portal.User) (all []SharedMailbox) {
 	return all
 }
 
-func (c company) away(who portal.User) (office string, since time.Time) {
+// HomeOutage implements Directory.
+func (c *Company) HomeOutage(who portal.User) (office string, since time.Time) {
 	if m, _ := c.h.Offices.View().Member(who.Home); m.State == mesh.Unreachable || m.State == mesh.Left {
 		return c.state.OfficeName(who.Home), m.Since
 	}
 	return c.state.OfficeName(who.Home), c.h.Now() // the outage has not been detected yet
 }
 
-func (c company) aliases(who portal.User) []string {
+// Aliases implements Directory.
+func (c *Company) Aliases(who portal.User) []string {
 	u, ok := c.state.User(who.ID)
 	if !ok {
 		return nil
@@ -84,7 +97,8 @@ func (c company) aliases(who portal.User) []string {
 	return slices.Concat(u.Aliases, c.state.AliasesOf(who.ID))
 }
 
-func (c company) people(_ context.Context, who portal.User, find string, limit int) (out []Person) {
+// People implements Directory.
+func (c *Company) People(who portal.User, find string, limit int) (out []Person) {
 	add := func(name, address, place string) {
 		if namesearch.Matches(name, find) || find != "" && strings.HasPrefix(access.Fold(address), access.Fold(find)) {
 			out = append(out, Person{Name: cmp.Or(name, address), Address: address, Place: place})
@@ -111,8 +125,9 @@ func (c company) people(_ context.Context, who portal.User, find string, limit i
 	return out
 }
 
-func (c company) colleagues(who portal.User) (out []Person) {
-	for _, u := range c.folders.Colleagues(who.ID) {
+// Colleagues implements Directory.
+func (c *Company) Colleagues(who portal.User) (out []Person) {
+	for _, u := range foldershares.Colleagues(c.state, who.ID) {
 		out = append(out, Person{Name: accounts.DisplayName(u), Address: u.Address})
 	}
 	for _, g := range c.state.Groups() {
@@ -121,7 +136,8 @@ func (c company) colleagues(who portal.User) (out []Person) {
 	return out
 }
 
-func (c company) colleague(address string) (name, office string, ok bool) {
+// Colleague implements Directory.
+func (c *Company) Colleague(address string) (name, office string, ok bool) {
 	a, err := mesh.ParseAddress(address)
 	if err != nil || !c.state.IsLocalDomain(a.Domain) {
 		return "", "", false
@@ -133,16 +149,27 @@ func (c company) colleague(address string) (name, office string, ok bool) {
 	return accounts.DisplayName(u), c.state.OfficeName(u.Home), true
 }
 
-func (c company) isOwnAddress(address string) bool {
+// IsOwnAddress implements Directory.
+func (c *Company) IsOwnAddress(address string) bool {
 	a, err := mesh.ParseAddress(address)
 	return err == nil && c.state.IsLocalDomain(a.Domain)
 }
 
-func (c company) hasUserNamed(name string) bool {
+// HasUserNamed implements Directory.
+func (c *Company) HasUserNamed(name string) bool {
 	return slices.ContainsFunc(c.state.Users(),
 		func(u *domain.User) bool { return u.Name != "" && access.Fold(u.Name) == access.Fold(name) })
 }
 
-func (c company) isOfficeHost(host string) bool {
+// IsOfficeHost implements Directory.
+func (c *Company) IsOfficeHost(host string) bool {
 	return slices.ContainsFunc(c.state.Members(), func(x *domain.Node) bool { return strings.EqualFold(x.Host, host) })
+}
+
+// RetentionDays implements Directory.
+func (c *Company) RetentionDays(address string) (trashDays, junkDays int) {
+	if u, ok := c.state.Login(address); ok {
+		return c.retention.Days(u)
+	}
+	return 0, 0
 }

@@ -74,11 +74,11 @@ type composeTest struct {
 
 func newComposeTest(t *testing.T, b *browsertest.Browser) *composeTest {
 	c := &composeTest{T: t, b: b}
-	var deps Deps
-	home, mail, _ := newWebmail(t, func(d *Deps) {
+	var deps fakes
+	home, mail, _ := newWebmail(t, func(d *fakes) {
 		d.Senders = func(portal.User) []string { return []string{"anna@company.test", "sales@company.test"} }
 		d.OurAddress = func(address string) bool { return strings.HasSuffix(address, "@company.test") }
-		d.People = func(_ context.Context, _ portal.User, find string, _ int) []Person {
+		d.People = func(_ portal.User, find string, _ int) []Person {
 			people := []Person{{Name: "David Novotný", Address: "david@company.test"}, {Name: "Dvořák, Dana", Address: "dana@company.test"}}
 			return slices.DeleteFunc(people, func(p Person) bool { return !strings.HasPrefix(p.Address, strings.ToLower(find)) })
 		}
@@ -125,13 +125,13 @@ func newComposeTest(t *testing.T, b *browsertest.Browser) *composeTest {
 }
 
 // awayPages returns the pages that the office in front serves by itself.
-func (c *composeTest) awayPages(d Deps) http.Handler {
+func (c *composeTest) awayPages(d fakes) http.Handler {
 	d.Mail = func(context.Context, portal.User) (access.Mail, error) { return nil, nil }
 	d.Away = func(portal.User) (string, time.Time) { return "Plzeň", time.Now() }
 	d.KeepSent = func(context.Context, portal.User, []byte) error { return nil }
 	sender := outboxtest.New(c, d.Rows(), nil, time.Now)
 	d.Outbox, c.sentAway = sender.Outbox, sender.Queue
-	s, err := New(d)
+	s, err := newWithFakes(d)
 	if err != nil {
 		c.Fatal(err)
 	}

@@ -26,9 +26,6 @@ type deliveryLine struct {
 
 // addDeliveryStatus sets Delivery in the messages that were sent from one of the user's addresses.
 func (s *Webmail) addDeliveryStatus(v *request, user identity, messages []message) {
-	if s.d.Sent == nil {
-		return
-	}
 	var sent []*message
 	var query []apitypes.SentMessage
 	for i := range messages {
@@ -43,10 +40,11 @@ func (s *Webmail) addDeliveryStatus(v *request, user identity, messages []messag
 	}
 	ctx, cancel := context.WithTimeout(v.Context(), deliveryTimeout)
 	defer cancel()
-	report, err := s.d.Sent(ctx, v.User, query)
+	report, err := s.d.Deliveries.SentStatus(ctx, apitypes.DeliveryReportRequest{Login: v.User.Address, Messages: query})
 	if err != nil {
-		s.d.Log.Info("cannot read delivery status of sent messages", "user", v.User.Address, "err", err)
+		s.h.Log.Info("cannot read delivery status of sent messages", "user", v.User.Address, "err", err)
 	}
+	report = report.WithDisplayNames(s.h.Company.State().OfficeDisplayName)
 	for _, m := range sent {
 		i := slices.IndexFunc(report.Messages, func(d apitypes.MessageDelivery) bool { return d.ID == m.Envelope.MessageID })
 		switch {

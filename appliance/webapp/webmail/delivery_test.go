@@ -21,13 +21,13 @@ func TestDeliveryStatusOfSentMessages(t *testing.T) {
 	var asked []apitypes.SentMessage
 	var sent apitypes.DeliveryReport
 	var failure error
-	s := &Webmail{d: Deps{Log: slog.New(slog.DiscardHandler),
+	s := fakes{Log: slog.New(slog.DiscardHandler),
 		Senders:   func(portal.User) []string { return []string{"eva@x", "info@x"} },
 		Colleague: func(a string) (string, string, bool) { return map[string]string{"david@x": "David"}[a], "", false },
-		Sent: func(_ context.Context, _ portal.User, ms []apitypes.SentMessage) (apitypes.DeliveryReport, error) {
-			asked = ms
+		Sent: func(_ context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
+			asked = q.Messages
 			return sent, failure
-		}}}
+		}}.withoutPages()
 	v := &request{Request: httptest.NewRequest("GET", "/webmail", nil), Lang: i18n.ByCode("en"), Now: now}
 	v.User.Address = "eva@x"
 	from := func(id, address string, ago time.Duration) message {

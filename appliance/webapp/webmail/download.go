@@ -88,7 +88,7 @@ func (s *Webmail) downloadAll(v *request) error {
 	h.Set("Content-Type", "application/zip")
 	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	if err := writeArchive(v.ResponseWriter, attachments, m.Received); err != nil {
-		s.d.Log.Warn("cannot send attachment archive", "user", v.User.Address, "err", err)
+		s.h.Log.Warn("cannot send attachment archive", "user", v.User.Address, "err", err)
 		panic(http.ErrAbortHandler) // so that the browser reports the download as failed
 	}
 	return nil

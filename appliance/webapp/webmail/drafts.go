@@ -17,12 +17,9 @@ import (
 // identities returns the addresses that a user may send from.
 func (s *Webmail) identities(who portal.User) compose.Identities {
 	all := compose.Identities{{Address: who.Address, Name: who.Name}}
-	shared := s.sharedMailboxes(who)
-	var aliases []string
-	if s.d.Aliases != nil {
-		aliases = s.d.Aliases(who)
-	}
-	for _, address := range s.d.Senders(who) {
+	shared := s.d.Directory.SharedMailboxes(who)
+	aliases := s.d.Directory.Aliases(who)
+	for _, address := range s.d.Settings.Senders(who) {
 		if strings.EqualFold(address, who.Address) {
 			continue
 		}
@@ -39,7 +36,7 @@ func (s *Webmail) identities(who portal.User) compose.Identities {
 func (s *Webmail) account(who portal.User, mail access.Mail) *compose.Account {
 	a := &compose.Account{Owner: compose.Owner{User: who.ID, Mailbox: who.Mailbox, Address: who.Address}, Mail: mail,
 		Shared: map[uint32]string{}}
-	for _, m := range s.sharedMailboxes(who) {
+	for _, m := range s.d.Directory.SharedMailboxes(who) {
 		a.Shared[m.Number] = m.Name
 	}
 	return a
@@ -47,7 +44,7 @@ func (s *Webmail) account(who portal.User, mail access.Mail) *compose.Account {
 
 func (s *Webmail) openAccount(ctx context.Context, owner compose.Owner) (*compose.Account, error) {
 	who := portal.User{ID: owner.User, Mailbox: owner.Mailbox, Address: owner.Address}
-	mail, err := s.d.Mail(ctx, who)
+	mail, err := s.d.Mail.OpenCombined(ctx, who)
 	if err != nil {
 		return nil, err
 	}

@@ -32,12 +32,10 @@ func (s *Webmail) events(v *request) error {
 	defer stop()
 	ctx, disconnect := context.WithCancel(ctx)
 	defer disconnect()
-	if s.d.TrackStream != nil {
-		remove := s.d.TrackStream(v.User.ID, portal.ClientAddr(v.Request), disconnect)
-		defer remove()
-	}
+	remove := s.d.Streams.AddWebStream(v.User.ID, portal.ClientAddr(v.Request), disconnect)
+	defer remove()
 	changed := make(chan uint64)
-	go panics.Catch(s.d.Log, "webmail event stream", func() error {
+	go panics.Catch(s.h.Log, "webmail event stream", func() error {
 		defer close(changed)
 		for seen := state; ; {
 			now, err := v.Mail.Wait(ctx, seen)

@@ -176,7 +176,7 @@ func (s *Webmail) foldersPage(v *request, name string) (*foldersPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	shared, err := s.d.SharedFolders(v.Context(), v.User.Address)
+	shared, err := s.d.Folders.SharedFolders(v.Context(), v.User.Address)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func newTab() string { return rand.Text() }
 
 // readForm reads a compose form up to its first file.
 func (s *Webmail) readForm(v *request) (*postedForm, error) {
-	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, s.d.MaxMessage()+maxFieldBytes)
+	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, s.h.Company.MaxMessageBytes()+maxFieldBytes)
 	parts, err := v.MultipartReader()
 	if err != nil {
 		return nil, errMalformedForm

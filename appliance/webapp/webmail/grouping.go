@@ -17,7 +17,7 @@ func (s *Webmail) isThreaded(v *request, p location) (bool, error) {
 	if !p.Sort.IsByDate() {
 		return false, nil
 	}
-	value, err := s.d.Rows().Get(conversationsKey(v.User.Mailbox))
+	value, err := s.h.Store.Rows().Get(conversationsKey(v.User.Mailbox))
 	return string(value) != conversationsOff, err
 }
 

@@ -26,7 +26,7 @@ func newContactsTest(t *testing.T) *composeTest {
 	var store *calendars.Store
 	getStore := func() *calendars.Store { return store }
 	service := groups.New(groups.Deps{Store: getStore, Now: time.Now, Owner: func(string) mesh.ID { return mesh.ID{} }})
-	home, _, kept := newWebmail(t, func(d *Deps) {
+	home, _, kept := newWebmail(t, func(d *fakes) {
 		mail, err := d.Mail(t.Context(), formUser)
 		if err != nil {
 			t.Fatal(err)

@@ -24,14 +24,11 @@ type identity struct {
 }
 
 func (s *Webmail) identity(v *request) identity {
-	return identity{personal: s.personalAddresses(v.User), senders: s.d.Senders(v.User)}
+	return identity{personal: s.personalAddresses(v.User), senders: s.d.Settings.Senders(v.User)}
 }
 
 func (s *Webmail) personalAddresses(user portal.User) []string {
-	if s.d.Aliases == nil {
-		return []string{user.Address}
-	}
-	return append([]string{user.Address}, s.d.Aliases(user)...)
+	return append([]string{user.Address}, s.d.Directory.Aliases(user)...)
 }
 
 // owns reports whether address is one of the user's personal addresses.
@@ -81,7 +78,7 @@ func (s *Webmail) displayName(a mime.Address) string {
 	if a.Name != "" {
 		return a.Name
 	}
-	name, _, _ := s.d.Colleague(email(a))
+	name, _, _ := s.d.Directory.Colleague(email(a))
 	return cmp.Or(name, email(a))
 }
 
@@ -160,7 +157,7 @@ func (s *Webmail) avatar(a mime.Address) Person {
 	if !isMailbox(a) {
 		return Person{}
 	}
-	name, _, _ := s.d.Colleague(email(a))
+	name, _, _ := s.d.Directory.Colleague(email(a))
 	return Person{Name: cmp.Or(a.Name, name), Address: email(a)}
 }
 

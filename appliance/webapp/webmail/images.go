@@ -28,14 +28,14 @@ func imagesKey(m mesh.MailboxID, sender string) string {
 // that cannot be moved now stays until the next start.
 func (s *Webmail) migrateImageRows(ctx context.Context) {
 	var keys []string
-	err := s.d.Rows().Scan(releasedImagesPrefix, func(key string, _ []byte) bool { keys = append(keys, key); return true })
+	err := s.h.Store.Rows().Scan(releasedImagesPrefix, func(key string, _ []byte) bool { keys = append(keys, key); return true })
 	for _, key := range keys {
 		id, sender, _ := strings.Cut(strings.TrimPrefix(key, releasedImagesPrefix), "/")
 		m, bad := mesh.ParseID(id)
 		if bad != nil {
 			continue
 		}
-		if failed := s.d.Rows().Update(ctx, part.SettingsRows(mesh.MailboxID(m)), func(t *rows.Tx) error {
+		if failed := s.h.Store.Rows().Update(ctx, part.SettingsRows(mesh.MailboxID(m)), func(t *rows.Tx) error {
 			t.Put(imagesKey(mesh.MailboxID(m), sender), []byte("1"))
 			t.Delete(key)
 			return nil
@@ -44,7 +44,7 @@ func (s *Webmail) migrateImageRows(ctx context.Context) {
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		s.d.Log.Warn("cannot migrate the senders whose images are always shown", "err", err)
+		s.h.Log.Warn("cannot migrate the senders whose images are always shown", "err", err)
 	}
 }
 
@@ -58,7 +58,7 @@ func (s *Webmail) applyImageSettings(v *request, x *message) (err error) {
 
 // imageSettings reports whether a sender's remote images are always shown, and whether those of a message are.
 func (s *Webmail) imageSettings(v *request, from sender, m access.Ref) (isTrusted, areShown bool, err error) {
-	always, err := s.d.Rows().Get(imagesKey(v.User.Mailbox, from.Address))
+	always, err := s.h.Store.Rows().Get(imagesKey(v.User.Mailbox, from.Address))
 	requested := v.URL.Query().Get("pictures")
 	if requested == "yes" {
 		requested = v.URL.Query().Get("open")
@@ -74,7 +74,7 @@ func (s *Webmail) imageSettings(v *request, from sender, m access.Ref) (isTruste
 func (s *Webmail) saveImageSetting(v *request) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
 	sender := v.PostFormValue("sender")
-	err := s.d.Rows().Update(context.WithoutCancel(v.Context()), part.SettingsRows(v.User.Mailbox), func(t *rows.Tx) error {
+	err := s.h.Store.Rows().Update(context.WithoutCancel(v.Context()), part.SettingsRows(v.User.Mailbox), func(t *rows.Tx) error {
 		if v.PostForm.Has("conversations") {
 			putConversationSetting(t, v.User.Mailbox, v.PostForm.Get("conversations"))
 		} else if key := imagesKey(v.User.Mailbox, sender); v.PostFormValue("do") == "always" {

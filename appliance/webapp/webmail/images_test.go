@@ -21,7 +21,7 @@ func TestImageRowsOfReleasedVersionsAreMigrated(t *testing.T) {
 	if err := store.Update(t.Context(), "", func(tx *rows.Tx) error { tx.Put(released, []byte("1")); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	s := &Webmail{d: Deps{Rows: func() *rows.Store { return store }, Log: slog.New(slog.DiscardHandler)}}
+	s := fakes{Rows: func() *rows.Store { return store }, Log: slog.New(slog.DiscardHandler)}.withoutPages()
 	s.migrateImageRows(t.Context())
 	before, _ := store.Get(released)
 	if now, err := store.Get("rules/" + m.String() + "/webmail/images/news@shop.example"); err != nil || string(now) != "1" || before != nil {

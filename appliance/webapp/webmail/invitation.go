@@ -70,15 +70,15 @@ func (s *Webmail) meeting(v *request, m *access.Message) (*schedule.Meeting, []b
 	text, err := readCalendar(v, m)
 	var x *schedule.Meeting
 	if err == nil && text != nil {
-		x, err = s.d.Meeting(v.User, text)
+		x, err = s.d.Calendars.Meeting(v.User, text)
 	}
 	if err != nil { // the message is still readable
-		s.d.Log.Warn("cannot read invitation", "user", v.User.Address, "err", err)
+		s.h.Log.Warn("cannot read invitation", "user", v.User.Address, "err", err)
 	}
 	if x == nil {
 		return nil, nil
 	}
-	if _, _, ours := s.d.Colleague(x.Organiser.Address); ours && !x.Kept && s.sender(m).IsExternal {
+	if _, _, ours := s.d.Directory.Colleague(x.Organiser.Address); ours && !x.Kept && s.sender(m).IsExternal {
 		x.Open, x.CanAdd = false, x.CanAdd && x.Answer == "" // an external sender cannot invite in a colleague's name
 	}
 	return x, text
@@ -106,8 +106,8 @@ func (s *Webmail) ownInvitation(v *request, m *access.Message) *invitation {
 	if !event.Open && !event.CanAdd || event.AllDay {
 		return card
 	}
-	if busy, err := s.d.Busy(v.User, dayOf(event.Start.In(v.Now.Location()))); err != nil {
-		s.d.Log.Warn("cannot read user's schedule for the day", "user", v.User.Address, "err", err)
+	if busy, err := s.d.Calendars.Busy(v.User, dayOf(event.Start.In(v.Now.Location()))); err != nil {
+		s.h.Log.Warn("cannot read user's schedule for the day", "user", v.User.Address, "err", err)
 	} else {
 		card.addDay(v, busy)
 	}
@@ -165,7 +165,7 @@ func (s *Webmail) formatOnBehalf(v *request, m *access.Message, event *schedule.
 	if event.SentBy == "" {
 		return ""
 	}
-	if _, _, isColleague := s.d.Colleague(event.SentBy); isColleague && !access.IsSystemGenerated(m.Header) {
+	if _, _, isColleague := s.d.Directory.Colleague(event.SentBy); isColleague && !access.IsSystemGenerated(m.Header) {
 		return "" // any sender can claim that
 	}
 	principal := event.Organiser
@@ -177,7 +177,7 @@ func (s *Webmail) formatOnBehalf(v *request, m *access.Message, event *schedule.
 
 // identifyGuest returns a colleague's name. For anyone else it includes the address, because the sender has chosen the name.
 func (s *Webmail) identifyGuest(g schedule.Guest) string {
-	if name, _, ok := s.d.Colleague(g.Address); ok {
+	if name, _, ok := s.d.Directory.Colleague(g.Address); ok {
 		return name
 	}
 	if g.Name == "" || strings.EqualFold(g.Name, g.Address) {
@@ -238,7 +238,7 @@ var (
 )
 
 func (s *Webmail) formatResponse(v *request, g schedule.Guest) string {
-	name, _, _ := s.d.Colleague(g.Address)
+	name, _, _ := s.d.Directory.Colleague(g.Address)
 	label := guestResponses[g.Answer]
 	if g.Room && roomResponses[g.Answer] != "" {
 		label = roomResponses[g.Answer]
@@ -381,10 +381,10 @@ func (s *Webmail) attend(v *request, d *actionResult, id access.ID, says string)
 	if x == nil || !x.Open {
 		return &userError{http.StatusUnprocessableEntity, i18n.Text("You can no longer respond to this invitation.")}
 	}
-	before, err := s.d.Reply(v.Context(), v.User, data, says, v.PostForm.Get("comment"))
+	before, err := s.d.Calendars.Reply(v.Context(), v.User, data, says, v.PostForm.Get("comment"))
 	who := v.User
 	d.N, d.undo = 1, func(ctx context.Context, _ access.Mail) error {
-		_, err := s.d.Reply(ctx, who, data, before, "")
+		_, err := s.d.Calendars.Reply(ctx, who, data, before, "")
 		return err
 	}
 	return err
@@ -395,9 +395,9 @@ func (s *Webmail) changeCalendar(v *request, d *actionResult, meeting *schedule.
 	if meeting == nil || action == addEvent && !meeting.CanAdd || action == removeEvent && !meeting.CanRemove && !meeting.CanDelete {
 		return &userError{http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")}
 	}
-	change := s.d.ApplyToCalendar
+	change := s.d.Calendars.ApplyMessage
 	if action == removeEvent && meeting.CanDelete {
-		change = s.d.DeleteFromCalendar
+		change = s.d.Calendars.DeleteMessageEvents
 	}
 	events, undo, err := change(v.Context(), v.User, data)
 	d.N, d.undo = events, func(ctx context.Context, _ access.Mail) error { return undo(ctx) }

@@ -56,7 +56,7 @@ func TestMeetingTimesUseBrowserTimeZone(t *testing.T) {
 	at := time.Date(2027, 1, 12, 8, 30, 0, 0, time.UTC)
 	meeting := schedule.Meeting{Method: "REQUEST", Interval: freebusy.Interval{Start: at, End: at.Add(time.Hour)}}
 	day := time.Date(2027, 1, 13, 0, 0, 0, 0, home)
-	s, err := New(Deps{Zone: func() *time.Location { return home }, Now: func() time.Time { return at.AddDate(0, 0, -1) },
+	s, err := newWithFakes(fakes{Zone: func() *time.Location { return home }, Now: func() time.Time { return at.AddDate(0, 0, -1) },
 		Mail:      func(context.Context, portal.User) (access.Mail, error) { return calendarMailbox{}, nil },
 		Colleague: func(string) (name, office string, ok bool) { return },
 		Meeting:   func(portal.User, []byte) (*schedule.Meeting, error) { return &meeting, nil }})
@@ -92,7 +92,7 @@ func TestUpdatedMeetingShowsChanges(t *testing.T) {
 	span := func(day int) freebusy.Interval { return freebusy.Interval{Start: at(day, 9, 0), End: at(day, 10, 0)} }
 	m := schedule.Meeting{Method: "REQUEST", Update: true, Interval: span(12), Was: &schedule.Meeting{Interval: span(11)},
 		Rule: "FREQ=WEEKLY;UNTIL=20270118T085959Z", Last: at(12, 9, 0)}
-	s, err := New(Deps{Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &m, nil },
+	s, err := newWithFakes(fakes{Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &m, nil },
 		Colleague: func(string) (name, office string, ok bool) { return }, OurHost: func(string) bool { return false },
 		OurAddress: func(string) bool { return false },
 		Named:      func(string) bool { return false }})
@@ -155,7 +155,7 @@ func (b calendarMailbox) Text(context.Context, access.ID, string) (io.ReadCloser
 
 func TestExternalSenderCannotInviteAsColleague(t *testing.T) {
 	replies := ""
-	s, err := New(Deps{
+	s, err := newWithFakes(fakes{
 		Colleague:  func(a string) (name, office string, ok bool) { return "", "hq", a == "boss@company.test" },
 		Named:      func(string) bool { return false },
 		OurHost:    func(h string) bool { return h == "hq.company.test" },
@@ -213,7 +213,7 @@ func TestCardAddsAndRemovesEvents(t *testing.T) {
 	} {
 		changes := 0
 		test.meeting.AllDay = true
-		s, err := New(Deps{Colleague: func(string) (name, office string, ok bool) { return },
+		s, err := newWithFakes(fakes{Colleague: func(string) (name, office string, ok bool) { return },
 			Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &test.meeting, nil },
 			ApplyToCalendar: func(context.Context, portal.User, []byte) (int, func(context.Context) error, error) {
 				changes++

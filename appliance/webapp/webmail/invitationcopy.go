@@ -39,10 +39,10 @@ func findCopy(m *access.Message) (part *access.Part, owner mesh.MailboxID) {
 func (s *Webmail) copiedInvitation(v *request, m *access.Message, part *access.Part, owner mesh.MailboxID) *invitation {
 	data, err := readCalendarPart(v, m, part)
 	if err != nil { // the message is still readable
-		s.d.Log.Warn("cannot read invitation", "user", v.User.Address, "err", err)
+		s.h.Log.Warn("cannot read invitation", "user", v.User.Address, "err", err)
 		return nil
 	}
-	event, name, busy, err := s.d.Delegation.CopiedInvitation(v.Context(), v.User, owner, data)
+	event, name, busy, err := s.d.Calendars.CopiedInvitation(v.Context(), v.User, owner, data)
 	if event == nil {
 		return nil
 	}
@@ -76,13 +76,13 @@ func (s *Webmail) answerCopy(v *request, d *actionResult, m *access.Message, par
 		return err
 	}
 	who := v.User
-	before, err := s.d.Delegation.ReplyToCopy(v.Context(), who, owner, data, answer, v.PostForm.Get("comment"))
+	before, err := s.d.Calendars.ReplyToCopy(v.Context(), who, owner, data, answer, v.PostForm.Get("comment"))
 	if err != nil {
-		s.d.Log.Info("cannot respond for a colleague", "user", who.Address, "err", err)
+		s.h.Log.Info("cannot respond for a colleague", "user", who.Address, "err", err)
 		return explainCopyError(err)
 	}
 	d.N, d.undo = 1, func(ctx context.Context, _ access.Mail) error {
-		_, err := s.d.Delegation.ReplyToCopy(ctx, who, owner, data, before, "")
+		_, err := s.d.Calendars.ReplyToCopy(ctx, who, owner, data, before, "")
 		return err
 	}
 	return nil

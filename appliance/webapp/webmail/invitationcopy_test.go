@@ -35,7 +35,7 @@ func TestCardNamesSenderRoomsAndOptionalGuests(t *testing.T) {
 	meeting := schedule.Meeting{Method: "REQUEST", Interval: freebusy.Interval{Start: at(12, 13, 0), End: at(12, 14, 0)},
 		Organiser: schedule.Guest{Name: "Boris", Address: "boris@example.net"},
 		Guests:    []schedule.Guest{{Name: "Big room", Room: true, Answer: "ACCEPTED"}, {Name: "Ida", IsOptional: true, Answer: "ACCEPTED"}}}
-	s, err := New(Deps{Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &meeting, nil },
+	s, err := newWithFakes(fakes{Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &meeting, nil },
 		Colleague: func(address string) (name, office string, ok bool) {
 			if ok = address == "anna@company.test"; ok {
 				name = "Anna"

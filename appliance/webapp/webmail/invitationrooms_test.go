@@ -18,7 +18,7 @@ func TestCardNamesDatesWithoutARoomAndAnotherTimeZone(t *testing.T) {
 		Except: []time.Time{at(7, 14, 0), at(14, 14, 0), at(21, 14, 0), at(28, 14, 0)}}
 	m := schedule.Meeting{Method: "REQUEST", Interval: freebusy.Interval{Start: at(4, 14, 0), End: at(4, 15, 0)},
 		Zones: []*time.Location{cet}, Guests: []schedule.Guest{room}}
-	s, err := New(Deps{Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &m, nil },
+	s, err := newWithFakes(fakes{Meeting: func(portal.User, []byte) (*schedule.Meeting, error) { return &m, nil },
 		Colleague: func(string) (name, office string, ok bool) { return }})
 	if err != nil {
 		t.Fatal(err)

@@ -142,7 +142,7 @@ func (s *Webmail) loadRows(v *request, p *readPage, list []thread) []row {
 	for i, t := range list {
 		slots <- struct{}{}
 		wg.Go(func() {
-			panics.Catch(s.d.Log, "message list", func() error { rows[i] = s.loadRow(v, p, t); return nil })
+			panics.Catch(s.h.Log, "message list", func() error { rows[i] = s.loadRow(v, p, t); return nil })
 			<-slots
 		})
 	}

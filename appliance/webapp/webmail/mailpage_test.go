@@ -33,7 +33,7 @@ type mailPageFixture struct {
 
 func newMailPageFixture(t *testing.T) mailPageFixture {
 	var box *outboxtest.Outbox
-	base, mail, _ := newWebmail(t, func(d *Deps) {
+	base, mail, _ := newWebmail(t, func(d *fakes) {
 		mail, err := d.Mail(t.Context(), formUser)
 		if err != nil {
 			t.Fatal(err)
@@ -322,7 +322,7 @@ func TestRepliesGoToTheNewestMessageUnlessAnotherIsChosen(t *testing.T) {
 }
 
 func TestOwnMessagesHaveNoBadgeAndPreviewsOnlyOwnWords(t *testing.T) {
-	base, mail, _ := newWebmail(t, func(d *Deps) {
+	base, mail, _ := newWebmail(t, func(d *fakes) {
 		d.Colleague = func(string) (string, string, bool) { return "", "hq", true }
 		d.Signature = func(portal.User) (string, error) { return "Anna Hill\nSales", nil }
 	})

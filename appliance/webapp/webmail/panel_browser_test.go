@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/appliance/webapp/mailsettings"
 	"posthouse/mailstore/rules"
 )
 
@@ -77,7 +78,7 @@ func TestPartPanels(t *testing.T) {
 
 	t.Run("BlockSender", func(t *testing.T) {
 		var store *rules.Store
-		f, _ := newListFixture(t, func(d *Deps) {
+		f, _ := newListFixture(t, func(d *fakes) {
 			store = rules.New(rules.Deps{Rows: d.Rows(), Now: d.Now, Log: d.Log})
 			d.Rules = func() *rules.Store { return store }
 		})
@@ -140,8 +141,8 @@ func TestPartPanels(t *testing.T) {
 
 	t.Run("ShortcutsAndAutoReply", func(t *testing.T) {
 		var stored storedAutoReply
-		stored.Store(&AutoReply{Text: "Away", Until: "2027-01-04"})
-		f, _ := newListFixture(t, stored.install, func(d *Deps) {
+		stored.Store(&mailsettings.AutoReply{Text: "Away", Until: "2027-01-04"})
+		f, _ := newListFixture(t, stored.install, func(d *fakes) {
 			d.Zone = func() *time.Location { return time.UTC }
 			d.Now = func() time.Time { return time.Date(2026, 12, 28, 12, 0, 0, 0, time.UTC) }
 		})

@@ -51,7 +51,7 @@ func (s *Webmail) suggestRecipients(v *request) error {
 	for _, p := range recipients {
 		counts[strings.ToLower(p.Address)]++
 	}
-	found := slices.Concat(s.d.People(v.Context(), v.User, find, maxSuggestions), recipients, senders)
+	found := slices.Concat(s.d.Directory.People(v.User, find, maxSuggestions), recipients, senders)
 	slices.SortStableFunc(found, func(a, b Person) int {
 		return cmp.Compare(counts[strings.ToLower(b.Address)], counts[strings.ToLower(a.Address)])
 	})
@@ -74,7 +74,7 @@ func (s *Webmail) suggestRecipientsAway(v *request) error {
 		return parseRecipients(v)
 	}
 	var found []suggestion
-	for _, p := range s.d.People(v.Context(), v.User, v.URL.Query().Get("find"), maxSuggestions) {
+	for _, p := range s.d.Directory.People(v.User, v.URL.Query().Get("find"), maxSuggestions) {
 		found = append(found, suggestion{Person: p})
 	}
 	return s.render(v, http.StatusOK, "people.html", frame{User: v.User, Body: found})

@@ -67,7 +67,8 @@ type readPage struct {
 // has not seen the result, so nothing is marked as read, and no message body is loaded.
 func (s *Webmail) read(v *request) error {
 	query := v.URL.Query()
-	p := &readPage{location: parseLocation(query), now: v.Now, lang: v.Lang, user: s.identity(v), shared: s.sharedMailboxes(v.User)}
+	p := &readPage{location: parseLocation(query), now: v.Now, lang: v.Lang, user: s.identity(v),
+		shared: s.d.Directory.SharedMailboxes(v.User)}
 	p.signatures = sync.OnceValue(func() []string { return s.signatureTexts(v) })
 	if token := query.Get(notifiedParam); token != "" {
 		target, err := s.notifiedURL(v, token)

@@ -75,7 +75,7 @@ func (s *Webmail) addRecall(v *request, p *readPage, m *message) {
 	result, wasRequested, err := s.d.Recall.Status(v.User.Mailbox, m.Envelope.MessageID)
 	switch {
 	case err != nil: // the message stays readable
-		s.d.Log.Warn("cannot read recall status", "user", v.User.Address, "err", err)
+		s.h.Log.Warn("cannot read recall status", "user", v.User.Address, "err", err)
 		m.Recall = &recallReport{Title: v.Lang.T("Recall status is not available")}
 	case wasRequested:
 		m.Recall = newRecallReport(v, &m.Message, result, p.URL())
@@ -88,7 +88,7 @@ func (s *Webmail) addRecall(v *request, p *readPage, m *message) {
 // that accepted the message has the last word.
 func (s *Webmail) seemsRecallable(v *request, user identity, m *access.Message) bool {
 	age, writer, e := v.Now.Sub(m.Received), sharing.WrittenBy.Address(m.Flags), &m.Envelope
-	isInternal := func(a mime.Address) bool { return isMailbox(a) && s.d.OurAddress(email(a)) }
+	isInternal := func(a mime.Address) bool { return isMailbox(a) && s.d.Directory.IsOwnAddress(email(a)) }
 	return -maxClockSkew < age && age < recall.Window && m.Folder != outbox.ScheduledFolder && (writer == "" || user.owns(writer)) &&
 		slices.ContainsFunc(slices.Concat(e.To, e.Cc, e.Bcc), isInternal)
 }

@@ -16,7 +16,7 @@ import (
 func TestPartRecall(t *testing.T) {
 	recaller := &fakeRecaller{result: mixedResult(recall.Pending), recallErr: recall.ErrBusy}
 	var box *outboxtest.Outbox
-	base, mail, _ := newWebmail(t, func(d *Deps) {
+	base, mail, _ := newWebmail(t, func(d *fakes) {
 		mail, err := d.Mail(t.Context(), formUser)
 		if err != nil {
 			t.Fatal(err)

@@ -6,16 +6,16 @@ import "posthouse/mailstore"
 func (s *Webmail) retentionDays(v *request, p *readPage) int {
 	folder := p.folders[p.Folder]
 	isDeleted := p.listed.IsTrash && (folder.Use == "" || folder.Use == mailstore.Trash)
-	if s.d.RetentionDays == nil || !isDeleted && !p.listed.IsJunk {
+	if !isDeleted && !p.listed.IsJunk {
 		return 0
 	}
 	owner := v.User.Address
-	for _, box := range s.sharedMailboxes(v.User) {
+	for _, box := range s.d.Directory.SharedMailboxes(v.User) {
 		if box.Name == folder.Shared {
 			owner = box.Address
 		}
 	}
-	trashDays, junkDays := s.d.RetentionDays(owner)
+	trashDays, junkDays := s.d.Directory.RetentionDays(owner)
 	if p.listed.IsJunk {
 		return junkDays
 	}

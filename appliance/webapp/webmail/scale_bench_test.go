@@ -61,7 +61,7 @@ func newLargeMailbox(b *testing.B, messages int) *largeMailbox {
 		x.append(j, 1000)
 	}
 	x.check(indexer.CatchUp(ctx))
-	server, _, _ := newWebmail(b, func(d *Deps) {
+	server, _, _ := newWebmail(b, func(d *fakes) {
 		d.Mail = func(context.Context, portal.User) (access.Mail, error) { return x.mail, nil }
 	})
 	x.browser = newFormClient(b, server)

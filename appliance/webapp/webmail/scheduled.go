@@ -239,7 +239,7 @@ func (s *Webmail) rescheduleOnUndo(v *request, result *actionResult, canceled []
 			if err != nil {
 				failed++
 				if reason, _ = s.explainSendError(user, err); reason == "" {
-					s.d.Log.Warn("cannot schedule restored message", "user", user.User.Address, "err", err)
+					s.h.Log.Warn("cannot schedule restored message", "user", user.User.Address, "err", err)
 				}
 			}
 		}

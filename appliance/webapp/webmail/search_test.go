@@ -122,7 +122,7 @@ func newSearchFixture(t *testing.T) searchFixture {
 	join := func(own access.Mail) access.Mail {
 		return access.Join(own, []access.MountedMailbox{shared[0].MountedMailbox, shared[1].MountedMailbox})
 	}
-	base, own, _ := newWebmail(t, func(d *Deps) {
+	base, own, _ := newWebmail(t, func(d *fakes) {
 		openOwn := d.Mail
 		d.Shared = func(portal.User) []SharedMailbox { return shared }
 		d.Aliases = func(portal.User) []string { return []string{"info@company.test"} }

@@ -78,7 +78,7 @@ func (s *Webmail) searchedFolders(v *request, p location) ([]string, error) {
 		return []string{p.searchedFolder()}, nil
 	}
 	names := []string{""}
-	for _, box := range s.sharedMailboxes(v.User) {
+	for _, box := range s.d.Directory.SharedMailboxes(v.User) {
 		names = append(names, box.AllFolders())
 	}
 	folders, err := v.Mail.Folders(v.Context())
@@ -114,7 +114,7 @@ func (s *Webmail) search(v *request, p *readPage, q access.Query) (access.Page, 
 	for i, name := range names {
 		slots <- struct{}{}
 		wg.Go(func() {
-			errs[i] = panics.Catch(s.d.Log, "search", func() (err error) {
+			errs[i] = panics.Catch(s.h.Log, "search", func() (err error) {
 				if p.shared.containing(name) == nil {
 					pages[i], err = v.Mail.Search(v.Context(), name, q, skip, limit)
 				} else {
@@ -135,7 +135,7 @@ func (s *Webmail) search(v *request, p *readPage, q access.Query) (access.Page, 
 		case box == nil || !p.IsSearch() || isGone || errors.Is(err, access.ErrTooManyKeys):
 			return access.Page{}, err
 		default:
-			s.d.Log.Info("cannot search a shared mailbox", "mailbox", box.Address, "err", err)
+			s.h.Log.Info("cannot search a shared mailbox", "mailbox", box.Address, "err", err)
 			p.warn(v.Lang.T("The mailbox “%s” is unreachable and was not searched. Try again later.", box.Title))
 		}
 		pages[i] = access.Page{Order: q.Order}

@@ -51,7 +51,7 @@ func (m *observedMail) Move(ctx context.Context, ids []access.ID, to string) ([]
 
 func newActionTest(t *testing.T) *actionTest {
 	x := &actionTest{t: t, mail: &observedMail{}}
-	server, mail, _ := newWebmail(t, func(d *Deps) {
+	server, mail, _ := newWebmail(t, func(d *fakes) {
 		d.Mail = func(context.Context, portal.User) (access.Mail, error) { return x.mail, nil }
 	})
 	x.formClient, x.mail.Mail = newFormClient(t, server), mail

@@ -40,7 +40,7 @@ func (s *Webmail) checkDraft(v *request, f *postedForm, d *compose.Draft, hasAtt
 		form.Error = v.Lang.T("A message can have at most 1,000 recipients. Remove some recipients, or send several messages.")
 	}
 	for i := 0; i < len(to) && form.Error == ""; i++ {
-		if err := s.d.Check(v.Context(), v.User, d.From, to[i]); err != nil {
+		if err := s.d.Outbox.CheckAddresses(v.Context(), v.User, d.From, to[i]); err != nil {
 			form.Error = to[i] + ": " + v.Lang.Translate(transport.AsFault(err).Text)
 		}
 	}
@@ -73,7 +73,7 @@ func missingImageMessage(v *request) string {
 // See composeForm.ErrorCauses for causes.
 func (s *Webmail) explainSendError(v *request, err error) (message, causes string) {
 	if _, ok := errors.AsType[*compose.TooLargeError](err); ok {
-		return v.Lang.T("This message is too large to send. The maximum size is %s.", v.Lang.Size(s.d.MaxMessage())), "body files"
+		return v.Lang.T("This message is too large to send. The maximum size is %s.", v.Lang.Size(s.h.Company.MaxMessageBytes())), "body files"
 	} else if missing, ok := errors.AsType[*compose.MissingFilesError](err); ok {
 		return missingFilesMessage(v, missing.Names), "files"
 	} else if refusal, ok := errors.AsType[*outbox.Refusal](err); ok {
@@ -171,7 +171,7 @@ func isAccepted(status outbox.Status) bool {
 func (s *Webmail) sendNotice(v *request, token string) *actionResult {
 	_, id := parseSendToken(token)
 	status, err := s.d.Outbox.Status(v.User.Mailbox, id)
-	left := status.Due.Sub(s.d.Now())
+	left := status.Due.Sub(s.h.Now())
 	if err != nil || status.State == outbox.Unknown || status.State == outbox.Undone || left < -undo.Lifetime {
 		return nil
 	}

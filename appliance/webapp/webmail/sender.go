@@ -19,8 +19,8 @@ func (s *Webmail) sender(m *access.Message) sender {
 	if isMailbox(from) {
 		x.Address = email(from)
 	}
-	isVerified, isKnown := access.Provenance(m.Header, s.d.OurHost)
-	name, office, isColleague := s.d.Colleague(x.Address)
+	isVerified, isKnown := access.Provenance(m.Header, s.d.Directory.IsOfficeHost)
+	name, office, isColleague := s.d.Directory.Colleague(x.Address)
 	switch {
 	case !isKnown:
 	case isVerified && isColleague:
@@ -28,11 +28,11 @@ func (s *Webmail) sender(m *access.Message) sender {
 		if x.Name == "" {
 			x.Name = name
 		}
-	case isVerified && s.d.OurAddress(x.Address): // the address of a group or of the offices themselves
+	case isVerified && s.d.Directory.IsOwnAddress(x.Address): // the address of a group or of the offices themselves
 		x.IsSystem = access.IsSystemGenerated(m.Header)
 	default:
 		x.IsExternal = true
-		x.IsImpostor = isColleague || from.Name != "" && s.d.Named(from.Name)
+		x.IsImpostor = isColleague || from.Name != "" && s.d.Directory.HasUserNamed(from.Name)
 	}
 	return x
 }

@@ -65,11 +65,11 @@ func (s *Webmail) share(v *request) error {
 }
 
 func (s *Webmail) renderShare(v *request, code int, p *sharePage) error {
-	shared, err := s.d.SharedFolders(v.Context(), v.User.Address)
+	shared, err := s.d.Folders.SharedFolders(v.Context(), v.User.Address)
 	if err != nil {
 		return err
 	}
-	p.Colleagues = s.d.Colleagues(v.User)
+	p.Colleagues = s.d.Directory.Colleagues(v.User)
 	for _, f := range shared {
 		if f.Folder != p.Name {
 			continue
@@ -101,7 +101,8 @@ func (s *Webmail) changeSharing(v *request) error {
 	if !ok {
 		return &userError{http.StatusBadRequest, i18n.Text("This page is out of date. Reload it and try again.")}
 	}
-	colleague, matches := namesearch.Find(s.d.Colleagues(v.User), func(x Person) (string, string) { return x.Name, x.Address }, p.Typed)
+	colleagues := s.d.Directory.Colleagues(v.User)
+	colleague, matches := namesearch.Find(colleagues, func(x Person) (string, string) { return x.Name, x.Address }, p.Typed)
 	if permission == apitypes.AccessNone { // the colleague may have left since
 		colleague, matches = Person{Address: p.Typed}, 1
 	}
@@ -109,7 +110,7 @@ func (s *Webmail) changeSharing(v *request) error {
 		p.Error = v.Lang.T("Select a colleague from the list.")
 		return s.renderShare(v, http.StatusUnprocessableEntity, p)
 	}
-	result, err := s.d.ShareFolder(v.Context(),
+	result, err := s.d.Folders.ShareFolder(v.Context(),
 		apitypes.FolderShare{Owner: v.User.Address, Folder: p.Name, With: colleague.Address, Access: permission})
 	if e, refused := errors.AsType[*apitypes.Error](err); refused {
 		if p.Error = v.Lang.Render(e.TextPhrase()); e.Code == "folder.full" {

@@ -29,20 +29,13 @@ type SharedMailbox struct {
 // replyingPeriod is how long after it was last saved a draft shows that its author is replying.
 const replyingPeriod = 15 * time.Minute
 
-func (s *Webmail) sharedMailboxes(user portal.User) []SharedMailbox {
-	if s.d.Shared == nil {
-		return nil
-	}
-	return s.d.Shared(user)
-}
-
 // sharedMailbox returns the mailbox with the given access.ID.SharedNumber, or nil for the user's
 // own.
 func (s *Webmail) sharedMailbox(user portal.User, number uint32) *SharedMailbox {
 	if number == 0 {
 		return nil
 	}
-	all := s.sharedMailboxes(user)
+	all := s.d.Directory.SharedMailboxes(user)
 	if i := slices.IndexFunc(all, func(x SharedMailbox) bool { return x.Number == number }); i >= 0 {
 		return &all[i]
 	}
@@ -53,7 +46,7 @@ func (s *Webmail) sharedMailbox(user portal.User, number uint32) *SharedMailbox 
 // the open mailbox, and any Junk folder with unread mail, which nobody else may check. A
 // colleague's shared folders are always listed, below the colleague's name.
 func (s *Webmail) sharedFolders(v *request, all []access.Folder, open string) (out []folder) {
-	for _, x := range s.sharedMailboxes(v.User) {
+	for _, x := range s.d.Directory.SharedMailboxes(v.User) {
 		var inside []access.Folder
 		if x.IsPartial && slices.ContainsFunc(all, func(f access.Folder) bool { return f.Shared == x.Name }) {
 			out = append(out, folder{Title: x.Title})
@@ -83,7 +76,8 @@ func (s *Webmail) sharedFolders(v *request, all []access.Folder, open string) (o
 // isInMailingList reports whether a folder belongs to a mailing list.
 func (s *Webmail) isInMailingList(user portal.User, folder string) bool {
 	root := inboxOf(folder)
-	return root != inbox && slices.ContainsFunc(s.sharedMailboxes(user), func(x SharedMailbox) bool { return x.IsList && x.Name == root })
+	isList := func(x SharedMailbox) bool { return x.IsList && x.Name == root }
+	return root != inbox && slices.ContainsFunc(s.d.Directory.SharedMailboxes(user), isList)
 }
 
 // inboxOf returns the inbox of the mailbox that contains a folder.

@@ -11,18 +11,11 @@ import (
 // maxRequestedSignatures limits one request: the editor needs the previous signature and the next one.
 const maxRequestedSignatures = 2
 
-func (s *Webmail) ownSignatures(who portal.User) (map[string]compose.Signature, error) {
-	if s.d.OwnSignatures == nil {
-		return nil, nil
-	}
-	return s.d.OwnSignatures(who)
-}
-
 // signer returns an Author that has only the user's identities and signatures.
 func (s *Webmail) signer(who portal.User) (a compose.Author, err error) {
 	a.Identities = s.identities(who)
-	if a.Signature, err = s.d.Signature(who); err == nil {
-		a.OwnSignatures, err = s.ownSignatures(who)
+	if a.Signature, err = s.d.Settings.DefaultSignature(who); err == nil {
+		a.OwnSignatures, err = s.d.Signatures.Own(who)
 	}
 	return a, err
 }
@@ -30,7 +23,7 @@ func (s *Webmail) signer(who portal.User) (a compose.Author, err error) {
 // author describes the user who opens the compose page with the given query.
 func (s *Webmail) author(v *request, q url.Values) (compose.Author, error) {
 	a, err := s.signer(v.User)
-	a.Language, a.Zone, a.IsPlain, a.MaxMessageBytes = v.Lang, v.Now.Location(), q.Has("plain"), s.d.MaxMessage()
+	a.Language, a.Zone, a.IsPlain, a.MaxMessageBytes = v.Lang, v.Now.Location(), q.Has("plain"), s.h.Company.MaxMessageBytes()
 	return a, err
 }
 

@@ -23,7 +23,7 @@ import (
 func newSignatureTest(t *testing.T) *composeTest {
 	c := &composeTest{T: t, b: browsertest.Start(t)}
 	var service *signatures.Service
-	home, mail, _ := newWebmail(t, func(d *Deps) {
+	home, mail, _ := newWebmail(t, func(d *fakes) {
 		d.Senders = func(who portal.User) []string {
 			return []string{who.Address, "sales@company.test", "support@company.test"}
 		}

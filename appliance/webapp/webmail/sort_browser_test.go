@@ -22,7 +22,7 @@ func (b mailPageBrowser) chooseFromSortMenu(name string) {
 }
 
 func TestPartSortMenu(t *testing.T) {
-	base, mail, _ := newWebmail(t, func(d *Deps) {
+	base, mail, _ := newWebmail(t, func(d *fakes) {
 		d.Usage = func(portal.User) (int64, int64, error) { return 1.6e9, 5e9, nil }
 	})
 	f := mailPageFixture{t: t, url: base, mail: mail}

@@ -101,7 +101,7 @@ func (m unsortedMail) Search(ctx context.Context, folder string, q access.Query,
 }
 
 func TestSortAtOlderOfficeIsReported(t *testing.T) {
-	base, mail, _ := newWebmail(t, func(d *Deps) {
+	base, mail, _ := newWebmail(t, func(d *fakes) {
 		open := d.Mail
 		d.Mail = func(ctx context.Context, user portal.User) (access.Mail, error) {
 			mail, err := open(ctx, user)

@@ -8,12 +8,9 @@ func (u storageUsage) WarningBytes() int64 { return u.QuotaBytes * 4 / 5 }
 
 // storageUsage returns the usage of the user's own mailbox. The page can do without it.
 func (s *Webmail) storageUsage(v *request) storageUsage {
-	if s.d.Usage == nil {
-		return storageUsage{}
-	}
-	used, quota, err := s.d.Usage(v.User)
+	used, quota, err := s.d.Mail.Usage(v.User)
 	if err != nil {
-		s.d.Log.Warn("cannot read the mailbox usage", "mailbox", v.User.Mailbox, "err", err)
+		s.h.Log.Warn("cannot read the mailbox usage", "mailbox", v.User.Mailbox, "err", err)
 		return storageUsage{}
 	}
 	return storageUsage{used, quota}

@@ -17,7 +17,7 @@ func TestStorageMeter(t *testing.T) {
 		"no quota": {0, nil, ""},
 		"failure":  {5 << 30, errors.New("closed"), ""},
 	} {
-		base, _, _ := newWebmail(t, func(d *Deps) {
+		base, _, _ := newWebmail(t, func(d *fakes) {
 			d.Usage = func(portal.User) (int64, int64, error) { return 1600 << 20, tc.quota, tc.err }
 		})
 		if got := (mailPageFixture{t: t, url: base}).get("/webmail", "en").find("aside", ".storage").text(); got != tc.want {

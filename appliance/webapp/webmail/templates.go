@@ -79,11 +79,11 @@ type templateResult struct {
 // templateMailboxes lists the mailboxes whose templates the user can use.
 func (s *Webmail) templateMailboxes(v *request) []templateMailbox {
 	all := []templateMailbox{{Title: v.Lang.T("My templates"), IsWritable: true,
-		store: templates.Mailbox{Log: s.d.Log, Mail: v.Mail}}}
-	for _, b := range s.sharedMailboxes(v.User) {
+		store: templates.Mailbox{Log: s.h.Log, Mail: v.Mail}}}
+	for _, b := range s.d.Directory.SharedMailboxes(v.User) {
 		if !b.IsPartial {
 			all = append(all, templateMailbox{Number: b.Number, Title: b.Address, IsWritable: len(b.Members) > 0,
-				store: templates.Mailbox{Log: s.d.Log, Mail: v.Mail, Shared: b.Name}})
+				store: templates.Mailbox{Log: s.h.Log, Mail: v.Mail, Shared: b.Name}})
 		}
 	}
 	return all
@@ -106,7 +106,7 @@ func (s *Webmail) loadTemplates(v *request, b *templateMailbox) {
 		b.ListedCount = templates.MaxPerMailbox
 	}
 	if err != nil {
-		s.d.Log.Info("cannot list templates", "user", v.User.Address, "err", err)
+		s.h.Log.Info("cannot list templates", "user", v.User.Address, "err", err)
 	}
 }
 
@@ -231,7 +231,7 @@ func (s *Webmail) saveTemplate(v *request, form url.Values) error {
 		content.Files = slices.DeleteFunc(content.Files, func(f compose.File) bool { return !f.IsInline() })
 	}
 	change := templates.Change{Name: form.Get("name"), Content: content, KeepsSubject: d.IsResponse(), Date: v.Now,
-		MaxMessageBytes: s.d.MaxMessage()}
+		MaxMessageBytes: s.h.Company.MaxMessageBytes()}
 	for _, text := range form["replaces"] {
 		ref, err := access.ParseRef(text)
 		if err != nil {
@@ -281,7 +281,7 @@ func (s *Webmail) explainTemplateError(v *request, err error) error {
 	case errors.Is(err, templates.ErrTooMany):
 		message = v.Lang.T("A mailbox can have at most %d templates. Delete or overwrite one.", templates.MaxPerMailbox)
 	case isTooLarge:
-		message = v.Lang.T("A template can be at most %s. Remove some attachments or images.", v.Lang.Size(s.d.MaxMessage()))
+		message = v.Lang.T("A template can be at most %s. Remove some attachments or images.", v.Lang.Size(s.h.Company.MaxMessageBytes()))
 	default:
 		return explainDraftError(v, err)
 	}

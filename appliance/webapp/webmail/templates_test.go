@@ -103,7 +103,7 @@ func testSharedTemplate(t *testing.T, b *browsertest.Browser) {
 	info := SharedMailbox{Address: "info@company.test", Members: []Person{{Address: formUser.Address}},
 		MountedMailbox: access.MountedMailbox{Name: "Shared/info", Number: 7, Folders: func(context.Context) []access.Folder { return nil },
 			Open: func(context.Context) (access.Mail, error) { <-responds; return shared, nil }}}
-	home, _, _ := newWebmail(t, func(d *Deps) {
+	home, _, _ := newWebmail(t, func(d *fakes) {
 		openOwn := d.Mail
 		d.Shared = func(portal.User) []SharedMailbox { return []SharedMailbox{info} }
 		d.Mail = func(ctx context.Context, who portal.User) (access.Mail, error) {

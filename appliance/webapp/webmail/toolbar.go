@@ -39,7 +39,7 @@ func (s *Webmail) folderTraits(v *request, p *readPage, name string) folderTrait
 	for _, f := range p.folders {
 		t.IsTrash = t.IsTrash || f.Use == mailstore.Trash && (name == f.Name || isSubfolder(name, f.Name))
 	}
-	for _, box := range s.sharedMailboxes(v.User) {
+	for _, box := range s.d.Directory.SharedMailboxes(v.User) {
 		if name != box.Name && !isSubfolder(name, box.Name) {
 			continue
 		}

@@ -164,7 +164,7 @@ func (s *Webmail) offerCleanup(v *request, u *unsubscription) {
 	}
 	found, err := v.Mail.SearchIDs(v.Context(), folder, s.searchParser(v).parse(search).Query, maxSelected+1)
 	if err != nil { // the result must be shown all the same
-		s.d.Log.Warn("cannot find a list's messages", "user", v.User.Address, "err", err)
+		s.h.Log.Warn("cannot find a list's messages", "user", v.User.Address, "err", err)
 	} else if len(found) <= maxSelected {
 		p.InboxURL, p.InboxRefs, p.InboxCount = location{Folder: folder}.ListURL(), joinRefs(refsOf(found)), len(found)
 	}

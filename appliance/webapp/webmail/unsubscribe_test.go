@@ -16,9 +16,9 @@ import (
 
 const newsletter = unsubscribetest.Newsletter
 
-func newListFixture(t *testing.T, options ...func(*Deps)) (mailPageFixture, *unsubscribetest.List) {
+func newListFixture(t *testing.T, options ...func(*fakes)) (mailPageFixture, *unsubscribetest.List) {
 	list := unsubscribetest.New(t)
-	base, mail, _ := newWebmail(t, append(options, func(d *Deps) {
+	base, mail, _ := newWebmail(t, append(options, func(d *fakes) {
 		d.Unsubscribe = unsubscribe.New(list.Connect(parttest.NewOffice(t)))
 		d.Senders = func(u portal.User) []string { return []string{u.Address, "info@company.test"} }
 	})...)

@@ -130,7 +130,7 @@ func (s *Webmail) sanitizeOptions(v *request, m *access.Message, c *display.Cont
 		},
 	}
 	if !p.IsInAttachedMessage() {
-		o.VerifiedSender = access.VerifiedDomain(m.Header, s.d.OurHost)
+		o.VerifiedSender = access.VerifiedDomain(m.Header, s.d.Directory.IsOfficeHost)
 	}
 	return o
 }

@@ -75,12 +75,12 @@ func (e *imageServer) take() []string {
 }
 
 // newWebmail serves the pages to Anna, whose mailbox is empty. The options change the default dependencies.
-func newWebmail(t testing.TB, options ...func(*Deps)) (at string, mail access.Mail, kept *rows.Store) {
+func newWebmail(t testing.TB, options ...func(*fakes)) (at string, mail access.Mail, kept *rows.Store) {
 	return newWebmailOn(t, journaltest.NewDisk(t), options...)
 }
 
 // newWebmailOn is newWebmail with a given disk.
-func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*Deps)) (at string, mail access.Mail, kept *rows.Store) {
+func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*fakes)) (at string, mail access.Mail, kept *rows.Store) {
 	j := disk.Open(t)
 	boxes := mailstore.New(j, mailstore.Options{Quota: func(mesh.MailboxID) int64 { return 1 << 30 }})
 	kept = rows.New(j, time.Now)
@@ -97,7 +97,7 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*Deps)) 
 		t.Fatal(err)
 	}
 	var lent []apitypes.SharedFolder
-	deps := Deps{
+	deps := fakes{
 		SharedFolders: func(context.Context, string) ([]apitypes.SharedFolder, error) { return lent, nil },
 		ShareFolder: func(_ context.Context, r apitypes.FolderShare) (f apitypes.SharedFolder, err error) {
 			if lent = nil; r.Access != apitypes.AccessNone {
@@ -117,8 +117,7 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*Deps)) 
 		},
 		Senders:    func(who portal.User) []string { return []string{who.Address} },
 		Signature:  func(portal.User) (string, error) { return "Anna Hill", nil },
-		People:     func(context.Context, portal.User, string, int) []Person { return nil },
-		Check:      func(context.Context, portal.User, string, string) error { return nil },
+		People:     func(portal.User, string, int) []Person { return nil },
 		MaxMessage: func() int64 { return 10 << 20 },
 		Domains:    func() []string { return []string{"company.test"} },
 		Outbox:     outboxtest.New(t, kept, mail, time.Now).Outbox,
@@ -127,11 +126,11 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*Deps)) 
 	for _, option := range options {
 		option(&deps)
 	}
-	s, err := New(deps)
+	s, err := newWithFakes(deps)
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := map[string]http.Handler{"GET /webmail/static/": s.Static(), "GET " + layout.Prefix: layout.Static()}
+	open := map[string]http.Handler{"GET /webmail/static/": Static(), "GET " + layout.Prefix: layout.Static()}
 	for pattern, page := range s.Pages() {
 		open[pattern] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { page(w, r, anna) })
 	}

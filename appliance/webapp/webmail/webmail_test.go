@@ -146,14 +146,14 @@ func TestWhoHasWrittenAMessageForCertain(t *testing.T) {
 }
 
 func TestAnAlarmIsTheCompanysAndNobodyElseWritesOne(t *testing.T) {
-	s := &Webmail{d: Deps{
+	s := fakes{
 		OurHost:    func(host string) bool { return host == "hq.company.test" },
 		OurAddress: func(address string) bool { return strings.HasSuffix(address, "@company.test") },
 		Colleague: func(address string) (name, office string, ok bool) {
 			return "Anna", "hq", address == "anna@company.test"
 		},
 		Named: func(name string) bool { return name == "Anna" },
-	}}
+	}.withoutPages()
 	relayed := access.Field{Name: "Received", Value: "from plzen by hq with QUIC id 1; Thu"}
 	with := func(how string) []access.Field {
 		return []access.Field{relayed, {Name: "Received", Value: "from x by hq.company.test with " + how + " id 1"}, relayed}

@@ -235,7 +235,7 @@ func (s *Webmail) newMessageForm(v *request, author compose.Author, q url.Values
 
 // draftForm returns the form for a draft that need not be saved yet. Its body is filled in only by renderCompose.
 func (s *Webmail) draftForm(v *request, d *compose.Draft) *composeForm {
-	maxBytes := s.d.MaxMessage()
+	maxBytes := s.h.Company.MaxMessageBytes()
 	form := &composeForm{ID: d.ID, From: d.From, To: d.To, Cc: d.Cc, Bcc: d.Bcc, Subject: d.Subject, Plain: d.IsPlain, draft: d,
 		InReplyTo: d.InReplyTo, Before: strings.Join(d.References, " "), Kind: "new",
 		MaxFileBytes: d.RoomForFiles(maxBytes), FileTooLarge: s.fileTooLargeMessage(v, d, "{name}")}
@@ -243,9 +243,7 @@ func (s *Webmail) draftForm(v *request, d *compose.Draft) *composeForm {
 	if !compose.IsValidID(form.ID) {
 		form.ID = compose.NewID(v.User.Address)
 	}
-	if s.d.Domains != nil {
-		form.Domains = s.d.Domains()
-	}
+	form.Domains = s.d.Directory.Domains()
 	if d.Original.ID.UID != 0 {
 		form.Answers = d.Original.String()
 	}
@@ -284,7 +282,7 @@ func (s *Webmail) fileTooLargeMessage(v *request, d *compose.Draft, name string)
 	withoutFiles := *d
 	withoutFiles.Files = nil
 	return v.Lang.T("“%s” is too large. The attachments of a message can total at most %s.", name,
-		v.Lang.Size(withoutFiles.RoomForFiles(s.d.MaxMessage())))
+		v.Lang.Size(withoutFiles.RoomForFiles(s.h.Company.MaxMessageBytes())))
 }
 
 // missingFilesMessage returns the message for attachments that no longer exist, or "". It skips inline images.
@@ -299,7 +297,7 @@ func missingFilesMessage(v *request, names []string) string {
 // renderCompose renders the whole compose page.
 func (s *Webmail) renderCompose(v *request, code int, form *composeForm) error {
 	if form.Away == nil {
-		own, err := s.ownSignatures(v.User)
+		own, err := s.d.Signatures.Own(v.User)
 		if err != nil {
 			return err
 		}

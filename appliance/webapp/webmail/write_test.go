@@ -30,7 +30,7 @@ type formFixture struct {
 	*testing.T
 	mail   access.Mail
 	outbox *outboxtest.Outbox
-	deps   Deps
+	deps   fakes
 	pages  map[string]Page
 }
 
@@ -38,7 +38,7 @@ var formUser = portal.User{Address: "anna@company.test", Name: "Anna Hill", Mail
 
 func newFormFixture(t *testing.T) *formFixture {
 	f := &formFixture{T: t}
-	_, mail, rows := newWebmail(t, func(d *Deps) { f.deps = *d })
+	_, mail, rows := newWebmail(t, func(d *fakes) { f.deps = *d })
 	f.mail, f.outbox = mail, outboxtest.New(t, rows, mail, time.Now)
 	f.deps.Outbox, f.deps.MaxMessage = f.outbox.Outbox, func() int64 { return 1_000_000 }
 	f.deps.Away = func(portal.User) (string, time.Time) { return "Plzeň", time.Now() }
@@ -56,7 +56,7 @@ func (f *formFixture) must(err error) {
 
 // restart returns a Webmail that knows only what is stored.
 func (f *formFixture) restart() *Webmail {
-	s, err := New(f.deps)
+	s, err := newWithFakes(f.deps)
 	f.must(err)
 	return s
 }

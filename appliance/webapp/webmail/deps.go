@@ -1,0 +1,138 @@
+package webmail
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/users/portal"
+	"posthouse/appliance/webapp/contacts/groups"
+	"posthouse/appliance/webapp/mailsettings"
+	"posthouse/appliance/webapp/outbox"
+	"posthouse/appliance/webapp/snooze"
+	"posthouse/appliance/webapp/unsubscribe"
+	"posthouse/freebusy"
+	"posthouse/freebusy/schedule"
+	"posthouse/mailstore/access"
+	"posthouse/mailstore/rules"
+	"posthouse/mesh"
+)
+
+// Deps holds what the webmail needs from other features.
+type Deps struct {
+	Mail       Mailboxes
+	Directory  Directory
+	Settings   Settings
+	Signatures Signatures
+	Calendars  Calendars
+	Folders    FolderShares
+	SentCopies SentCopies
+	Deliveries Deliveries
+	Streams    Streams
+	// Recall withdraws sent messages. If it is nil, none can be recalled.
+	Recall Recaller
+	// Groups holds the users' contact groups. It may be nil.
+	Groups *groups.Service
+	// Only tests that do not compose, snooze or unsubscribe may leave these nil.
+	Outbox      *outbox.Outbox
+	Snooze      *snooze.Service
+	Unsubscribe *unsubscribe.Service
+}
+
+// Mailboxes holds the users' mail; see mailaccess.Service.
+type Mailboxes interface {
+	// OpenCombined opens a user's mail, with the shared mailboxes. It needs only the user's ID and mailbox.
+	OpenCombined(context.Context, portal.User) (access.Mail, error)
+	// Usage returns the size of a local user's mailbox and its quota, in bytes; a quota of 0 is none.
+	Usage(portal.User) (used, quota int64, err error)
+}
+
+// Directory describes the company's users, addresses and offices; see Company.
+type Directory interface {
+	// Owners lists the users whose mailboxes are hosted at this office.
+	Owners() []compose.Owner
+	// Domains lists the company's mail domains.
+	Domains() []string
+	// Aliases lists the user's personal addresses besides the primary one.
+	Aliases(portal.User) []string
+	// SharedMailboxes lists the mailboxes that a user shares with others.
+	SharedMailboxes(portal.User) []SharedMailbox
+	// HomeOutage returns the name of a user's unreachable home office, and since when it is unreachable.
+	HomeOutage(portal.User) (office string, since time.Time)
+	// RetentionDays returns after how many days the messages in a mailbox's Trash and Junk are deleted, or 0 if they are kept.
+	RetentionDays(address string) (trashDays, junkDays int)
+	// People finds possible recipients by a part of their name or address: up to limit in the
+	// company, and as many in the user's contacts.
+	People(who portal.User, find string, limit int) []Person
+	// Colleagues lists the users and groups with whom a folder can be shared.
+	Colleagues(portal.User) []Person
+	// Colleague returns the name and office of the user who has an address.
+	Colleague(address string) (name, office string, ok bool)
+	// HasUserNamed reports whether a user has that name.
+	HasUserNamed(name string) bool
+	// IsOfficeHost reports whether an office has that host name.
+	IsOfficeHost(host string) bool
+	// IsOwnAddress reports whether an address is in one of the company's domains.
+	IsOwnAddress(address string) bool
+}
+
+// Settings holds the users' mail settings; see mailsettings.Service.
+type Settings interface {
+	// Senders lists the addresses that a user may send from, the primary one first.
+	Senders(portal.User) []string
+	// DefaultSignature returns a user's default signature, or "".
+	DefaultSignature(portal.User) (string, error)
+	// AutoReply returns a user's automatic reply, and SetAutoReply replaces it.
+	AutoReply(portal.User) (mailsettings.AutoReply, error)
+	SetAutoReply(context.Context, portal.User, mailsettings.AutoReply) error
+	// Rules returns the store of the users' blocked and allowed senders.
+	Rules() *rules.Store
+}
+
+// Signatures holds the signatures of users' addresses; see signatures.Service.
+type Signatures interface {
+	// Own returns the signatures of the addresses that do not use the default one.
+	Own(portal.User) (map[string]compose.Signature, error)
+}
+
+// Calendars relates the calendar part of a message to the user's calendar; see calendarserver.Service.
+type Calendars interface {
+	// Meeting describes the part and its state in the calendar, or returns nil.
+	Meeting(who portal.User, part []byte) (*schedule.Meeting, error)
+	// Reply answers it with a PARTSTAT and an optional comment, and returns the previous answer.
+	Reply(ctx context.Context, who portal.User, part []byte, answer, comment string) (before string, err error)
+	// ApplyMessage adds or removes its events, and DeleteMessageEvents deletes them.
+	ApplyMessage(ctx context.Context, who portal.User, part []byte) (events int, undo func(context.Context) error, err error)
+	DeleteMessageEvents(ctx context.Context, who portal.User, part []byte) (events int, undo func(context.Context) error, err error)
+	// Busy returns when a user is busy, with titles except for private events.
+	Busy(who portal.User, within freebusy.Interval) ([]freebusy.Busy, error)
+	Delegation
+}
+
+// FolderShares shares folders; see foldershares.Service.
+type FolderShares interface {
+	// SharedFolders lists the folders that a user has shared.
+	SharedFolders(ctx context.Context, address string) ([]apitypes.SharedFolder, error)
+	// ShareFolder changes who has access.
+	ShareFolder(context.Context, apitypes.FolderShare) (apitypes.SharedFolder, error)
+}
+
+// SentCopies files the messages of users whose home is unreachable; see sentcopy.Service.
+type SentCopies interface {
+	// SaveSentCopy queues a copy of a message for the user's Sent folder.
+	SaveSentCopy(ctx context.Context, who portal.User, text []byte) error
+}
+
+// Deliveries follows sent messages; see tracking.Deliveries.
+type Deliveries interface {
+	// SentStatus reports their delivery status, as far as it is known when ctx ends.
+	SentStatus(context.Context, apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error)
+}
+
+// Streams lists the open connections; see connections.Registry.
+type Streams interface {
+	// AddWebStream registers an event stream and the function that ends it, until remove is called.
+	AddWebStream(user mesh.ID, client netip.Addr, disconnect func()) (remove func())
+}
