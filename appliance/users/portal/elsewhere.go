@@ -14,7 +14,7 @@ import (
 
 // A proxied page has the origin of the front office, which it shares with the admin console and with other users' open pages. A
 // branch-only office may have been stolen. Requests therefore carry only what is meant for that office, and responses only what
-// user pages need; see "Pages of another office" in appliance/webapp/DESIGN.md.
+// user pages need; see "Pages of another office" in appliance/users/DESIGN.md.
 
 const (
 	policyField = "Content-Security-Policy"
