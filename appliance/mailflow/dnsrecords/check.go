@@ -238,6 +238,9 @@ func SameDKIMKey(a, b string) bool {
 	return p(a) != "" && p(a) == p(b)
 }
 
+// certificateAdvice names the two ways to get a publicly trusted certificate.
+const certificateAdvice = "Order one with posthouse settings set --acme letsencrypt, or upload one with posthouse certificate set FILE."
+
 // policy requires that other servers see the current MTA-STS policy, and that the MX hosts satisfy it.
 type policy struct{ f Config }
 
@@ -251,8 +254,8 @@ func (c policy) look(ctx context.Context, r Resolver, name string) (found []stri
 	}
 	seen, err := c.f.FetchPolicy(ctx, c.f.Domain)
 	if err != nil {
-		return found, "Other servers cannot fetch the MTA-STS policy. The office that mta-sts." + mesh.DomainKey(c.f.Domain) +
-			" points to needs a publicly trusted certificate for that name ([tls] in its configuration): " + err.Error() + ".", nil
+		return found, "Other servers cannot fetch the MTA-STS policy: " + err.Error() + ". The office that mta-sts." +
+			mesh.DomainKey(c.f.Domain) + " points to needs a publicly trusted certificate for that name. " + certificateAdvice, nil
 	}
 	if seen.ID() != c.f.MTASTSPolicy.ID() {
 		return found, "A different server responds at mta-sts." + mesh.DomainKey(c.f.Domain) + ", so senders see an outdated policy.", nil
@@ -263,7 +266,7 @@ func (c policy) look(ctx context.Context, r Resolver, name string) (found []stri
 		}
 		if err := c.f.VerifyCertificate(ctx, s.Host); err != nil {
 			return found, "Install a publicly trusted certificate on " + s.Host +
-				" ([tls] in its configuration), or other servers will not deliver mail to it: " + err.Error() + ".", nil
+				", or other servers will not deliver mail to it: " + err.Error() + ". " + certificateAdvice, nil
 		}
 	}
 	return found, "", nil
