@@ -183,7 +183,9 @@ func (a *app) restore() *cobra.Command {
 	var access apitypes.BucketAccess
 	var declines bool
 	c := &cobra.Command{Use: "restore [OFFICE]", Short: "Restore an office or its mail from a backup", Args: usage(cobra.MaximumNArgs(1)),
-		Long: `To recover a lost office, run this command on an empty machine, with --from set to the
+		Long: `To recover a lost office while a master candidate still runs, use posthouse recover.
+
+If no master candidate is left, run this command on an empty machine, with --from set to the
 backup folder. The machine becomes that office, with its users, passwords, settings,
 mail, calendars and contacts. If the restore is interrupted, run the same command again
 to resume. For an S3 bucket, set --from to its URL and add --endpoint; the command prompts
