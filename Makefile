@@ -139,8 +139,8 @@ fuzz: ## run the property tests with random seeds, then every fuzz target for FU
 	  for f in $$($(GO) test -list '^Fuzz' $$p 2>/dev/null | grep '^Fuzz' || true); do \
 	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x $$p; done; done
 
-docs: go ## regenerate the command, configuration and API references from the source
-	POSTHOUSE_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceIsCurrent$$' ./appliance/admin/cli ./appliance/core/config ./appliance/core/api ./appliance
+docs: go ## regenerate the command, configuration and API references, and the README's table of pages
+	POSTHOUSE_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceIsCurrent$$' ./appliance/admin/cli ./appliance/core/config ./appliance/core/api ./appliance ./appliance/webapp/manual
 
 lint: lint-format lint-vet lint-staticcheck lint-shell lint-js ## check formatting; run go vet, staticcheck, ShellCheck, ESLint and tsc
 

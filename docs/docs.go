@@ -5,5 +5,5 @@ import "embed"
 
 // Files holds the manual's Markdown pages and their images.
 //
-//go:embed *.md *.png
+//go:embed *.md *.png *.svg
 var Files embed.FS

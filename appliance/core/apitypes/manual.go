@@ -7,7 +7,7 @@ type ManualPage struct {
 	// Title is the page's main heading.
 	Title string `json:"title"`
 	// Section is the heading under which the table of contents lists the page, such as
-	// "Administration".
+	// "Set up".
 	Section string `json:"section"`
 	// Path is the URL path at which every office serves the page as HTML.
 	Path string `json:"path"`

@@ -10,10 +10,10 @@ import (
 	"embed"
 	"fmt"
 	"html/template"
-	"io/fs"
 	"log/slog"
 	"net/http"
-	"slices"
+	"path"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -30,42 +30,48 @@ const prefix = "/help/"
 //go:embed pages static
 var files embed.FS
 
+// movedSections lists the former and the current place of each section that has moved.
+//
+//go:embed moved.txt
+var movedSections string
+
+// contentsName is the file of package docs that is the table of contents, also for readers of the repository.
+const contentsName = "README"
+
 // section is a group of pages in the table of contents.
 type section struct {
 	Title string
 	Pages []apitypes.ManualPage
 }
 
-// contents returns the table of contents. A page that is not listed here appears at the end of "Administration".
-func contents() []section {
-	const administration = 1
-	outline := []struct{ title, names string }{
-		{"For users", "webmail calendar contacts mail-clients"},
-		{"Administration", "installation layouts offices users migration renames security domains mailing-lists filtering replicas backup " +
-			"recovery snapshots updates proxies monitoring troubleshooting"},
-		{"Reference", "limits failover commands configuration api stored"},
-		{"Evaluation and development", "demo flow performance simulator scenarios testing releases"},
-	}
-	unlisted, _ := fs.Glob(docs.Files, "*.md") // the pattern is valid
-	sections := make([]section, len(outline))
-	add := func(i int, name string) {
-		if source, ok := Source(name); ok {
-			title, _, _ := bytes.Cut(source, []byte("\n"))
-			sections[i].Pages = append(sections[i].Pages,
-				apitypes.ManualPage{Name: name, Title: string(bytes.TrimLeft(title, "# ")), Section: outline[i].title, Path: prefix + name})
+// contents returns the table of contents. Its source has a heading for each section, and a list item with a link for each page.
+func contents() (sections []section) {
+	source, _ := Source(contentsName)
+	item := regexp.MustCompile(`(?m)^- \[(.+)\]\((.+)\.md\)$`)
+	for _, text := range strings.Split(string(source), "\n## ")[1:] {
+		title, list, _ := strings.Cut(text, "\n")
+		s := section{Title: title}
+		for _, link := range item.FindAllStringSubmatch(list, -1) {
+			s.Pages = append(s.Pages, apitypes.ManualPage{Name: link[2], Title: link[1], Section: title, Path: prefix + link[2]})
 		}
-	}
-	for i, group := range outline {
-		sections[i].Title = group.title
-		for name := range strings.FieldsSeq(group.names) {
-			add(i, name)
-			unlisted = slices.DeleteFunc(unlisted, func(file string) bool { return file == name+".md" })
-		}
-	}
-	for _, file := range unlisted {
-		add(administration, strings.TrimSuffix(file, ".md"))
+		sections = append(sections, s)
 	}
 	return sections
+}
+
+// forward leads from an anchor that a page used to have to the section's current URL. The server cannot redirect, because
+// browsers do not send a URL's fragment. The page therefore keeps the anchor as a hidden link, which static/manual.js follows.
+type forward struct{ ID, URL string }
+
+// forwardsOf returns the former anchors of a page.
+func forwardsOf(name string) (forwards []forward) {
+	for line := range strings.Lines(movedSections) {
+		if rest, ok := strings.CutPrefix(line, name+"#"); ok {
+			id, place, _ := strings.Cut(strings.TrimSpace(rest), " ")
+			forwards = append(forwards, forward{ID: id, URL: prefix + place})
+		}
+	}
+	return forwards
 }
 
 // Pages lists the manual's pages in reading order.
@@ -94,6 +100,7 @@ type view struct {
 	apitypes.ManualPage
 	document
 	Sections  []section
+	Forwards  []forward
 	IsMissing bool // the requested page does not exist
 }
 
@@ -107,7 +114,7 @@ type response struct {
 type handler struct {
 	pages          map[string]func() (response, error)
 	missing        func() (response, error)
-	styles, images http.Handler
+	static, images http.Handler
 	log            *slog.Logger
 }
 
@@ -119,22 +126,23 @@ func newHandler(log *slog.Logger) http.Handler {
 			return sync.OnceValues(func() (response, error) { return render(v) })
 		}
 		h := &handler{pages: map[string]func() (response, error){"": once(view{})}, missing: once(view{IsMissing: true}),
-			styles: layout.FileServer(files, "static", prefix), images: layout.FileServer(docs.Files, ".", prefix), log: log}
+			static: layout.FileServer(files, "static", prefix), images: layout.FileServer(docs.Files, ".", prefix), log: log}
 		for _, page := range Pages() {
-			h.pages[page.Name] = once(view{ManualPage: page})
+			h.pages[page.Name] = once(view{ManualPage: page, Forwards: forwardsOf(page.Name)})
 		}
 		return h
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { create().ServeHTTP(w, r) })
 }
 
-// ServeHTTP serves a page of the manual, its table of contents, a style sheet or an image.
+// ServeHTTP serves a page of the manual, its table of contents, its style sheet or script, or an image.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Robots-Tag", "noindex")
-	switch name := strings.TrimPrefix(r.URL.Path, prefix); {
-	case strings.HasSuffix(name, ".css"):
-		h.styles.ServeHTTP(w, r)
-	case strings.HasSuffix(name, ".png"):
+	name := strings.TrimPrefix(r.URL.Path, prefix)
+	switch extension := path.Ext(name); {
+	case extension == ".css", extension == ".js":
+		h.static.ServeHTTP(w, r)
+	case extension == ".png", extension == ".svg":
 		h.images.ServeHTTP(w, r)
 	case h.pages[name] != nil:
 		h.send(w, r, http.StatusOK, h.pages[name])

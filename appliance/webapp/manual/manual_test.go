@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"fmt"
 	"html"
 	"io/fs"
 	"log/slog"
@@ -15,7 +16,9 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/reftest"
 	"posthouse/appliance/users/layout"
+	"posthouse/appliance/webapp/browsertest"
 	"posthouse/docs"
 )
 
@@ -25,12 +28,21 @@ func get(h http.Handler, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-// TestEveryLinkResolves crawls the manual from its table of contents and from the webmail's Help links.
+// headings returns the IDs of a page's headings.
+func headings(body string) (ids []string) {
+	for _, match := range regexp.MustCompile(`<h\d id="([^"]*)"`).FindAllStringSubmatch(body, -1) {
+		ids = append(ids, match[1])
+	}
+	return ids
+}
+
+// TestEveryLinkResolves crawls the manual from its table of contents and from the webmail's Help links. That includes the links
+// that stand in for moved sections.
 func TestEveryLinkResolves(t *testing.T) {
 	h := newHandler(slog.New(slog.DiscardHandler))
 	servedByNode := []string{"/", "/static/icon.svg", "/static/style.css", api.OpenAPIPath}
 	link := regexp.MustCompile(`<(?:a|img|link) [^>]*?(?:href|src)="([^"]*)"`)
-	bodies := map[string]string{}
+	bodies, headingsOf := map[string]string{}, map[string][]string{}
 	var visit func(from, path string)
 	visit = func(from, path string) {
 		if _, ok := bodies[path]; ok {
@@ -41,13 +53,14 @@ func TestEveryLinkResolves(t *testing.T) {
 			t.Errorf("%s links to %s, which does not exist", from, path)
 			return
 		}
+		headingsOf[path] = headings(bodies[path])
 		for _, match := range link.FindAllStringSubmatch(bodies[path], -1) {
 			target, err := (&url.URL{Path: path}).Parse(html.UnescapeString(match[1]))
 			if err != nil {
 				t.Errorf("%s: %v", path, err)
 			} else if target.Scheme == "" && !slices.Contains(servedByNode, target.Path) {
 				visit(path, target.Path)
-				if target.Fragment != "" && !strings.Contains(bodies[target.Path], ` id="`+target.Fragment+`"`) {
+				if target.Fragment != "" && !slices.Contains(headingsOf[target.Path], target.Fragment) {
 					t.Errorf("%s links to %s, which has no such heading", path, target)
 				}
 			}
@@ -64,8 +77,8 @@ func TestEveryLinkResolves(t *testing.T) {
 	}
 	for _, name := range names {
 		name = strings.TrimSuffix(name, ".md")
-		if !strings.Contains(bodies[prefix+name], "<h1 id=") {
-			t.Errorf("%s is not linked or has no title", name)
+		if name != contentsName && !strings.Contains(bodies[prefix+name], "<h1 id=") {
+			t.Errorf("%s is not listed in docs/README.md or has no title", name)
 		}
 		source, _ := Source(name)
 		for _, match := range regexp.MustCompile(`\]\((\.\./[^)#]+)`).FindAllSubmatch(source, -1) {
@@ -79,6 +92,86 @@ func TestEveryLinkResolves(t *testing.T) {
 			t.Errorf("%s: got status %d", path, code)
 		}
 	}
+}
+
+// Bookmarks and other sites lead to the URLs of released manuals. RECORD_RELEASE=1 adds the current ones to the list.
+func TestReleasedURLsKeepWorking(t *testing.T) {
+	const list = "testdata/released.txt"
+	text, err := os.ReadFile(list)
+	released := strings.Fields(string(text))
+	if err != nil || len(released) == 0 {
+		t.Fatalf("found %d URLs, %v", len(released), err)
+	}
+	h := newHandler(slog.New(slog.DiscardHandler))
+	for _, u := range released {
+		path, id, hasID := strings.Cut(u, "#")
+		w := get(h, path)
+		if w.Code != http.StatusOK {
+			t.Errorf("%s: got status %d", u, w.Code)
+		}
+		if n := strings.Count(w.Body.String(), ` id="`+id+`"`); hasID && n != 1 {
+			t.Errorf("%s occurs %d times, want once: as a heading or in moved.txt", u, n)
+		}
+	}
+	if os.Getenv("RECORD_RELEASE") == "" {
+		return
+	}
+	for _, page := range Pages() {
+		for _, id := range headings(get(h, page.Path).Body.String()) {
+			released = append(released, page.Path+"#"+id)
+		}
+	}
+	slices.Sort(released)
+	if err := os.WriteFile(list, []byte(strings.Join(slices.Compact(released), "\n")+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestPartOldAnchorsLeadToMovedSections(t *testing.T) {
+	server := httptest.NewServer(newHandler(slog.New(slog.DiscardHandler)))
+	t.Cleanup(server.Close)
+	b := browsertest.Start(t)
+	for old, heading := range map[string]string{
+		"domains#add-a-footer":           "Add a footer",  // on another page
+		"replicas#replicas-and-failover": "Replicas",      // renamed
+		"security#app-passwords":         "App passwords", // not moved
+	} {
+		b.Open(server.URL + prefix + old)
+		b.WaitText(":is(h1, h2):target", heading)
+	}
+
+	b.DisableScripts()
+	b.Open(server.URL + prefix + "backup#archive-all-mail")
+	b.Click(".moved:target")
+	b.WaitText("h1:target", "Archive all mail")
+}
+
+func TestContentsHaveThePagesTitles(t *testing.T) {
+	for _, page := range Pages() {
+		source, _ := Source(page.Name)
+		if !strings.HasPrefix(string(source), "# "+page.Title+"\n") {
+			t.Errorf("docs/README.md lists %s.md as %q, which is not its title", page.Name, page.Title)
+		}
+	}
+}
+
+// TestReferenceIsCurrent checks the table of the manual's pages in the project's README.
+func TestReferenceIsCurrent(t *testing.T) {
+	const path = "../../../README.md"
+	readme, err := os.ReadFile(path)
+	stored := regexp.MustCompile(`\| Part \| Pages \|\n(?:\|.*\n)+`)
+	if err != nil || !stored.Match(readme) {
+		t.Fatalf("the README has no table of pages: %v", err)
+	}
+	table := "| Part | Pages |\n|---|---|\n"
+	for _, s := range contents() {
+		var links []string
+		for _, page := range s.Pages {
+			links = append(links, fmt.Sprintf("[%s](docs/%s.md)", page.Title, page.Name))
+		}
+		table += fmt.Sprintf("| %s | %s |\n", s.Title, strings.Join(links, " · "))
+	}
+	reftest.CheckFile(t, path, stored.ReplaceAllLiteral(readme, []byte(table)))
 }
 
 func TestConvert(t *testing.T) {
