@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"time"
 
 	"posthouse/appliance/admin/audit"
@@ -18,7 +17,6 @@ import (
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/admin/webserver"
 	"posthouse/appliance/certs/manager"
-	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
@@ -124,21 +122,10 @@ func newSettings(n *Node) *companysettings.Service {
 }
 
 func (n *Node) newConsole() (*ui.Server, error) {
-	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
-		AuthenticateToken: n.logins.AuthenticateToken, ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin,
-		AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
-		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company.CheckCanAdminister,
-		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeDisplayName, CandidateURL: n.cluster.Members.CandidateURL,
-		BranchURL: n.cluster.Members.BranchURL, BranchOnlyName: n.cluster.Members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
-		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
-		CompanyName: n.company.Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.publicHandlers(), CheckReady: n.life.CheckReady,
-		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company.TimeZone,
-		WaitUntilCaughtUp: n.company.WaitUntilCaughtUp, Language: n.company.ChosenLanguage,
-		IsInternal: n.security.rules.IsInternal, IsInMaintenance: func() bool { return maintenance.IsOn(n.state, n.record.NodeID) },
-		LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
-		Metrics: metrics.New(n.status.Status, n.counters.Histogram, func() []metrics.Metric {
-			return slices.Concat(n.store.Metrics(), n.failover.Metrics(), n.disk.Metrics(), n.certs.Metrics(), n.backups.Metrics())
-		})})
+	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, Company: n.company, Offices: n.cluster.Members,
+		Logins: n.logins, Gate: n.security.gate, Networks: n.security.rules, Notifier: n.security.policy, Logo: n.logo, Lifecycle: &n.life,
+		TwoFactor: new(twoFactorDeps(n)), PublicRoutes: n.parts.publicHandlers(), OfficeName: n.cfg.Name, Log: n.logger("web"),
+		Metrics: metrics.New(n.status.Status, n.counters.Histogram, n.store, n.failover, n.disk, n.certs, n.backups)})
 }
 
 // servePages opens the control socket and the HTTPS port.

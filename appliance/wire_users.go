@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/netip"
 
-	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/data/backup"
@@ -120,15 +119,6 @@ func newLogins(n *Node) (*login.Service, error) {
 			}
 			return nil
 		}})
-}
-
-// lookupAdmin implements ui.Deps.LookupAdmin.
-func (n *Node) lookupAdmin(id mesh.ID) (ui.Admin, bool) {
-	a, actor, ok := n.logins.LookupAdmin(id)
-	if a == nil {
-		return ui.Admin{}, false
-	}
-	return ui.Admin{Actor: actor, PasswordVersion: a.CredVersion, NotBefore: n.logins.AdminNotBefore(id), Created: a.Created.Std()}, ok
 }
 
 func mailListeners(n *Node) *listeners.Service {

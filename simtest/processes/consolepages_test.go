@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/api"
@@ -23,7 +22,7 @@ var notConsolePages = strings.Fields(`/archive/export /domain/dns/zone /people/l
 
 // consolePages returns the paths of the pages that the console serves.
 func consolePages(t *testing.T) (paths []string) {
-	console, err := ui.New(ui.Deps{TimeZone: func() *time.Location { return time.UTC }, DisplayName: strings.ToUpper})
+	console, err := ui.New(ui.Deps{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 			http.Error(w, "The form could not be read.", http.StatusBadRequest)
 			return
 		}
-		q := &inquiry{form: r.PostForm, answer: r.PostForm[confirmField], person: pressed(r), called: s.d.DisplayName,
+		q := &inquiry{form: r.PostForm, answer: r.PostForm[confirmField], person: pressed(r), called: s.displayName,
 			successor: strings.TrimSpace(r.PostFormValue(successorField)), server: s}
 		var d done
 		r, back, err := s.mergeEdit(r, pages) // q.form stays as submitted, so that it is merged again after a confirmation

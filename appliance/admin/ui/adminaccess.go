@@ -31,10 +31,10 @@ func (s *Server) isNear(r *http.Request) bool {
 	case a.IsUnspecified() && (path == "/livez" || path == "/readyz"): // a listed proxy's probe
 		return true
 	case path == "/metrics" || path == branchStatusPath:
-		return a.IsLoopback() || s.d.IsInternal(a) || s.d.IsAllowedAddr(a)
+		return a.IsLoopback() || s.d.Networks.IsInternal(a) || s.d.Logins.IsAllowedAddr(a)
 	}
 	// The network "offices" does not apply, so that defining it cannot lock administrators out.
-	return apitypes.IsLocalAddr(a) || s.d.IsAllowedAddr(a)
+	return apitypes.IsLocalAddr(a) || s.d.Logins.IsAllowedAddr(a)
 }
 
 func (s *Server) tooFar(w http.ResponseWriter, r *http.Request) {

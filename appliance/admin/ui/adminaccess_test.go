@@ -12,7 +12,7 @@ import (
 func TestAQuestionStandsBeforeOneLocksOneselfOut(t *testing.T) {
 	s, ops := newServer(t)
 	home := netip.MustParseAddr("198.51.100.9")
-	s.d.IsAllowedAddr = func(a netip.Addr) bool { return a == home }
+	nodeOf(s).allowedAddr = home
 	h := s.PublicHandler()
 	cookie := login(t, h)
 	ops.from = "198.51.100.0/24"

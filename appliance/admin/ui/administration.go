@@ -38,17 +38,17 @@ type own struct {
 // administration redirects a webmail user to the console, which only master candidates serve.
 func (s *Server) administration(w http.ResponseWriter, r *http.Request) {
 	to, from := loginFirst("/"), s.d.OfficeName
-	p, account := s.d.SignedInUser(r)
-	lives := s.d.BranchOnlyName(p.Home)
+	p, account := s.d.Logins.SignedInUser(r)
+	lives := s.d.Offices.BranchOnlyName(p.Home)
 	switch {
 	case s.actor(r).Role != "":
 		to = "/"
-	case account == "" || s.d.CheckAdminSignIn() == nil && lives == "":
+	case account == "" || s.d.Company.CheckCanAdminister() == nil && lives == "":
 	default:
 		if lives != "" {
 			from = lives
 		}
-		if at, err := url.Parse(s.d.CandidateURL()); err == nil && at.Host != "" && at.Host != r.Host {
+		if at, err := url.Parse(s.d.Offices.CandidateURL()); err == nil && at.Host != "" && at.Host != r.Host {
 			to = at.String() + "login?" + url.Values{fromField: {from}, asField: {account}}.Encode()
 		}
 	}
@@ -58,24 +58,24 @@ func (s *Server) administration(w http.ResponseWriter, r *http.Request) {
 // mayStandBeside returns an error if the browser's webmail pages come from a branch-only office. That office's machine may be
 // stolen, and its pages could submit console forms from the same origin.
 func (s *Server) mayStandBeside(r *http.Request) error {
-	p, account := s.d.SignedInUser(r)
-	lives := s.d.BranchOnlyName(p.Home)
+	p, account := s.d.Logins.SignedInUser(r)
+	lives := s.d.Offices.BranchOnlyName(p.Home)
 	if account == "" || lives == "" {
 		return nil
 	}
 	why := i18n.FromRequest(r).T("Your mailbox is hosted at the branch-only office %s. To open the admin console, sign out of webmail "+
 		"here first.",
-		s.d.DisplayName(lives))
+		s.displayName(lives))
 	return apitypes.Errorf(apitypes.Denied, "login.branch", "%s", why)
 }
 
 // asPerson completes the administrators' sign-in page for a webmail user.
 func (s *Server) asPerson(r *http.Request, l *layout.Login) {
-	if p, account := s.d.SignedInUser(r); account != "" && !r.URL.Query().Has(asField) && (l.Name == "" || l.Name == account) {
+	if p, account := s.d.Logins.SignedInUser(r); account != "" && !r.URL.Query().Has(asField) && (l.Name == "" || l.Name == account) {
 		l.User, l.Name = p, account
 		return
 	}
-	if from := r.FormValue(fromField); s.d.BranchURL(from) != "" {
+	if from := r.FormValue(fromField); s.d.Offices.BranchURL(from) != "" {
 		l.FromOffice, l.Name = from, cmp.Or(l.Name, r.FormValue(asField))
 	}
 }
@@ -98,7 +98,7 @@ func (x *session) extend(now time.Time) { x.until = now.Add(cmp.Or(x.idle, sessi
 
 // own returns the header data for an administrator, or nil if the administrator is not using the webmail.
 func (s *Server) own(r *http.Request, who apitypes.Actor) (header *own) {
-	_, account := s.d.SignedInUser(r)
+	_, account := s.d.Logins.SignedInUser(r)
 	s.withSession(r, func(x *session) {
 		if x.at != "" || account == who.Name {
 			header = &own{strings.TrimSuffix(x.at, "/"), x.until}
@@ -112,7 +112,7 @@ func (s *Server) own(r *http.Request, who apitypes.Actor) (header *own) {
 func (s *Server) apart(leaves bool, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c, err := r.Cookie(cookieName); err == nil && s.opened(c.Value) {
-			if p, _ := s.d.SignedInUser(r); leaves || s.d.BranchOnlyName(p.Home) != "" {
+			if p, _ := s.d.Logins.SignedInUser(r); leaves || s.d.Offices.BranchOnlyName(p.Home) != "" {
 				s.end(w, c.Value)
 			}
 		}
@@ -154,7 +154,7 @@ func (s *Server) changeOwnPassword(ctx context.Context, r *http.Request) (done, 
 	if err := api.ChangeOwnPassword.Do(ctx, s.node, apitypes.OwnPasswordChange{Old: r.PostFormValue("old"), New: password}); err != nil {
 		return done{Back: back}, err
 	}
-	if a, err := s.d.AuthenticateAdmin(ctx, who.Name, password, remote(r)); err == nil && x != nil {
+	if a, err := s.d.Logins.AuthenticateAdmin(ctx, who.Name, password, remote(r)); err == nil && x != nil {
 		s.mu.Lock()
 		x.actor = a
 		s.sessions[c.Value] = x

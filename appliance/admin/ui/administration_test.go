@@ -1,11 +1,9 @@
 package ui
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"net/url"
 	"strings"
 	"testing"
@@ -18,7 +16,7 @@ import (
 // jana's browser has opened her mailbox, and knows her as an administrator.
 func janasServer(t *testing.T) (*Server, *client) {
 	s, _ := newServer(t)
-	s.d.SignedInUser = func(r *http.Request) (portal.User, string) {
+	nodeOf(s).signedInUser = func(r *http.Request) (portal.User, string) {
 		if !portal.HasSessionCookie(r) {
 			return portal.User{}, ""
 		}
@@ -105,7 +103,8 @@ func TestTheAdministrationClosesWhenNobodyUsesIt(t *testing.T) {
 
 func TestABranchLeadsAdministratorsToAnOfficeThatCanLead(t *testing.T) {
 	s, p := janasServer(t)
-	s.d.OfficeName, s.d.CheckAdminSignIn = "plzen", func() error { return apitypes.Errorf(apitypes.Denied, "node.plain", "Not here.") }
+	s.d.OfficeName = "plzen"
+	nodeOf(s).cannotAdminister = apitypes.Errorf(apitypes.Denied, "node.plain", "Not here.")
 	p.leads("GET", "/administration", nil, "https://hq.company.test/login?as=jana&from=plzen")
 
 	there, _ := newServer(t)
@@ -125,10 +124,8 @@ func TestABranchLeadsAdministratorsToAnOfficeThatCanLead(t *testing.T) {
 
 func TestAPasswordThatSomebodyElseHasMadeIsChangedFirst(t *testing.T) {
 	s, p := janasServer(t)
-	s.d.AuthenticateAdmin = func(context.Context, string, string, netip.Addr) (apitypes.Actor, error) {
-		return apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin, Account: "7/1", PasswordChangeReason: apitypes.PasswordAssigned}, nil
-	}
-	p.leads("POST", "/login", url.Values{"name": {"jana"}, "password": {"given"}, "next": {"/rooms"}}, "/rooms")
+	nodeOf(s).passwordChangeReason = apitypes.PasswordAssigned
+	p.leads("POST", "/login", url.Values{"name": {"jana"}, "password": {"right"}, "next": {"/rooms"}}, "/rooms")
 	p.leads("GET", "/rooms", nil, "/account?next=%2Frooms")
 	p.leads("POST", "/act/user-add", url.Values{"address": {"x@x"}}, "/account?next=%2F%3Fundone%3Dyes")
 	for _, path := range []string{"/people/letters?who=x", "/people/letters.csv", "/people/find", "/archive/export", "/domain/dns/zone"} {
@@ -154,8 +151,8 @@ func TestPagesOfABranchAndTheAdministrationStandApart(t *testing.T) {
 	p.leads("POST", "/login", open, "/")
 	p.text("/webmail")
 	p.leads("GET", "/administration", nil, "/")
-	person := s.d.SignedInUser
-	s.d.SignedInUser = func(r *http.Request) (portal.User, string) {
+	person := nodeOf(s).signedInUser
+	nodeOf(s).signedInUser = func(r *http.Request) (portal.User, string) {
 		x, account := person(r)
 		x.Home = 9 // she has moved to plzen
 		return x, account

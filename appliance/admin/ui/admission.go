@@ -18,30 +18,6 @@ import (
 	"posthouse/mesh"
 )
 
-// Gate decides whether an administrator may sign in, according to the two-factor policy and the
-// client access rules; see signin.Gate.
-type Gate interface {
-	// Admit decides whether a new sign-in is allowed and records the outcome. It returns nil to
-	// allow the sign-in.
-	Admit(signin.Attempt) error
-	// Permit returns nil if a session that is already open may continue. Unlike Admit, it does not
-	// record the outcome.
-	Permit(signin.Attempt) error
-}
-
-// Admin is an administrator who may sign in at this office.
-type Admin struct {
-	// Actor is the identity under which a new session of this administrator calls API operations.
-	Actor apitypes.Actor
-	// PasswordVersion increases each time the administrator's password changes.
-	PasswordVersion uint64
-	// NotBefore is the time of the administrator's last "Sign out everywhere" or two-factor reset.
-	// Existing sessions end when the value changes (see credentials.Factors.NotBefore).
-	NotBefore int64
-	// Created is when the administrator account was created.
-	Created time.Time
-}
-
 // passwordStep is what the sign-in form revealed that a session needs, which may start only after the second step.
 type passwordStep struct {
 	// account is the Actor.Account whose password was entered.
@@ -64,9 +40,13 @@ func attemptOf(r *http.Request, id mesh.ID, proof signin.Proof) signin.Attempt {
 
 // subject returns an administrator who has not proved anything yet.
 func (s *Server) subject(id mesh.ID) (twofactor.Subject, apitypes.Actor, bool) {
-	a, ok := s.d.LookupAdmin(id)
-	return twofactor.Subject{Account: credentials.Account{ID: id, IsAdmin: true}, Name: a.Actor.Name, PasswordVersion: a.PasswordVersion,
-		NotBefore: a.NotBefore, Created: a.Created}, a.Actor, ok
+	account := credentials.Account{ID: id, IsAdmin: true}
+	a, actor, ok := s.d.Logins.LookupAdmin(id)
+	if a == nil {
+		return twofactor.Subject{Account: account}, apitypes.Actor{}, false
+	}
+	return twofactor.Subject{Account: account, Name: actor.Name, PasswordVersion: a.CredVersion, NotBefore: s.d.Logins.AdminNotBefore(id),
+		Created: a.Created.Std()}, actor, ok
 }
 
 // checkPassword performs the first step of signing in with a form.
@@ -74,7 +54,7 @@ func (s *Server) checkPassword(r *http.Request, name, password string) (twofacto
 	if err := s.mayStandBeside(r); err != nil {
 		return twofactor.Subject{}, err
 	}
-	who, err := s.d.AuthenticateAdmin(r.Context(), name, password, remote(r))
+	who, err := s.d.Logins.AuthenticateAdmin(r.Context(), name, password, remote(r))
 	if err != nil {
 		return twofactor.Subject{}, err
 	}
@@ -83,7 +63,7 @@ func (s *Server) checkPassword(r *http.Request, name, password string) (twofacto
 		return twofactor.Subject{}, errSignInAgain()
 	}
 	subject.Proof.Method = signin.Password
-	step := passwordStep{who.Account, who.PasswordChangeReason, s.d.BranchURL(r.FormValue(fromField))}
+	step := passwordStep{who.Account, who.PasswordChangeReason, s.d.Offices.BranchURL(r.FormValue(fromField))}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.passwordSteps[subject.ID] = step
@@ -118,7 +98,7 @@ func (s *Server) refuseSignIn(w http.ResponseWriter, r *http.Request, err error,
 }
 
 func (s *Server) renderAdminLogin(w http.ResponseWriter, r *http.Request, status int, errorText, name, next string) {
-	l := layout.Login{Company: s.d.CompanyName(), AdminOnly: true, Name: name, Next: ours(next), Error: errorText}
+	l := layout.Login{Company: s.d.Company.Name(), AdminOnly: true, Name: name, Next: ours(next), Error: errorText}
 	s.asPerson(r, &l)
 	s.drawLogin(w, r, status, l)
 }
@@ -140,9 +120,9 @@ func (s *Server) startSession(w http.ResponseWriter, r *http.Request, subject tw
 	id, now := rand.Text(), time.Now()
 	x := &session{actor: who, made: now, proof: subject.Proof, notBefore: subject.NotBefore}
 	if !subject.SignedInAt.IsZero() {
-		x.made = now.Add(subject.SignedInAt.Sub(s.d.Now()))
+		x.made = now.Add(subject.SignedInAt.Sub(s.d.Company.Now()))
 	}
-	_, linkedAdmin := s.d.SignedInUser(r)
+	_, linkedAdmin := s.d.Logins.SignedInUser(r)
 	s.mu.Lock()
 	if step := s.passwordSteps[subject.ID]; step.account == who.Account && subject.Proof.Method == signin.Password {
 		x.actor.PasswordChangeReason, x.at = step.passwordChangeReason, step.webmailURL
@@ -177,5 +157,5 @@ func (s *Server) startSession(w http.ResponseWriter, r *http.Request, subject tw
 // can depend on the client's network or the time of day.
 func (s *Server) isPermitted(r *http.Request, x *session) bool {
 	id := adminID(x.actor)
-	return s.d.AdminNotBefore(id) == x.notBefore && s.d.Gate.Permit(attemptOf(r, id, x.proof)) == nil
+	return s.d.Logins.AdminNotBefore(id) == x.notBefore && s.d.Gate.Permit(attemptOf(r, id, x.proof)) == nil
 }

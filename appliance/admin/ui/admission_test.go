@@ -108,8 +108,9 @@ func TestSavedSessionsKeepTheirFactorAndNotBefore(t *testing.T) {
 		want         int
 	}{{"factor", withFactor, 0, 200}, {"no factor", passwordOnly, 0, 303}, {"signed out everywhere", withFactor, 1, 303}} {
 		restarted, _ := newServer(t)
-		restarted.d.CheckReady, restarted.d.Gate = func() error { return nil }, &fakeGate{requireFactor}
-		restarted.d.AdminNotBefore = func(mesh.ID) int64 { return tc.notBefore }
+		restarted.d.Lifecycle.SetStage("")
+		restarted.d.Gate = &fakeGate{requireFactor}
+		nodeOf(restarted).notBefore = tc.notBefore
 		if err := restarted.RestoreSessions(saved); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,7 @@ func (s *Server) serveWithToken(w http.ResponseWriter, r *http.Request) bool {
 	if !strings.EqualFold(scheme, "Bearer") {
 		return false
 	}
-	who, err := s.d.AuthenticateToken(r.Context(), strings.TrimSpace(token), remote(r))
+	who, err := s.d.Logins.AuthenticateToken(r.Context(), strings.TrimSpace(token), remote(r))
 	if err != nil {
 		api.WriteError(w, err)
 		return true

@@ -30,7 +30,7 @@ func (s *Server) archiveQuery(r *http.Request) (q apitypes.ArchiveSearch, err er
 	q.Text = strings.TrimSpace(r.FormValue("q"))
 	for field, to := range map[string]*time.Time{"from": &q.From, "to": &q.To} {
 		if v := r.FormValue(field); v != "" {
-			if *to, err = time.ParseInLocation(time.DateOnly, v, s.d.TimeZone()); err != nil {
+			if *to, err = time.ParseInLocation(time.DateOnly, v, s.timeZone()); err != nil {
 				return q, apitypes.Errorf(apitypes.Usage, "archive.day", "%q is not a valid date (for example, 2026-12-01).", v)
 			}
 		}

@@ -42,14 +42,14 @@ func (*auditBody) Lines(text string) []string { return strings.Split(text, "\n")
 func (s *Server) auditSearch(r *http.Request) (search apitypes.AuditSearch, form url.Values, err error) {
 	form = filledFields(r, "words", "by", "since", "until")
 	search = apitypes.AuditSearch{Words: form.Get("words"), By: form.Get("by"), Page: r.FormValue("page")}
-	search.Since, search.Until, err = apitypes.ParseDays(form.Get("since"), form.Get("until"), s.d.TimeZone())
+	search.Since, search.Until, err = apitypes.ParseDays(form.Get("since"), form.Get("until"), s.timeZone())
 	return search, form, err
 }
 
 func (s *Server) loadAudit(ctx context.Context, x *frame, r *http.Request) error {
 	search, form, err := s.auditSearch(r)
 	b := &auditBody{Form: form, ExportURL: auditExportPath + "?" + form.Encode(), RetentionDays: apitypes.AuditRetentionDays,
-		zone: s.d.TimeZone()}
+		zone: s.timeZone()}
 	x.file, x.Body, x.Command, x.JSON = "audit", b, "posthouse audit", api.Prefix+"openapi.json"
 	if err == nil {
 		b.AuditList, err = api.SearchAudit.Call(ctx, s.node, search)
@@ -76,7 +76,7 @@ func (s *Server) exportAudit(w http.ResponseWriter, r *http.Request) {
 				out = csvfile.NewWriter(w, i18n.FromContext(ctx).Code)
 				out.WriteAuditHeader()
 			}
-			return out.WriteAudit(page.Entries, s.d.TimeZone())
+			return out.WriteAudit(page.Entries, s.timeZone())
 		})
 	}
 	if err != nil && out == nil {

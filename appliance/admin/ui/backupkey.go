@@ -11,7 +11,7 @@ import (
 
 // backupKey returns the page that shows the backup key once, for printing or saving.
 func (s *Server) backupKey(r *http.Request, key string) *page {
-	company, now := s.d.CompanyName(), time.Now()
+	company, now := s.d.Company.Name(), time.Now()
 	file := i18n.FromRequest(r).T("Backup key for %s", company) + ", " + now.Format(time.DateOnly) + "\r\n\r\n" + key + "\r\n"
 	return &page{"backupkey", frame{Title: "Backup key", Body: struct {
 		Company, Key string

@@ -14,7 +14,7 @@ const branchStatusPath = "/status"
 // there. Its only source is the office's apitypes.OfficeHealth, which names no user, message or address. Alerts do,
 // so it shows none.
 func (s *Server) branchStatusPage(w http.ResponseWriter, r *http.Request) {
-	if s.d.CheckAdminSignIn() == nil {
+	if s.d.Company.CheckCanAdminister() == nil {
 		http.Redirect(w, r, officePath(s.d.OfficeName), http.StatusSeeOther)
 		return
 	}

@@ -75,7 +75,7 @@ func (s *Server) changeChosen(ctx context.Context, r *http.Request) (done, error
 
 // bulkAction returns the action of the button that was pressed. users are those of who that exist.
 func (s *Server) bulkAction(ctx context.Context, r *http.Request, who []string, users []apitypes.User) (a bulkAction, err error) {
-	l, do := i18n.FromContext(ctx).WithOfficeNames(s.d.DisplayName), r.PostFormValue("do")
+	l, do := i18n.FromContext(ctx).WithOfficeNames(s.displayName), r.PostFormValue("do")
 	change := func(c apitypes.UserChange, one, several string) bulkAction {
 		return bulkAction{one: one, several: several, each: func(ctx context.Context, address string) error {
 			c.Address = address

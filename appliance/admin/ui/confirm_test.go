@@ -24,7 +24,9 @@ func TestAButtonAsksAPersonBeforeHarmAndAScriptNever(t *testing.T) {
 			SuccessMessage: name + " is revoked."}, nil
 	}, api.NoResult(func(_ context.Context, name string) error { revoked = append(revoked, name); return nil }))
 	d := s.d
-	d.API, d.Metrics, d.CheckReady = append(ops.served(), revoke), prometheus.NewRegistry(), func() error { return nil }
+	d.API = append(ops.served(), revoke)
+	d.Metrics = prometheus.NewRegistry()
+	d.Lifecycle.SetStage("")
 	s, err := New(d)
 	if err != nil {
 		t.Fatal(err)

@@ -113,7 +113,7 @@ func (s *Server) mergeEdit(r *http.Request, pages http.Handler) (_ *http.Request
 		return r, "", errOutdatedForm()
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), catchUpTimeout)
-	s.d.WaitUntilCaughtUp(ctx)
+	s.d.Company.WaitUntilCaughtUp(ctx)
 	cancel()
 	rendered := pageBuffer{header: http.Header{}}
 	pages.ServeHTTP(&rendered, asPageRequest(r.Context(), r, page))

@@ -1,9 +1,7 @@
 package ui
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,11 +18,10 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/listimport"
 	"posthouse/appliance/users/portal"
-	"posthouse/mesh"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -435,46 +432,15 @@ func (f *fakeOps) watch(ctx context.Context, changed func(apitypes.Status) bool)
 func newServer(t *testing.T) (*Server, *fakeOps) {
 	t.Helper()
 	ops := &fakeOps{}
-	var signedInName atomic.Value
-	admin := func() apitypes.Actor {
-		name, _ := signedInName.Load().(string)
-		return apitypes.Actor{Name: name, Role: cmp.Or(ops.role, apitypes.CompanyAdmin), Account: "7/1",
-			Valid: func() bool { return !ops.deleted }}
-	}
-	s, err := New(Deps{API: ops.served(), WatchStatus: ops.watch, Metrics: prometheus.NewRegistry(), Version: evil,
-		Log:              slog.New(slog.NewTextHandler(io.Discard, nil)),
-		CheckReady:       func() error { return errors.New("the store is not open yet") },
-		CheckAdminSignIn: func() error { return nil }, IsAllowedAddr: func(a netip.Addr) bool { return a == otherOffice },
-		IsInternal:  apitypes.IsLocalAddr,
-		CompanyName: func() string { return "company.test" }, IsMailbox: func(name string) bool { return name == "hugo" || name == "jana" },
-		IsAdministrator: func(name string) bool { return strings.HasPrefix(name, "jana") },
-		PublicRoutes:    map[string]http.Handler{"GET " + layout.Prefix: layout.Static()},
-		CandidateURL:    func() string { return "https://hq.company.test/" },
-		BranchURL:       func(name string) string { return map[string]string{"plzen": "https://plzen.company.test/"}[name] },
-		BranchOnlyName:  func(id mesh.NodeID) string { return map[mesh.NodeID]string{9: "plzen"}[id] },
-		SignedInUser:    func(*http.Request) (portal.User, string) { return portal.User{}, "" },
-		AuthenticateAdmin: func(_ context.Context, name, password string, _ netip.Addr) (apitypes.Actor, error) {
-			if password != "right" {
-				return apitypes.Actor{}, errors.New("wrong")
-			}
-			signedInName.Store(name)
-			return admin(), nil
-		},
-		LookupAdmin:    func(mesh.ID) (Admin, bool) { return Admin{Actor: admin()}, true },
-		AdminNotBefore: func(mesh.ID) int64 { return 0 }, Gate: &fakeGate{}, Now: time.Now,
-		TimeZone: func() *time.Location { return time.Local }, Language: func() *i18n.Language { return nil },
-		DisplayName: func(name string) string { return name }, AdminHasMailbox: func(string) bool { return false },
-		LogoURL: func() string { return "" }, ProviderLabel: func() string { return "" },
-		WaitUntilCaughtUp: func(context.Context) error { return nil },
-		ResumeSession: func(account string) (apitypes.Actor, error) {
-			if account != "7/1" {
-				return apitypes.Actor{}, errors.New("another password")
-			}
-			return apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin, Account: account}, nil
-		}})
+	node := &fakeNode{ops: ops, zone: time.Local, isInternal: apitypes.IsLocalAddr, allowedAddr: otherOffice,
+		signedInUser: func(*http.Request) (portal.User, string) { return portal.User{}, "" }}
+	s, err := New(Deps{API: ops.served(), WatchStatus: ops.watch, Company: node, Offices: node, Logins: node, Networks: node, Logo: node,
+		Gate: &fakeGate{}, Lifecycle: new(lifecycle.State), PublicRoutes: map[string]http.Handler{"GET " + layout.Prefix: layout.Static()},
+		Metrics: prometheus.NewRegistry(), Log: slog.New(slog.NewTextHandler(io.Discard, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.d.Lifecycle.SetStage("the store is not open yet")
 	return s, ops
 }
 

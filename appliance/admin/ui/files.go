@@ -81,7 +81,7 @@ func (s *Server) downloadExport(w http.ResponseWriter, r *http.Request, address 
 	defer api.StopExport.Do(context.WithoutCancel(r.Context()), s.node, at)
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	return browserfiles.Download(w, at.User, time.Now().In(s.d.TimeZone()), func(zip *archive.ZipWriter) error {
+	return browserfiles.Download(w, at.User, time.Now().In(s.timeZone()), func(zip *archive.ZipWriter) error {
 		_, err := api.CopyExport(ctx, s.node, at, zip, func(apitypes.ExportSummary) {
 			if s.actor(r).Role != apitypes.ActorFromContext(ctx).Role { // this also keeps the session from timing out
 				cancel(errors.New("the session has ended"))

@@ -41,7 +41,7 @@ func (s *Server) groupsPage(ctx context.Context, x *frame, r *http.Request) erro
 		if g.DynamicScope == "everybody" {
 			row.Facts = append(row.Facts, l.T("all users"))
 		} else if g.DynamicScope != "" {
-			row.Facts = append(row.Facts, l.T("all users at %s", l.WithOfficeNames(s.d.DisplayName).Office(g.DynamicScope)))
+			row.Facts = append(row.Facts, l.T("all users at %s", l.WithOfficeNames(s.displayName).Office(g.DynamicScope)))
 		}
 		if g.AllowsExternal {
 			row.Facts = append(row.Facts, l.T("accepts external mail"))

@@ -63,9 +63,9 @@ func (s *Server) everybody(people http.Handler) http.Handler {
 			return
 		}
 		name := strings.TrimSpace(form.Get("name"))
-		near := s.isNear(r) && s.d.CheckAdminSignIn() == nil
-		if strings.Contains(name, "@") || s.d.IsMailbox(name) || !near {
-			if !near || !s.d.IsAdministrator(name) {
+		near := s.isNear(r) && s.d.Company.CheckCanAdminister() == nil
+		if strings.Contains(name, "@") || s.d.Logins.IsMailbox(name) || !near {
+			if !near || !s.d.Logins.IsAdministrator(name) {
 				people.ServeHTTP(w, r)
 				return
 			}
@@ -82,7 +82,7 @@ func (s *Server) everybody(people http.Handler) http.Handler {
 				w.Header().Del(h)
 			}
 			if s.actor(r).Role != "" { // an administrator who is already signed in wants the webmail
-				s.drawLogin(w, r, http.StatusUnauthorized, layout.Login{Company: s.d.CompanyName(), Name: name, Next: form.Get("next"),
+				s.drawLogin(w, r, http.StatusUnauthorized, layout.Login{Company: s.d.Company.Name(), Name: name, Next: form.Get("next"),
 					Error: i18n.FromRequest(r).T("This is your administrator password. Your mailbox has a separate password, which you can set by " +
 						"opening your account on the Users page.")})
 				return
@@ -92,7 +92,7 @@ func (s *Server) everybody(people http.Handler) http.Handler {
 		}
 		subject, err := s.checkPassword(r, name, form.Get("password"))
 		if err != nil {
-			l := layout.Login{Company: s.d.CompanyName(), Name: name, Next: form.Get("next")}
+			l := layout.Login{Company: s.d.Company.Name(), Name: name, Next: form.Get("next")}
 			l.Error = i18n.FromRequest(r).T("The user name or password is incorrect.")
 			if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Kind != apitypes.Denied {
 				l.Error = e.Error()
@@ -137,15 +137,15 @@ func (s *Server) drawLogin(w http.ResponseWriter, r *http.Request, code int, l l
 	said := i18n.FromRequest(r)
 	l.Error, l.AdminLocation = said.Translate(l.Error), said.Translate(l.AdminLocation)
 	if !l.AdminOnly {
-		l.Provider = s.d.ProviderLabel()
+		l.Provider = s.d.Logins.ProviderLabel()
 	}
-	l.LogoURL = s.d.LogoURL()
+	l.LogoURL = s.d.Logo.URL()
 	s.login.Respond(s.d.Log, w, r, code, l)
 }
 
 func (s *Server) loginPage(w http.ResponseWriter, r *http.Request) {
-	l := layout.Login{Company: s.d.CompanyName(), AdminOnly: true, Next: ours(r.URL.Query().Get("next"))}
-	if err := s.d.CheckAdminSignIn(); err != nil {
+	l := layout.Login{Company: s.d.Company.Name(), AdminOnly: true, Next: ours(r.URL.Query().Get("next"))}
+	if err := s.d.Company.CheckCanAdminister(); err != nil {
 		l.AdminLocation = err.Error()
 	} else {
 		s.asPerson(r, &l)

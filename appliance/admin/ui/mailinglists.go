@@ -60,7 +60,7 @@ func (s *Server) mailingListsPage(ctx context.Context, x *frame, r *http.Request
 }
 
 func (s *Server) summarizeList(ctx context.Context, list apitypes.MailingList) summary {
-	l := i18n.FromContext(ctx).WithOfficeNames(s.d.DisplayName)
+	l := i18n.FromContext(ctx).WithOfficeNames(s.displayName)
 	row := summary{Key: list.Address, Name: list.Name, Office: list.Home, URL: mailingListURL(list.Address), keywords: list.Moderators}
 	if list.Counts == nil {
 		row.Warnings = []string{l.T("%s is not responding", l.Office(list.Home))}

@@ -115,7 +115,7 @@ type logBody struct {
 
 func (s *Server) loadLog(ctx context.Context, x *frame, r *http.Request) (err error) {
 	form := filledFields(r, "office", "level", "part", "text", "since", "until")
-	b := &logBody{Paging: paging{IsLog: true}, Form: form, Zone: s.d.TimeZone()}
+	b := &logBody{Paging: paging{IsLog: true}, Form: form, Zone: s.timeZone()}
 	x.file, x.Body, x.Command = "log", b, "posthouse log"
 	search := apitypes.LogSearch{Office: form.Get("office"), Level: form.Get("level"), Part: form.Get("part"), Text: form.Get("text")}
 	if search.Since, err = parseMinute(form.Get("since"), b.Zone); err == nil {

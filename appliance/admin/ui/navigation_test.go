@@ -62,7 +62,7 @@ func TestPartAnotherTimeZoneIsPointedOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, _ := newServer(t)
-		if s.pages, err = templates(func() *time.Location { return zone }, s.d.DisplayName); err != nil {
+		if s.pages, err = templates(func() *time.Location { return zone }, s.displayName); err != nil {
 			t.Fatal(err)
 		}
 		b, _ := signedInBrowser(t, s)

@@ -44,7 +44,7 @@ func (s *Server) handedOn(u *apitypes.User, rules *apitypes.MailRules) (m handed
 
 // hasLeft returns the default automatic reply for an offboarded user.
 func (s *Server) hasLeft(u *apitypes.User, instead string) string {
-	return cmp.Or(s.d.Language(), i18n.All[0]).OffboardingReply(cmp.Or(u.Name, u.Address), instead)
+	return cmp.Or(s.d.Company.ChosenLanguage(), i18n.All[0]).OffboardingReply(cmp.Or(u.Name, u.Address), instead)
 }
 
 // leave offboards a user.

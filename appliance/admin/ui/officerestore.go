@@ -39,7 +39,7 @@ func (s *Server) restoreChoices(ctx context.Context, x *frame) (c restoreChoices
 	for _, o := range b.Offices {
 		for _, stored := range o.Stored {
 			for _, p := range stored.Points {
-				c.Days = append(c.Days, p.At.In(s.d.TimeZone()).Format(time.DateOnly))
+				c.Days = append(c.Days, p.At.In(s.timeZone()).Format(time.DateOnly))
 			}
 		}
 	}

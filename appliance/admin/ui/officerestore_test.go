@@ -47,7 +47,7 @@ func TestPartRestoreFormsOfferTheRestorePoints(t *testing.T) {
 	deps.API = append(slices.DeleteFunc(slices.Clone(deps.API), func(r api.Route) bool {
 		return slices.ContainsFunc(replaced, func(x api.Route) bool { return x.Operation == r.Operation })
 	}), replaced...)
-	deps.TimeZone = func() *time.Location { return time.FixedZone("Etc/GMT-1", 3600) }
+	nodeOf(base).zone = time.FixedZone("Etc/GMT-1", 3600)
 	s, err := New(deps)
 	if err != nil {
 		t.Fatal(err)

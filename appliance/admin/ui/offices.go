@@ -57,7 +57,7 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 	if err != nil {
 		return err
 	}
-	x.Title, x.Page, x.file, x.Command = s.d.DisplayName(m.Name), "system", "office", "posthouse office show "+m.Name
+	x.Title, x.Page, x.file, x.Command = s.displayName(m.Name), "system", "office", "posthouse office show "+m.Name
 	var body struct {
 		Office      listedOffice
 		Health      apitypes.OfficeHealth
@@ -67,7 +67,7 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 		Defaults    *apitypes.UserDefaults
 		Maintenance apitypes.Maintenance
 	}
-	x.Body, body.BranchURL, body.Period = &body, s.d.BranchURL(m.Name), s.periodOf(ctx, r)
+	x.Body, body.BranchURL, body.Period = &body, s.d.Offices.BranchURL(m.Name), s.periodOf(ctx, r)
 	if body.Health, err = api.OfficeHealth.Call(ctx, s.node, m.Name); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s *Server) removeOfficePage(ctx context.Context, x *frame, r *http.Request
 	if err != nil {
 		return err
 	}
-	x.Title, x.Page, x.file, x.Command = s.d.DisplayName(m.Name), "system", "office-remove", "posthouse office remove "+m.Name
+	x.Title, x.Page, x.file, x.Command = s.displayName(m.Name), "system", "office-remove", "posthouse office remove "+m.Name
 	theft, err := api.TheftReport.Call(ctx, s.node, m.Name)
 	if err != nil {
 		return err
@@ -187,7 +187,7 @@ func (s *Server) stolenPage(ctx context.Context, x *frame, r *http.Request) erro
 	if err == nil && t.Since.IsZero() {
 		return apitypes.Errorf(apitypes.NotFound, "stolen.unknown", "The server at the office %s has not been reported stolen.", name)
 	}
-	x.Title, x.Page, x.file, x.Command, x.JSON = s.d.DisplayName(t.Office), "system", "stolen", "posthouse office report-stolen "+name,
+	x.Title, x.Page, x.file, x.Command, x.JSON = s.displayName(t.Office), "system", "stolen", "posthouse office report-stolen "+name,
 		"/api/v1/status"
 	x.Body = struct {
 		apitypes.TheftReport

@@ -133,8 +133,8 @@ func TestBranchStatusHasTheNetworkRuleOfMetrics(t *testing.T) {
 	if got := browser(s.PublicHandler(), "GET", branchStatusPath, "", ""); got.Header.Get("Location") != officePath("") {
 		t.Errorf("a master candidate serves the page without a sign-in: %s", got.Status)
 	}
-	s.d.CheckAdminSignIn = func() error { return apitypes.Errorf(apitypes.Denied, "node.plain", "Sign in at hq.") }
-	s.d.IsInternal = netip.MustParsePrefix("10.1.0.0/16").Contains
+	nodeOf(s).cannotAdminister = apitypes.Errorf(apitypes.Denied, "node.plain", "Sign in at hq.")
+	nodeOf(s).isInternal = netip.MustParsePrefix("10.1.0.0/16").Contains
 	h := s.PublicHandler()
 	if page := officePageText(t, h, "/login", ""); !strings.Contains(page, `href="/status"`) {
 		t.Error("the sign-in page has no link to the status")

@@ -244,7 +244,7 @@ func (s *Server) exportImportReport(w http.ResponseWriter, r *http.Request) {
 		name = "import-report-without-" + strings.Join(report.Unreachable, "-") + ".csv"
 	}
 	attach(w, "text/csv; charset=utf-8", name)
-	if err := report.WriteCSV(w, i18n.FromContext(r.Context()), s.d.TimeZone()); err != nil {
+	if err := report.WriteCSV(w, i18n.FromContext(r.Context()), s.timeZone()); err != nil {
 		s.d.Log.Info("the export of the import report was interrupted", "err", err)
 	}
 }

@@ -297,7 +297,7 @@ func (s *Server) lettersOf(ctx context.Context, r *http.Request) (welcome.Page, 
 		}
 		return template.URL(q.Encode())
 	}
-	p := welcome.Page{CompanyName: s.d.CompanyName(), TimeZone: s.d.TimeZone(), ListID: list, SelectedOffice: at, Query: query(at),
+	p := welcome.Page{CompanyName: s.d.Company.Name(), TimeZone: s.timeZone(), ListID: list, SelectedOffice: at, Query: query(at),
 		AllOfficesQuery: query("")}
 	var err error
 	p.Invitations, err = api.Invitations.Call(ctx, s.node, apitypes.InvitationRequest{ImportID: list, Users: who})
@@ -307,14 +307,14 @@ func (s *Server) lettersOf(ctx context.Context, r *http.Request) (welcome.Page, 
 	}
 	if len(people) > 1 {
 		for _, office := range slices.Sorted(maps.Keys(people)) {
-			p.Offices = append(p.Offices, welcome.Office{Name: office, DisplayName: s.d.DisplayName(office), Query: query(office),
+			p.Offices = append(p.Offices, welcome.Office{Name: office, DisplayName: s.displayName(office), Query: query(office),
 				UserCount: people[office]})
 		}
 	}
 	p.Invitations = slices.DeleteFunc(p.Invitations, func(i apitypes.Invitation) bool { return at != "" && i.Office != at })
 	slices.SortStableFunc(p.Invitations, func(a, b apitypes.Invitation) int { return strings.Compare(a.Office, b.Office) })
 	for at, i := range p.Invitations {
-		p.Invitations[at].Office = s.d.DisplayName(i.Office)
+		p.Invitations[at].Office = s.displayName(i.Office)
 		switch {
 		case i.Link == "" && !i.HasPassword:
 			p.MissingLinkCount++
@@ -327,7 +327,7 @@ func (s *Server) lettersOf(ctx context.Context, r *http.Request) (welcome.Page, 
 
 // lettersIn returns the language of the letters: the one selected in the form, the company's, or that of the page.
 func (s *Server) lettersIn(r *http.Request) *i18n.Language {
-	return cmp.Or(i18n.ByCode(r.FormValue("in")), s.d.Language(), i18n.FromContext(r.Context()))
+	return cmp.Or(i18n.ByCode(r.FormValue("in")), s.d.Company.ChosenLanguage(), i18n.FromContext(r.Context()))
 }
 
 // lettersPage shows letters to print.

@@ -49,13 +49,8 @@ func newMeshServer(t *testing.T, n int) (*Server, *fakeOps, *fakeMesh) {
 	d.API, d.WatchStatus = routes, func(ctx context.Context, f func(apitypes.Status) bool) error {
 		return ops.watch(ctx, func(apitypes.Status) bool { return f(m.status()) })
 	}
-	d.TimeZone = m.now.Location
-	d.DisplayName = func(name string) string {
-		if shown, ok := map[string]string{"hq": "HQ", "plzen": "Plzeň", "brno": "Brno", "praha": "Praha", "wien": "Wien"}[name]; ok {
-			return shown
-		}
-		return name
-	}
+	nodeOf(s).zone = m.now.Location()
+	nodeOf(s).displayNames = map[string]string{"hq": "HQ", "plzen": "Plzeň", "brno": "Brno", "praha": "Praha", "wien": "Wien"}
 	if s, err = New(d); err != nil {
 		t.Fatal(err)
 	}

@@ -155,7 +155,10 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 
 // locate fills in what the header, the navigation and the footer show for x.Actor on the page at the given URL.
 func (s *Server) locate(x *frame, r *http.Request, page *url.URL) {
-	x.Webmail, x.HasMailbox, x.Languages, x.path = s.own(r, x.Actor), s.d.AdminHasMailbox(x.Actor.Name), tongues(page), page.Path
+	x.Webmail = s.own(r, x.Actor)
+	x.HasMailbox = s.d.Logins.AdminHasMailbox(x.Actor.Name)
+	x.Languages = tongues(page)
+	x.path = page.Path
 }
 
 // authorize returns a context with the request's administrator. If a sign-in or a password change is required first, it

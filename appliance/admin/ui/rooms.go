@@ -89,7 +89,8 @@ func (s *Server) roomsPage(ctx context.Context, x *frame, r *http.Request) error
 	if err != nil || page.Object.Address == "" {
 		return err
 	}
-	b, now := &roomBody{objectBody: page}, s.d.Now().In(s.d.TimeZone())
+	b := &roomBody{objectBody: page}
+	now := s.d.Company.Now()
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
 	// Free/busy information is what every user may see of the room, so it reveals nothing that is hidden from them.
 	b.FreeBusy, err = api.FreeBusy.Call(ctx, s.node,

@@ -71,7 +71,7 @@ func (s *Server) searchKinds(x *frame, q string) []*searchKind {
 		}},
 		{Title: "Offices", operation: api.OfficeHealth, find: func(context.Context) ([]match, error) {
 			return matching(x.Status.Members, q, func(m apitypes.Member) (match, []string) {
-				return match{s.d.DisplayName(m.Name), m.Host, officePath(m.Name)}, []string{m.Name}
+				return match{s.displayName(m.Name), m.Host, officePath(m.Name)}, []string{m.Name}
 			}), nil
 		}},
 		searchIn(s, q, "Users", "/people", api.Users, func(u apitypes.User) (match, []string) {
@@ -141,7 +141,7 @@ func (s *Server) findMessages(ctx context.Context, q string) (matches []match, e
 	for _, m := range trace.Messages {
 		found := match{m.Subject, strings.TrimSpace(m.AuthorName + " " + cmp.Or(m.Author, m.From)), traceURL(m.ID)}
 		if len(m.Steps) > 0 {
-			found.Detail += " · " + speaker{i18n.FromContext(ctx), s.d.TimeZone}.clock(m.Steps[0].At)
+			found.Detail += " · " + speaker{i18n.FromContext(ctx), s.timeZone}.clock(m.Steps[0].At)
 		}
 		matches = append(matches, found)
 	}

@@ -40,7 +40,7 @@ func (s *Server) routeTwoFactor(mux router) {
 func (s *Server) signedInSubject(r *http.Request) (twofactor.Subject, bool) {
 	x, isOpen := s.sessionOf(r)
 	subject, _, ok := s.subject(adminID(x.actor))
-	subject.Proof, subject.NotBefore, subject.SignedInAt = x.proof, x.notBefore, s.d.Now().Add(-time.Since(x.made))
+	subject.Proof, subject.NotBefore, subject.SignedInAt = x.proof, x.notBefore, s.d.Company.Now().Add(-time.Since(x.made))
 	return subject, isOpen && ok
 }
 
@@ -80,7 +80,7 @@ func (a admins) RenderLogin(w http.ResponseWriter, r *http.Request, status int, 
 // CheckPassword implements twofactor.Realm: it verifies the administrator's password, and returns
 // portal.ErrBadCredentials if the password is wrong.
 func (a admins) CheckPassword(r *http.Request, subject twofactor.Subject, password string) error {
-	_, err := a.s.d.AuthenticateAdmin(r.Context(), subject.Name, password, remote(r))
+	_, err := a.s.d.Logins.AuthenticateAdmin(r.Context(), subject.Name, password, remote(r))
 	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "login" {
 		return portal.ErrBadCredentials
 	}
@@ -90,5 +90,5 @@ func (a admins) CheckPassword(r *http.Request, subject twofactor.Subject, passwo
 // Notify implements twofactor.Realm: it sends the administrator a message, translating title and
 // text from English.
 func (a admins) Notify(ctx context.Context, subject twofactor.Subject, title, text string) error {
-	return a.s.d.NotifyAdmin(ctx, subject.Account, title, text)
+	return a.s.d.Notifier.NotifyAccount(ctx, subject.Account, title, text)
 }

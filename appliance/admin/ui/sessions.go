@@ -81,11 +81,11 @@ func (s *Server) RestoreSessions(saved []byte) error {
 func (s *Server) resume(cookie string) *session {
 	hash := hashed(cookie)
 	x := s.saved[hash]
-	if x == nil || s.d.CheckReady() != nil { // the accounts are not known yet
+	if x == nil || s.d.Lifecycle.CheckReady() != nil { // the accounts are not known yet
 		return nil
 	}
 	delete(s.saved, hash)
-	a, err := s.d.ResumeSession(x.Account)
+	a, err := s.d.Logins.ResumeAdmin(x.Account)
 	if err != nil {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (s *Server) starting(r *http.Request) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.saved[hashed(c.Value)] == nil || s.d.CheckReady() == nil {
+	if s.saved[hashed(c.Value)] == nil || s.d.Lifecycle.CheckReady() == nil {
 		return nil
 	}
 	return apitypes.Errorf(apitypes.Unavailable, "node.starting", "This office is starting. Try again in a moment.")

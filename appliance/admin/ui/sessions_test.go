@@ -36,7 +36,7 @@ func TestASessionOutlivesARestartUnlessThePasswordHasChanged(t *testing.T) {
 		if resp := browser(h, "GET", "/people", "", cookie); resp.StatusCode != http.StatusServiceUnavailable && len(after.saved) > 0 {
 			t.Errorf("%s, while the node starts: %s", x.what, resp.Status)
 		}
-		after.d.CheckReady = func() error { return nil }
+		after.d.Lifecycle.SetStage("")
 		if resp := browser(h, "GET", "/people", "", cookie); resp.StatusCode != x.want {
 			t.Errorf("%s: %s", x.what, resp.Status)
 		}

@@ -63,7 +63,7 @@ func (s *Server) signInSearch(r *http.Request) (search apitypes.SignInSearch, fo
 	form = filledFields(r, "account", "from", "protocol", "outcome", "since", "until")
 	search = apitypes.SignInSearch{Account: form.Get("account"), From: form.Get("from"), Protocol: form.Get("protocol"),
 		Outcome: apitypes.SignInOutcome(form.Get("outcome")), Page: r.FormValue("page")}
-	search.Since, search.Until, err = apitypes.ParseDays(form.Get("since"), form.Get("until"), s.d.TimeZone())
+	search.Since, search.Until, err = apitypes.ParseDays(form.Get("since"), form.Get("until"), s.timeZone())
 	return search, form, err
 }
 
@@ -110,7 +110,7 @@ func (s *Server) exportSignIns(w http.ResponseWriter, r *http.Request) {
 		name += "-without-" + strings.Join(missing, "-")
 	}
 	attach(w, "text/csv; charset=utf-8", name+".csv")
-	if err := writeSignIns(w, i18n.FromContext(r.Context()), s.d.TimeZone(), list.SignIns); err != nil {
+	if err := writeSignIns(w, i18n.FromContext(r.Context()), s.timeZone(), list.SignIns); err != nil {
 		s.d.Log.Info("the export of the sign-in history was interrupted", "err", err)
 	}
 }

@@ -8,20 +8,16 @@ package ui
 import (
 	"context"
 	"embed"
-	"log/slog"
 	"net/http"
 	"net/netip"
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors/twofactor"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/layout"
@@ -43,98 +39,6 @@ const (
 	maxSessions = 1000
 	cookieName  = "__Host-posthouse"
 )
-
-// Deps holds the dependencies of a Server.
-type Deps struct {
-	// API lists the node's operations. The admin console calls them as the CLI does, and also
-	// serves them over HTTP.
-	API []api.Route
-	// WatchStatus streams updates of the node's status.
-	WatchStatus api.WatchFunc
-	// AuthenticateAdmin authenticates an administrator by name and password. On each later request, the server
-	// calls Valid on the returned Actor to check that the session may continue.
-	AuthenticateAdmin func(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error)
-	// AuthenticateToken returns the caller of an API request with a bearer token. It applies the access rules itself.
-	AuthenticateToken func(ctx context.Context, token string, from netip.Addr) (apitypes.Actor, error)
-	// ResumeSession checks that a saved session is still valid and returns its administrator. account
-	// is the session's apitypes.Actor.Account. It returns an error if the account or its password has
-	// changed since the session was saved.
-	ResumeSession func(account string) (apitypes.Actor, error)
-	// LookupAdmin returns the administrator with the given ID, or false if that administrator does
-	// not exist or may not sign in at this office.
-	LookupAdmin func(mesh.ID) (Admin, bool)
-	// AdminNotBefore returns the time of an administrator's last "Sign out everywhere" or two-factor
-	// reset. All of that administrator's sessions end when the value changes (see
-	// credentials.Factors.NotBefore).
-	AdminNotBefore func(mesh.ID) int64
-	// Gate applies the two-factor policy and the client access rules to administrators. It is
-	// consulted at sign-in and on every request to the HTTPS port, but never for the control
-	// socket.
-	Gate Gate
-	// TwoFactor holds the dependencies of the two-factor authentication pages. The Server fills in
-	// Realm and Paths. If TwoFactor is nil, there are no such pages, and the Gate refuses
-	// administrators who need a second factor.
-	TwoFactor *twofactor.Deps
-	// NotifyAdmin sends an administrator a message. It translates subject and text from English.
-	NotifyAdmin func(ctx context.Context, admin credentials.Account, subject, text string) error
-	// Now returns the office's wall clock time.
-	Now func() time.Time
-	// CheckAdminSignIn returns nil if administrators can sign in at this office, and otherwise an
-	// error that tells them where to sign in.
-	CheckAdminSignIn func() error
-	// OfficeName is the name of this office.
-	OfficeName string
-	// DisplayName returns the display name of the named office, or name itself if there is no such
-	// office.
-	DisplayName func(name string) string
-	// CandidateURL returns the admin console URL of a reachable master candidate (an office that can
-	// become the master), or "" if there is none. Administrators can sign in only at such offices.
-	CandidateURL func() string
-	// BranchURL returns the URL of the named office if it is branch-only (it cannot become the
-	// master), and "" otherwise.
-	BranchURL func(name string) string
-	// BranchOnlyName returns the name of the office with the given ID if it is branch-only (it
-	// cannot become the master), and "" otherwise.
-	BranchOnlyName func(mesh.NodeID) string
-	// SignedInUser returns the user who is signed in to the webmail in the request's browser. The
-	// string is the name of the administrator account linked to that user, or "" if none is linked.
-	SignedInUser func(*http.Request) (portal.User, string)
-	// IsMailbox reports whether name is a user name that can sign in to a mailbox.
-	IsMailbox func(name string) bool
-	// AdminHasMailbox reports whether the named administrator has a mailbox to sign in to.
-	AdminHasMailbox func(name string) bool
-	// IsAdministrator reports whether the name of a local mailbox is also the name of an
-	// administrator.
-	IsAdministrator func(name string) bool
-	// CompanyName returns the company name, or "" if it is not known yet.
-	CompanyName func() string
-	// LogoURL returns the address of the company logo, or "" if there is none.
-	LogoURL func() string
-	// ProviderLabel returns the name of the users' single sign-on provider, or "".
-	ProviderLabel func() string
-	// IsAllowedAddr reports whether an IP address belongs to another office or has been allowed by
-	// an administrator.
-	IsAllowedAddr func(netip.Addr) bool
-	// IsInternal reports whether an IP address is in an office's local network.
-	IsInternal func(netip.Addr) bool
-	// PublicRoutes maps http.ServeMux patterns to the handlers that are open to the whole Internet.
-	PublicRoutes map[string]http.Handler
-	// WaitUntilCaughtUp blocks until this office has applied every committed change.
-	WaitUntilCaughtUp func(context.Context) error
-	// CheckReady returns nil if the node accepts mail.
-	CheckReady func() error
-	// IsInMaintenance reports whether this office has been drained.
-	IsInMaintenance func() bool
-	// TimeZone returns the time zone for displayed times.
-	TimeZone func() *time.Location
-	// Language returns the company's language, or nil if none has been chosen.
-	Language func() *i18n.Language
-	// Metrics supplies the metrics served at /metrics.
-	Metrics prometheus.Gatherer
-	// Version is the version of the running Posthouse program.
-	Version string
-	Log     *slog.Logger
-}
 
 // Server serves the admin console and holds the sessions of signed-in administrators.
 type Server struct {
@@ -165,7 +69,7 @@ type Server struct {
 type session struct {
 	actor       apitypes.Actor
 	proof       signin.Proof
-	notBefore   int64 // see Deps.AdminNotBefore
+	notBefore   int64 // see Logins.AdminNotBefore
 	made, until time.Time
 	idle        time.Duration // the idle timeout; 0 means sessionIdle
 	at          string        // see own.WebmailURL
@@ -177,10 +81,6 @@ type session struct {
 // New returns the Server for the admin console of a node. The caller serves its ControlHandler and
 // PublicHandler.
 func New(d Deps) (*Server, error) {
-	t, err := templates(d.TimeZone, d.DisplayName)
-	if err != nil {
-		return nil, err
-	}
 	login, err := layout.NewLoginRenderer()
 	if err != nil {
 		return nil, err
@@ -190,9 +90,12 @@ func New(d Deps) (*Server, error) {
 		return nil, err
 	}
 	calls := api.Handler(d.API, d.WatchStatus)
-	s := &Server{d: d, calls: calls, node: api.NewInProcessClient(calls), pages: t, login: login, letters: sheets,
+	s := &Server{d: d, calls: calls, node: api.NewInProcessClient(calls), login: login, letters: sheets,
 		sessions: map[string]*session{},
 		imported: map[string]string{}, drafts: map[string]draft{}, passwordSteps: map[mesh.ID]passwordStep{}}
+	if s.pages, err = templates(s.timeZone, s.displayName); err != nil {
+		return nil, err
+	}
 	if d.TwoFactor != nil {
 		deps := *d.TwoFactor
 		deps.Realm, deps.Paths = admins{s}, twofactor.Paths{Base: ownFactorsPath, Login: "/login", Back: accountPath}
@@ -309,11 +212,11 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 func (s *Server) machines(mux router) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("ok\n")) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := s.d.CheckReady(); err != nil {
+		if err := s.d.Lifecycle.CheckReady(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
-		if r.URL.Query().Has("serving") && s.d.IsInMaintenance() {
+		if r.URL.Query().Has("serving") && s.d.Offices.IsInMaintenance() {
 			http.Error(w, "this office is in maintenance", http.StatusServiceUnavailable)
 			return
 		}

@@ -97,7 +97,7 @@ func (s *Server) userPage(ctx context.Context, x *frame, r *http.Request) error 
 	if binding.IsPlaceholder(v.Mail.ForwardTo) {
 		v.Mail.ForwardTo = ""
 	}
-	v.ReplyHasEnded = v.Settings != nil && v.Settings.Until != "" && v.Settings.Until < time.Now().In(s.d.TimeZone()).Format(time.DateOnly)
+	v.ReplyHasEnded = v.Settings != nil && v.Settings.Until != "" && v.Settings.Until < time.Now().In(s.timeZone()).Format(time.DateOnly)
 	v.Entries, v.Warnings = arrangeEntries(i18n.FromContext(ctx), u.Address, list.References, x.Can().Company)
 	v.Unchecked = list.Unreachable
 	v.PlainAliases = slices.DeleteFunc(slices.Clone(u.Aliases), func(alias string) bool {

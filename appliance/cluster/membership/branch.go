@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -47,8 +48,13 @@ func (ms *Members) branchOnlyError() error {
 		WithNext("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "), strings.Join(urls, " or "))
 }
 
-// CandidateURL implements ui.Deps.CandidateURL. It returns the console URL of an online candidate, preferably the
-// master, or "".
+// DisplayName returns the display name of the named office, or name itself if it has none.
+func (ms *Members) DisplayName(name string) string { return ms.cl.state.OfficeDisplayName(name) }
+
+// IsInMaintenance reports whether this office has been drained.
+func (ms *Members) IsInMaintenance() bool { return maintenance.IsOn(ms.cl.state, ms.cl.id()) }
+
+// CandidateURL returns the console URL of an online candidate, preferably the master, or "".
 func (ms *Members) CandidateURL() (at string) {
 	for _, x := range ms.cl.candidates() {
 		if ms.cl.Peers.IsOnline(x.ID) && (at == "" || x.ID == ms.cl.Peers.View.Load().Master) {
@@ -58,7 +64,7 @@ func (ms *Members) CandidateURL() (at string) {
 	return at
 }
 
-// BranchURL implements ui.Deps.BranchURL.
+// BranchURL returns the console URL of the named office if it is branch-only, and "" otherwise.
 func (ms *Members) BranchURL(name string) string {
 	for _, x := range ms.cl.state.Members() {
 		if x.Name == name && !x.Candidate() {
@@ -68,7 +74,7 @@ func (ms *Members) BranchURL(name string) string {
 	return ""
 }
 
-// BranchOnlyName implements ui.Deps.BranchOnlyName.
+// BranchOnlyName returns the name of an office if it is branch-only, and "" otherwise.
 func (ms *Members) BranchOnlyName(id mesh.NodeID) string {
 	if x, ok := ms.cl.state.Node(id); ok && !x.Candidate() {
 		return x.Name

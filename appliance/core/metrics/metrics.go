@@ -24,10 +24,15 @@ type Metric struct {
 	Value float64
 }
 
+// Source is a component that maintains metrics.
+type Source interface {
+	Metrics() []Metric
+}
+
 // New returns a gatherer for a node's metrics. The gatherer calls its arguments on every scrape.
-func New(status func(context.Context) (apitypes.Status, error), mail MailSource, readMetrics func() []Metric) prometheus.Gatherer {
+func New(status func(context.Context) (apitypes.Status, error), mail MailSource, sources ...Source) prometheus.Gatherer {
 	r := prometheus.NewRegistry()
-	r.MustRegister(counted(readMetrics), mail)
+	r.MustRegister(counted(sources), mail)
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	r.MustRegister(&collector{status: status,
 		waiting: prometheus.NewDesc("posthouse_queue_recipients", "Recipients queued on this node, by destination.",
@@ -45,15 +50,19 @@ func New(status func(context.Context) (apitypes.Status, error), mail MailSource,
 }
 
 // counted is a collector for the metrics that the node's components maintain.
-type counted func() []Metric
+type counted []Source
 
 // Describe implements prometheus.Collector. It sends no descriptors, because a metric may be
 // missing until the store is open.
 func (counted) Describe(chan<- *prometheus.Desc) {}
 
-// Collect implements prometheus.Collector: it sends the current value of each metric that f returns.
-func (f counted) Collect(ch chan<- prometheus.Metric) {
-	for _, x := range f() {
+// Collect implements prometheus.Collector: it sends the current value of each metric of the sources.
+func (sources counted) Collect(ch chan<- prometheus.Metric) {
+	var all []Metric
+	for _, s := range sources {
+		all = append(all, s.Metrics()...)
+	}
+	for _, x := range all {
 		kind := prometheus.CounterValue
 		if x.IsGauge {
 			kind = prometheus.GaugeValue

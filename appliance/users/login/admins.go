@@ -151,6 +151,9 @@ func (s *Service) SignedInUser(r *http.Request) (portal.User, string) {
 	return p, ""
 }
 
+// ProviderLabel returns the name of the single sign-on provider, or "" if single sign-on is off.
+func (s *Service) ProviderLabel() string { return signin.ProviderLabel(s.state) }
+
 // AdminNetworksSetting is the settings key of the apitypes.AdminNetworks from which administrators may sign in.
 const AdminNetworksSetting = "admins-from"
 
