@@ -112,7 +112,8 @@ func (n *Node) Company() part.Company { return n.host("test").Company }
 // that the features declare in Part.MailboxRows.
 func (n *Node) Rows() *rows.Store { return n.store.Rows }
 
-func (ps parts) changed(c domain.Change) {
+// OnChange passes a change of the domain state to the parts.
+func (ps parts) OnChange(c domain.Change) {
 	for _, p := range ps {
 		if p.OnChange != nil {
 			p.OnChange(c)
@@ -140,8 +141,8 @@ func (ps parts) handoverRules() (all []part.HandoverRule) {
 	return all
 }
 
-// inherit collects the parts' changes for a machine that replaces a lost one.
-func (ps parts) inherit(s *part.Succession) error {
+// Inherit collects the parts' changes for a machine that replaces a lost one.
+func (ps parts) Inherit(s *part.Succession) error {
 	for _, p := range ps {
 		if p.Inherit == nil {
 			continue
@@ -153,7 +154,8 @@ func (ps parts) inherit(s *part.Succession) error {
 	return nil
 }
 
-func (ps parts) peerUp(id mesh.NodeID) {
+// OnPeerUp tells the parts that a node has become reachable.
+func (ps parts) OnPeerUp(id mesh.NodeID) {
 	for _, p := range ps {
 		if p.OnPeerUp != nil {
 			p.OnPeerUp(id)
@@ -161,9 +163,9 @@ func (ps parts) peerUp(id mesh.NodeID) {
 	}
 }
 
-// removalBlocker describes the data that would be lost if a node were removed, or returns "". It asks the parts in
+// RemovalBlocker describes the data that would be lost if a node were removed, or returns "". It asks the parts in
 // reverse order, and twice, because the queue stops accepting mail only once it has been asked.
-func (ps parts) removalBlocker(ctx context.Context, node mesh.NodeID) (string, error) {
+func (ps parts) RemovalBlocker(ctx context.Context, node mesh.NodeID) (string, error) {
 	for range 2 {
 		for _, p := range slices.Backward(ps) {
 			if p.RemovalBlocker == nil {

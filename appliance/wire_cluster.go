@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"net/netip"
 	"time"
 
 	"posthouse/appliance/admin/audit"
@@ -24,9 +23,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas/failover"
-	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/mailinglists"
-	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
@@ -54,47 +51,28 @@ func meshPart(n *Node) Part {
 	n.cluster.Connect(membership.Deps{
 		Accounts: n.accounts, Merges: n.merges, Certificates: n.certs, Confirmations: n.confirmations, Failover: n.failover,
 		Moves: n.mailboxes.Moves, Restores: n.mailboxes.Restores, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
-		FirstSettings: firstSettings, CheckJoin: n.security.policy.CheckJoin, CheckCandidate: n.security.policy.CheckOffice,
-		CheckClientName: func(ctx context.Context, name string, office *domain.Node) error {
-			return n.certs.CheckName(ctx, "node.client-name", name, n.certs.ACMEDirectory(), office)
-		},
-		RecordAdminFailure: n.logins.AdminFailures.Failed,
-		LocalAddress:       func(listen string) (netip.Addr, error) { return dnscheck.LocalAddress(n.env, listen) },
-		IsInternetDown:     n.sending.Line.IsDown,
-		Disk:               n.diskWatch,
-		SkipLostNumbers:    n.mailboxes.Repairs.SkipLostNumbers,
-		ProtectBackup:      n.backups.NoteRollback,
-		HoldOutbound:       n.queueAdmin.HoldOutbound, DescribeChange: tracking.DescribeChange, RevokedCondition: status.RevokedCondition,
-		Calls: map[string]membership.CallHandler{
-			membership.CallReach: n.reachability.HandleProbe,
-			membership.CallACME: func(_ context.Context, _ mesh.NodeID, token []byte) ([]byte, error) {
-				return n.certs.AnswerChallenge(string(token))
-			},
-			membership.CallSign: func(_ context.Context, peer mesh.NodeID, csr []byte) ([]byte, error) { return n.certs.Sign(peer, csr) },
-			membership.CallLearn: func(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error) {
-				return nil, n.filter.HandleTraining(ctx, peer, body)
-			},
-		},
-		OnPropose:      n.audit.NoteProposal,
-		OnChange:       func(c domain.Change) { n.parts.changed(c) },
-		OnPeerUp:       func(id mesh.NodeID) { n.parts.peerUp(id) },
-		RemovalBlocker: func(ctx context.Context, id mesh.NodeID) (string, error) { return n.parts.removalBlocker(ctx, id) },
-		Inherit:        func(s *part.Succession) error { return n.parts.inherit(s) },
-		OnIndirectRoute: func(id mesh.NodeID) {
-			n.queue.PeerUp(id)
-			n.relay.PeerUp(id)
-			n.space.Notices.PeerUp(id)
-		},
-		IsArriving: n.switchover.IsArriving,
-		Restart: func(in join.Intent) {
-			restart := &RestartError{intent: in}
-			if n.record.Get().IsKeyTaken { // the setup page may be following the join
-				restart.access = n.setup.Access
-			}
-			n.life.Running.Fail(restart)
-		},
+		AdminFailures: &n.logins.AdminFailures, SignInPolicy: n.security.policy, Audit: n.audit, Filter: n.filter, Backups: n.backups,
+		Disk: n.diskWatch, Internet: &n.sending.Line, Queue: n.queueAdmin, Repairs: n.mailboxes.Repairs, Switchover: n.switchover,
+		Parts:         &n.parts, // a pointer, because the list is still being built
+		FirstSettings: firstSettings, OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin,
 	})
 	return n.cluster.Members.Part()
+}
+
+// retryPeer implements membership.Deps.OnIndirectRoute: it sends what has been waiting for a node.
+func (n *Node) retryPeer(id mesh.NodeID) {
+	n.queue.PeerUp(id)
+	n.relay.PeerUp(id)
+	n.space.Notices.PeerUp(id)
+}
+
+// restartToJoin implements membership.Deps.Restart.
+func (n *Node) restartToJoin(in join.Intent) {
+	restart := &RestartError{intent: in}
+	if n.record.Get().IsKeyTaken { // the setup page may be following the join
+		restart.access = n.setup.Access
+	}
+	n.life.Running.Fail(restart)
 }
 
 // chooseIdentity keeps a machine that was made from a VM template from using the template's keys.

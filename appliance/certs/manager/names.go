@@ -51,12 +51,17 @@ func (c *Manager) CheckSharedName(ctx context.Context, r apitypes.SettingsChange
 			candidates = append(candidates, x)
 		}
 	}
-	return c.CheckName(ctx, "settings.client-name", *r.ClientName, publicCA, candidates...)
+	return c.checkName(ctx, "settings.client-name", *r.ClientName, publicCA, candidates...)
 }
 
-// CheckName returns an error with the given code if the offices would have no certificate for name.
+// CheckClientName returns an error if an office would have no certificate for its own host name for mail clients.
+func (c *Manager) CheckClientName(ctx context.Context, name string, office *domain.Node) error {
+	return c.checkName(ctx, "node.client-name", name, c.ACMEDirectory(), office)
+}
+
+// checkName returns an error with the given code if the offices would have no certificate for name.
 // publicCA is "" if the company uses no public CA.
-func (c *Manager) CheckName(ctx context.Context, code, name, publicCA string, offices ...*domain.Node) error {
+func (c *Manager) checkName(ctx context.Context, code, name, publicCA string, offices ...*domain.Node) error {
 	if publicCA != "" || !c.isOutsideCA(name) {
 		return nil
 	}

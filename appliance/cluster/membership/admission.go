@@ -69,7 +69,7 @@ func (ms *Members) newJoinServer() *join.Server {
 		},
 		RedirectHosts: ms.redirectHosts,
 		RecordFailure: func(name string, from netip.Addr) time.Duration {
-			return cl.d.RecordAdminFailure(from, name, time.Now())
+			return cl.d.AdminFailures.Failed(from, name, time.Now())
 		},
 		DecoySecret: func() []byte {
 			secret, err := cl.state.AuthoritySecret()
@@ -195,7 +195,7 @@ func (ms *Members) fillResponse(a *join.Response) {
 
 // checkSignInPolicy returns a refusal if the caller may not join at all, and otherwise whether its administrator's password is not enough.
 func (ms *Members) checkSignInPolicy(c join.Caller) (needsApproval bool, _ *join.Verdict) {
-	needsApproval, refusal := ms.cl.d.CheckJoin(c.Key, c.Request.Name, c.Request.CommandLevel, c.Admin, c.From.Addr().Unmap())
+	needsApproval, refusal := ms.cl.d.SignInPolicy.CheckJoin(c.Key, c.Request.Name, c.Request.CommandLevel, c.Admin, c.From.Addr().Unmap())
 	if refusal != nil {
 		return false, &join.Verdict{Code: refusal.Code, Text: refusal.Text}
 	}

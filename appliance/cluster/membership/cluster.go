@@ -17,10 +17,10 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/record"
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -78,11 +78,17 @@ func (cl *Cluster) logger(name string) *slog.Logger { return cl.Log.With("part",
 // Deps holds what membership needs from other features. All fields are required. The methods of the interfaces are
 // documented where they are implemented.
 type Deps struct {
-	Accounts     *accounts.Accounts
-	Merges       *merge.Target
+	Accounts *accounts.Accounts
+	Merges   *merge.Target
+	// AdminFailures delays the response to an administrator's wrong password.
+	AdminFailures *passwords.FailureTracker
+
 	Certificates interface {
 		Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error)
 		Renew(ctx context.Context, ask func(ctx context.Context, csr []byte) ([]byte, error)) error
+		CheckClientName(ctx context.Context, name string, office *domain.Node) error
+		Sign(peer mesh.NodeID, csr []byte) ([]byte, error)
+		AnswerChallenge(token string) ([]byte, error)
 	}
 	Confirmations interface {
 		ChangeNode(context.Context, apitypes.NodeChange) (apitypes.Confirmation, error)
@@ -112,6 +118,7 @@ type Deps struct {
 		BestJoinAddress(others []*domain.Node) string
 		KeepsMX(*domain.Node) bool
 		SetKeepsMX(ctx context.Context, office *domain.Node, keeps bool) error
+		HandleProbe(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error)
 	}
 	Reconciler interface {
 		SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error
@@ -122,48 +129,34 @@ type Deps struct {
 		Outbound(mesh.NodeID) mesh.Outbound
 		SetOutbound(context.Context, *domain.Node, mesh.Outbound) error
 	}
+	SignInPolicy interface {
+		CheckJoin(key mesh.KeyHash, name string, level uint32, admin string, from netip.Addr) (needsApproval bool, refusal *apitypes.Error)
+		CheckOffice(name string, level uint32) error
+	}
+	Audit interface {
+		NoteProposal(ctx context.Context, command mesh.ID)
+	}
+	Filter interface {
+		HandleTraining(ctx context.Context, peer mesh.NodeID, body []byte) error
+	}
+	Backups    interface{ NoteRollback() error }
+	Disk       DiskMonitor
+	Internet   interface{ IsDown() bool }
+	Queue      interface{ HoldOutbound(context.Context) error }
+	Repairs    interface{ SkipLostNumbers(context.Context) error }
+	Switchover interface{ IsArriving() bool }
+	// Parts calls the hooks of the same names in every part.Part.
+	Parts interface {
+		OnChange(domain.Change)
+		OnPeerUp(mesh.NodeID)
+		RemovalBlocker(context.Context, mesh.NodeID) (string, error)
+		Inherit(*part.Succession) error
+	}
 
 	// FirstSettings validates the settings of a new company and returns them as domain.Settings.Values.
 	FirstSettings func(apitypes.InitRequest) (map[string]string, error)
-	// CheckJoin applies the sign-in policy to a join request. admin is "" unless an administrator has signed in.
-	CheckJoin func(key mesh.KeyHash, name string, level uint32, admin string, from netip.Addr) (needsApproval bool, refusal *apitypes.Error)
-	// CheckCandidate returns an error if an office with the given domain.Level would not enforce the sign-in policy.
-	CheckCandidate func(name string, level uint32) error
-	// CheckClientName returns an error if the office's certificate cannot include the host name.
-	CheckClientName func(ctx context.Context, name string, office *domain.Node) error
-	// Inherit runs the Inherit hooks of all parts.
-	Inherit func(*part.Succession) error
-	// RecordAdminFailure counts an administrator's failed sign-in and returns how long to delay the response.
-	RecordAdminFailure func(from netip.Addr, name string, now time.Time) time.Duration
-	// LocalAddress returns the IP address at which other machines reach a listener.
-	LocalAddress func(listen string) (netip.Addr, error)
-	// IsInternetDown reports whether this office cannot reach other mail servers.
-	IsInternetDown func() bool
-	// Disk knows whether this office's disk hangs.
-	Disk DiskMonitor
-	// HoldOutbound puts the queued external mail on hold.
-	HoldOutbound func(context.Context) error
-	// ProtectBackup keeps this node from replacing a backup that is newer than its rolled-back disk.
-	ProtectBackup func() error
-	// SkipLostNumbers makes the mailboxes' counters continue beyond any that lost log records can have assigned.
-	SkipLostNumbers func(context.Context) error
-	// DescribeChange rewords the text of a command, which the given office made, for administrators.
-	DescribeChange func(text, office string) string
-	// RevokedCondition is the alert of an office that was removed from the mesh.
-	RevokedCondition alerts.Condition
-
-	// Calls maps the methods of Ask that other features serve to their handlers.
-	Calls map[string]CallHandler
-	// OnPropose is called with the ID of each command before this office submits it.
-	OnPropose func(context.Context, mesh.ID)
-	// OnChange, OnPeerUp and RemovalBlocker call the hooks of those names in every part.Part.
-	OnChange       func(domain.Change)
-	OnPeerUp       func(mesh.NodeID)
-	RemovalBlocker func(context.Context, mesh.NodeID) (string, error)
 	// OnIndirectRoute is called when a node becomes reachable through a third one.
 	OnIndirectRoute func(mesh.NodeID)
-	// IsArriving reports whether this node is joining with the users of its former company.
-	IsArriving func() bool
 	// Restart replaces the node with a new one that has the intent, which may be empty, as Members.Resumed.
 	Restart func(join.Intent)
 }

@@ -22,7 +22,7 @@ func (cl *Cluster) tryUpdateRecord(edit func(*record.Record)) error {
 
 // isOffline returns this node's mesh.Member.Offline. It includes a hung disk, so that offices of every version send external
 // mail through another gateway and prefer another master.
-func (cl *Cluster) isOffline() bool { return cl.d.IsInternetDown() || cl.d.Disk.IsHung() }
+func (cl *Cluster) isOffline() bool { return cl.d.Internet.IsDown() || cl.d.Disk.IsHung() }
 
 // IsDiskHung reports whether the disk of this node, or of a reachable one, hangs.
 func (ps *Peers) IsDiskHung(id mesh.NodeID) bool {

@@ -187,12 +187,12 @@ func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
 func (ms *Members) join(ctx context.Context, in join.Intent) {
 	cl := ms.cl
 	j := ms.NewJoiner(in)
-	j.OnProgress, j.NeedsMerge = ms.ReportProgress, cl.d.IsArriving()
+	j.OnProgress, j.NeedsMerge = ms.ReportProgress, cl.d.Switchover.IsArriving()
 	j.OnFailure = func(f *join.Failure) {
 		if f.Code == join.CodeKeyTaken && ms.replaceTakenKey(in) {
 			return
 		}
-		if f.Code == join.CodeNameTaken && cl.Record.Get().Domain != "" && !cl.d.IsArriving() { // that office may be its replacement
+		if f.Code == join.CodeNameTaken && cl.Record.Get().Domain != "" && !cl.d.Switchover.IsArriving() { // that office may be its replacement
 			f.NextStep = "If that office has replaced this machine, leave it running. " +
 				"Set another name and host name in the configuration here, and restart Posthouse. This machine then hands over its mail."
 		}

@@ -79,7 +79,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 		if e := cl.Elections.Election(); e != nil && c.Parts&domain.Nodes != 0 {
 			e.Kick()
 		}
-		cl.d.OnChange(c)
+		cl.d.Parts.OnChange(c)
 		cl.Lifecycle.Changes.Send()
 	})
 	var wasTwin atomic.Bool
@@ -89,7 +89,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 		}
 		if e.Up {
 			cl.CatchUp.reconnected.Store(true)
-			cl.d.OnPeerUp(e.Peer)
+			cl.d.Parts.OnPeerUp(e.Peer)
 			select {
 			case up <- e.Peer:
 			default: // other peers will report a rollback too

@@ -33,7 +33,7 @@ func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 		return err
 	}
 	if r.Candidate != nil && *r.Candidate && !x.Candidate() {
-		if err := ms.cl.d.CheckCandidate(x.Name, x.Level); err != nil {
+		if err := ms.cl.d.SignInPolicy.CheckOffice(x.Name, x.Level); err != nil {
 			return err
 		}
 	}
@@ -116,7 +116,7 @@ func (ms *Members) checkClientName(ctx context.Context, x *domain.Node, name str
 	if strings.EqualFold(name, x.ClientName) {
 		return nil
 	}
-	return ms.cl.d.CheckClientName(ctx, name, x)
+	return ms.cl.d.Certificates.CheckClientName(ctx, name, x)
 }
 
 // RevokeNode revokes an office's access: it first removes the node from the voters in master

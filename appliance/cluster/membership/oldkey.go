@@ -121,7 +121,7 @@ func (ms *Members) checkKey(ctx context.Context) time.Duration {
 	}
 	if ms.unchosen.Load() == nil {
 		log.Warn("another machine was chosen to continue this office")
-		if err := cl.d.HoldOutbound(ctx); err != nil {
+		if err := cl.d.Queue.HoldOutbound(ctx); err != nil {
 			log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 		}
 	}
@@ -205,7 +205,7 @@ func (ms *Members) handOverMail(ctx context.Context, addresses string) error {
 func (ms *Members) RejectedCondition() alerts.Condition {
 	cl, u := ms.cl, ms.unchosen.Load()
 	if u == nil {
-		return cl.d.RevokedCondition
+		return revokedCondition
 	}
 	name := cl.state.NodeName(cl.id())
 	c := alerts.Criticalf(alerts.TwinNotChosen, "",

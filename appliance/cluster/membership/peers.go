@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/twins"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -153,7 +154,7 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 	if here >= 0 && !nodes[here].Member() {
 		ps.setAdmitted(nil)
 		cl.Peers.SetPhase(mesh.Left)
-		cl.Alerts.Set(cl.d.RevokedCondition)
+		cl.Alerts.Set(revokedCondition)
 		return nil, nil
 	}
 	told := cl.Members.fetchedMembers() // newer than the local domain state
@@ -435,3 +436,9 @@ func (ps *Peers) CurrentView() *mesh.View {
 	ps.RefreshView()
 	return ps.View.Load()
 }
+
+// revokedCondition is the alert shown at an office that has been removed from the mesh.
+var revokedCondition = alerts.Condition{Name: alerts.OfficeRevoked, Severity: alerts.SeverityCritical,
+	Text: "This office was revoked or decommissioned and does not accept new mail. Existing mail is preserved and can still be read.",
+	NextStep: "To rejoin and keep this office's mail and users, have an administrator run: posthouse token add; then run this command " +
+		"here: posthouse join TOKEN."}

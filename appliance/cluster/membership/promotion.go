@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/mailflow/tracking"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
@@ -184,7 +185,7 @@ func (el *Elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChan
 	out := []apitypes.DiscardedChange{}
 	if e := el.Election(); e != nil {
 		for _, c := range e.State().Forked {
-			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: el.cl.d.DescribeChange(c.Text,
+			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: tracking.DescribeChange(c.Text,
 				"another office")})
 		}
 	}

@@ -77,7 +77,7 @@ func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domai
 	var b []byte
 	err := cl.state.CheckReserve(c) // an older master does not check it
 	if err == nil {
-		cl.d.OnPropose(ctx, c.ID)
+		cl.d.Audit.NoteProposal(ctx, c.ID)
 		b, err = e.Propose(ctx, c.Encode())
 	}
 	if r, ok := errors.AsType[*domain.Refusal](err); ok {

@@ -127,7 +127,7 @@ func (ms *Members) removalBlocker(ctx context.Context, x *domain.Node) (string, 
 		}
 		what, err := "", error(nil)
 		if other.ID == cl.id() {
-			what, err = cl.d.RemovalBlocker(ctx, x.ID)
+			what, err = cl.d.Parts.RemovalBlocker(ctx, x.ID)
 		} else {
 			var b []byte
 			b, err = cl.Ask(ctx, other.ID, c)

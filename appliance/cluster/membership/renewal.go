@@ -42,7 +42,7 @@ func (cl *Cluster) ChooseIdentity() (isNew bool, err error) {
 // hasHeldCompany reports whether data on this machine may refer to its ID or be sealed to its key.
 func (cl *Cluster) hasHeldCompany() bool {
 	rec := cl.Record.Get()
-	if rec.Member || rec.Rejoining || rec.Domain != "" || cl.d.IsArriving() {
+	if rec.Member || rec.Rejoining || rec.Domain != "" || cl.d.Switchover.IsArriving() {
 		return true
 	}
 	_, err := os.Stat(cl.electionDir()) // the only trace of an interrupted Init

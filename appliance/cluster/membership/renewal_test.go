@@ -43,7 +43,7 @@ func TestOnlyAnUnusedIdentityIsRenewed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			cl := &Cluster{Host: h, Record: rec, d: Deps{IsArriving: func() bool { return tc.isArriving }}}
+			cl := &Cluster{Host: h, Record: rec, d: Deps{Switchover: arriving(tc.isArriving)}}
 			isNew, err := cl.ChooseIdentity()
 			hasNewID := cl.id() != rec.Get().Node
 			if err != nil || isNew != tc.isRenewed || hasNewID != tc.isRenewed {
@@ -68,3 +68,8 @@ func TestMasterRefusesAMemberKeyUnderAnotherName(t *testing.T) {
 		t.Errorf("another name: %v", err)
 	}
 }
+
+// arriving implements Deps.Switchover.
+type arriving bool
+
+func (a arriving) IsArriving() bool { return bool(a) }

@@ -73,7 +73,7 @@ func (ms *Members) inherit(ctx context.Context, old, by *domain.Node) error {
 		if _, isTaken := cl.state.NodeByName(old.Name); !isTaken {
 			s.Move(domain.OfficeNameKey+strings.ToLower(old.Name), domain.OfficeNameKey+strings.ToLower(by.Name))
 		}
-		return cl.d.Inherit(s)
+		return cl.d.Parts.Inherit(s)
 	})
 	if err != nil {
 		return err

@@ -91,7 +91,7 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	if !cl.Record.Get().Restored {
 		return nil
 	}
-	if err := cl.d.HoldOutbound(ctx); err != nil {
+	if err := cl.d.Queue.HoldOutbound(ctx); err != nil {
 		return err
 	}
 	if err := errors.Join(cl.Store.Mail().Renew(ctx), cl.Store.Rows().Renew(ctx)); err != nil {

@@ -209,7 +209,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
 		r.reportRollback(a)
-		if err := cl.d.ProtectBackup(); err != nil {
+		if err := cl.d.Backups.NoteRollback(); err != nil {
 			log.Warn("could not record the rollback for the backups", "err", err)
 		}
 	}
@@ -231,7 +231,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	}
 	cl.Peers.PublishTags() // announces the rows' new epoch
 	// This waits for the deliveries in progress, so it follows the renewal.
-	if err := r.whileDiskIsFull(ctx, cl.d.HoldOutbound); err != nil {
+	if err := r.whileDiskIsFull(ctx, cl.d.Queue.HoldOutbound); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
 	err = r.refetchState(ctx)

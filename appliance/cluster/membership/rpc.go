@@ -147,8 +147,14 @@ func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte
 		return cbor.Marshal(cl.Recovery.Status(peer))
 	case c.Method == callState:
 		return cbor.Marshal(cl.Elections.reportState())
-	case cl.d.Calls[c.Method] != nil:
-		return cl.d.Calls[c.Method](ctx, peer, c.Body)
+	case c.Method == CallReach:
+		return cl.d.Reachability.HandleProbe(ctx, peer, c.Body)
+	case c.Method == CallACME:
+		return cl.d.Certificates.AnswerChallenge(string(c.Body))
+	case c.Method == CallSign:
+		return cl.d.Certificates.Sign(peer, c.Body)
+	case c.Method == CallLearn:
+		return nil, cl.d.Filter.HandleTraining(ctx, peer, c.Body)
 	case e == nil:
 		return nil, errors.New("this office is not taking part in elections yet")
 	case c.Method == callCommand:
@@ -163,7 +169,7 @@ func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte
 				return []byte(what), nil
 			}
 		}
-		s, err := cl.d.RemovalBlocker(ctx, c.Node)
+		s, err := cl.d.Parts.RemovalBlocker(ctx, c.Node)
 		return []byte(s), err
 	case c.Method == callTransfer:
 		return nil, e.TransferTo(ctx, c.Node)
@@ -213,9 +219,6 @@ func (r raftNetwork) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) 
 func EndWith(ctx context.Context, conn net.Conn) (stop func() bool) {
 	return context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 }
-
-// CallHandler serves one method of Ask for the node peer. The caller receives only the text of an error.
-type CallHandler func(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error)
 
 // Services returns the service that responds to Ask.
 func (cl *Cluster) Services() []part.Service {

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -127,7 +128,7 @@ func (ms *Members) withAddress(ctx context.Context, at string) string {
 	if seen := slices.DeleteFunc(slices.Clone(x.Addresses), isName); len(seen) > 0 { // the addresses at which other offices saw it
 		return at + "," + strings.TrimSuffix(seen[0], ":"+join.DefaultPort)
 	}
-	address, err := cl.d.LocalAddress(cl.Config.Listen.Mesh)
+	address, err := dnscheck.LocalAddress(cl.Env, cl.Config.Listen.Mesh)
 	switch {
 	case err != nil || x.ID != cl.id():
 		return at

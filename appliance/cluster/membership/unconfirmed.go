@@ -27,7 +27,7 @@ func (r *Recovery) SkipNumbersIfUnconfirmed(ctx context.Context) {
 		return
 	}
 	r.hasSkipped = true
-	if err := cl.d.SkipLostNumbers(ctx); err != nil {
+	if err := cl.d.Repairs.SkipLostNumbers(ctx); err != nil {
 		cl.logger("mesh").Warn("could not skip the UIDs that a revert of this office may have lost", "err", err)
 	}
 }

@@ -247,12 +247,6 @@ func indirectLinks(to []apitypes.Member) alerts.Condition {
 		apitypes.FormatList(names), way)
 }
 
-// RevokedCondition is the alert shown at an office that has been removed from the mesh.
-var RevokedCondition = alerts.Condition{Name: alerts.OfficeRevoked, Severity: alerts.SeverityCritical,
-	Text: "This office was revoked or decommissioned and does not accept new mail. Existing mail is preserved and can still be read.",
-	NextStep: "To rejoin and keep this office's mail and users, have an administrator run: posthouse token add; then run this command " +
-		"here: posthouse join TOKEN."}
-
 // promoteAfter is how long the master must be unreachable before the status suggests a manual promotion. A restart takes less.
 // An isolated office never gets that advice, because its own connection may be the cause.
 const promoteAfter = time.Minute
