@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -11,21 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"posthouse/appliance/cluster/join"
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
-	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
 	"posthouse/appliance/monitor/doctor"
-	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
-
-// packagedRspamd is the address of the rspamd that /etc/rspamd configures. The DNS servers of any other are unknown.
-const packagedRspamd = "127.0.0.1:11333"
 
 func (a *app) doctor() *cobra.Command {
 	outside, at := "", ""
@@ -54,62 +44,13 @@ blocklists answer this office's queries.`,
 					return &ExitError{exConfig, err}
 				}
 			}
-			machine := environment.System(cfg.Resolver, nil)
-			d := doctor.Deps{Config: cfg, Resolver: names, Dial: machine.Dial, IsGateway: true, TestDomain: outside,
-				SystemResolver: machine.Resolver, Root: os.DirFS("/")}
-			if at != "" {
-				offices, https := join.ParseAddresses(at)
-				d.Offices, d.HTTPSPort = offices, https.Port
-			}
+			d := doctor.Deps{Config: cfg, Node: api.NewSocketClient(cfg.ControlSocket), Env: environment.System(cfg.Resolver, nil),
+				Root: os.DirFS("/"), Resolver: names, TestDomain: outside, At: at,
+				ResolverAt: func(server string) dnsbl.Resolver { return environment.System(server, nil).Resolver }}
 			if addrs, err := net.InterfaceAddrs(); err == nil {
 				for _, x := range addrs {
 					if p, err := netip.ParsePrefix(x.String()); err == nil {
 						d.LocalAddrs = append(d.LocalAddrs, p.Addr())
-					}
-				}
-			}
-			d.SourceAddr = machine.SourceAddr
-			node := api.NewSocketClient(cfg.ControlSocket)
-			s, err := api.Status.Call(c.Context(), node)
-			if d.IsRunning = err == nil; d.IsRunning {
-				self := ""
-				for _, m := range s.Members {
-					if m.Path == "self" {
-						self, d.IsGateway, d.Reachability = m.Name, m.MX, m.Reachability
-					} else if m.Reachability != nil && m.Reachability.Mail == "yes" {
-						d.HasOtherMX = true
-					}
-					// An office behind a NAT router responds only to hosts that it has contacted.
-					if at == "" && m.State == string(mesh.Unreachable) && m.Path == "none" && (m.Reachability == nil || m.Reachability.Join != "no") {
-						d.Offices = append(d.Offices, net.JoinHostPort(m.Host, cmp.Or(m.MeshPort, join.DefaultPort)))
-					}
-				}
-				d.HasOtherOffices, d.Alerts = len(s.Members) > 1, s.Conditions
-				for _, alert := range s.Conditions {
-					if alert.Name == alerts.ListenerPortUnavailable && alert.Office == "" {
-						d.PortAlerts = append(d.PortAlerts, doctor.Finding{Text: alert.Text, NextStep: alert.NextStep})
-					}
-					if alert.Name == alerts.Tunneled && alert.Office == "" {
-						d.Tunnels = append(d.Tunnels, alert.Text+" "+alert.NextStep)
-					}
-					if alert.Name == alerts.ClockDiffers {
-						d.ClockAlert = doctor.Finding{Text: alert.Text, NextStep: alert.NextStep}
-					}
-				}
-				if filter, err := api.Filter.Call(c.Context(), node); err == nil {
-					rspamd, err := netip.ParseAddrPort(filter.Rspamd)
-					d.NeedsClamAV = filter.State != "off" && (err != nil || rspamd.Addr().IsLoopback())
-					if d.NeedsClamAV && filter.Rspamd == packagedRspamd {
-						d.FilterResolver = func(server string) dnsbl.Resolver { return environment.System(server, nil).Resolver }
-					}
-				}
-				if r, err := api.CheckReputation.Call(c.Context(), node, apitypes.ReputationCheck{Office: self}); err == nil { // it may be off
-					d.Reputation = r.Gateways
-				}
-				if settings, err := api.Settings.Call(c.Context(), node); err == nil {
-					d.InternalRecord, d.OptionalAddresses = settings.LocalDNS, optionalPorts(cfg, settings)
-					if host, port, err := domain.ParseSmarthost(settings.Smarthost); err == nil && settings.Smarthost != "" {
-						d.Smarthost = net.JoinHostPort(host, fmt.Sprint(cmp.Or(int(port), cfg.SMTPOutPort)))
 					}
 				}
 			}
@@ -140,15 +81,4 @@ blocklists answer this office's queries.`,
 	c.Flags().StringVar(&at, "at", "", "office to test the connection to, as host or host:port (as for posthouse join)")
 	c.Flags().StringVar(&outside, "test-domain", "gmail.com", "domain whose mail server is used to test outgoing mail")
 	return c
-}
-
-// optionalPorts returns the listen addresses of the optional protocols that are turned on.
-func optionalPorts(cfg *config.Config, s apitypes.Settings) (addresses []string) {
-	if s.POP3 {
-		addresses = append(addresses, cfg.Listen.POP3S)
-	}
-	if s.LDAPAddressBook {
-		addresses = append(addresses, cfg.Listen.LDAPS)
-	}
-	return addresses
 }

@@ -27,7 +27,7 @@ var (
 )
 
 // rspamdFile returns the administrator's settings in one of rspamd's files, with the overriding ones first.
-func (d *Deps) rspamdFile(name string) string {
+func (d *doctor) rspamdFile(name string) string {
 	override, _ := fs.ReadFile(d.Root, "etc/rspamd/override.d/"+name) // the files are optional
 	local, _ := fs.ReadFile(d.Root, "etc/rspamd/local.d/"+name)
 	shipped, _ := fs.ReadFile(d.Root, "etc/rspamd/"+name)
@@ -35,7 +35,7 @@ func (d *Deps) rspamdFile(name string) string {
 }
 
 // rspamdNameservers returns the DNS servers among which rspamd distributes its queries, each as address:port.
-func (d *Deps) rspamdNameservers() (out []string) {
+func (d *doctor) rspamdNameservers() (out []string) {
 	if setting := rspamdNameserver.FindStringSubmatch(d.rspamdFile("options.inc")); setting != nil {
 		for _, m := range upstream.FindAllStringSubmatch(setting[1], maxNameservers) {
 			out = append(out, m[1]+cmp.Or(m[2], ":53"))
@@ -52,9 +52,9 @@ func (d *Deps) rspamdNameservers() (out []string) {
 }
 
 // filterLists checks that the blocklists which refuse public DNS servers answer those that rspamd uses.
-func (d *Deps) filterLists(ctx context.Context) []Finding {
+func (d *doctor) filterLists(ctx context.Context) []Finding {
 	const check = "blocklists"
-	if d.FilterResolver == nil {
+	if !d.usesPackagedRspamd {
 		return nil
 	}
 	zones, servers := []string{"zen.spamhaus.org", "multi.uribl.com"}, d.rspamdNameservers()
@@ -71,7 +71,7 @@ func (d *Deps) filterLists(ctx context.Context) []Finding {
 	for i := range out {
 		server, zone := servers[i/len(zones)], zones[i%len(zones)]
 		wg.Go(func() {
-			switch r := dnsbl.Probe(ctx, d.FilterResolver(server), zone); r.State {
+			switch r := dnsbl.Probe(ctx, d.ResolverAt(server), zone); r.State {
 			case apitypes.NotListed:
 				out[i] = ok(check, "The spam filter can query %s through the DNS server %s.", zone, server)
 			case apitypes.QueryRefused:
@@ -90,9 +90,9 @@ func (d *Deps) filterLists(ctx context.Context) []Finding {
 }
 
 // reputation reports the check that the running node has just made.
-func (d *Deps) reputation() (out []Finding) {
+func (d *doctor) reputation() (out []Finding) {
 	const check = "reputation"
-	for _, g := range d.Reputation {
+	for _, g := range d.gateways {
 		for _, c := range g.Alerts {
 			isNotice := alerts.ParseSeverity(c.SeverityName) == alerts.SeverityNotice
 			out = append(out, Finding{Check: check, OK: isNotice, IsNotice: isNotice, Text: c.Text, NextStep: c.NextStep})

@@ -43,11 +43,11 @@ func TestFilterListsAreTestedThroughRspamdsServers(t *testing.T) {
 		for name, text := range c.files {
 			root[name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		d := Deps{Root: root}
+		d := doctor{Deps: Deps{Root: root, ResolverAt: resolver}}
 		if found := d.filterLists(t.Context()); found != nil {
 			t.Errorf("without the filter: %v", found)
 		}
-		d.FilterResolver = resolver
+		d.usesPackagedRspamd = true
 		good, failed := 0, 0
 		for _, f := range d.filterLists(t.Context()) {
 			if f.OK && !f.IsNotice {
@@ -63,10 +63,11 @@ func TestFilterListsAreTestedThroughRspamdsServers(t *testing.T) {
 }
 
 func TestRefusedQueryFailsTheReputationCheck(t *testing.T) {
-	d := Deps{Reputation: []apitypes.GatewayReputation{{
+	var d doctor
+	d.gateways = []apitypes.GatewayReputation{{
 		Checks: []apitypes.BlocklistCheck{{List: "a", State: apitypes.QueryRefused}, {List: "b", State: apitypes.NoAnswer},
 			{Address: "192.0.2.7", List: "c", State: apitypes.NotListed}},
-		Alerts: []alerts.Condition{{SeverityName: "warning", Text: "refused"}, {SeverityName: "notice", Text: "timeout"}}}}}
+		Alerts: []alerts.Condition{{SeverityName: "warning", Text: "refused"}, {SeverityName: "notice", Text: "timeout"}}}}
 	const want = "[{reputation false false refused } {reputation true true timeout } " +
 		"{reputation true false 192.0.2.7 is not on the blocklist c. }]"
 	if got := fmt.Sprint(d.reputation()); got != want {

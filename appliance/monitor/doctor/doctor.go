@@ -22,9 +22,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
 )
 
@@ -56,75 +59,61 @@ type Resolver interface {
 // Deps holds the inputs and dependencies of the checks.
 type Deps struct {
 	// Config is the configuration of the node that is being checked.
-	Config    *config.Config
-	IsRunning bool // whether the node is running and responding
-	// Resolver performs the DNS lookups that must reflect the view from the Internet.
-	Resolver Resolver
-	// Dial opens the TCP and UDP connections that the checks test.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// LocalAddrs holds this machine's IP addresses.
-	LocalAddrs []netip.Addr
-	// IsGateway reports whether this node sends mail to the Internet itself.
-	IsGateway bool
-	// Smarthost is the smart host (host:port) for outgoing mail, if any. Without one, the checks
-	// connect to the mail server of TestDomain.
-	Smarthost, TestDomain string
-	// Reachability is the result of the last test of whether this office is reachable from the
-	// Internet, or nil if no other office has run that test.
-	Reachability *apitypes.Reachability
-	// OptionalAddresses lists the listen addresses of the optional protocols that the company has turned on.
-	OptionalAddresses []string
-	// PortAlerts lists the running node's alerts about optional ports that it could not open. The checks
-	// cannot detect this by connecting, because another program may answer on such a port.
-	PortAlerts []Finding
-	// Alerts lists the running node's alerts. Those about mail without a copy become findings.
-	Alerts []alerts.Condition
-	// HasOtherMX reports whether another office accepts mail from the Internet.
-	HasOtherMX bool
-	// Offices lists the other offices that this machine must reach, each as "host" or "host:port".
-	// They are looked up with SystemResolver.
-	Offices []string
-	// HTTPSPort is where to try a tunnel to those of the Offices that do not respond over UDP. 0 means not to try.
-	HTTPSPort uint16
-	// Tunnels describes the running node's connections that use HTTPS instead of UDP, and the reasons.
-	Tunnels []string
-	// SystemResolver resolves the other offices' host names (see Offices) in the same way as the node does.
-	SystemResolver SystemResolver
-	// InternalRecord is the record that this office's local DNS server should have, or nil if the
-	// record is unknown.
-	InternalRecord *apitypes.LocalDNSRecord
-	// HasOtherOffices is true if the company has more than one office.
-	HasOtherOffices bool
-	// SourceAddr returns the local address that this machine uses to reach dest.
-	SourceAddr func(dest netip.Addr) (netip.Addr, error)
+	Config *config.Config
+	// Node reaches that node. It may not be running.
+	Node *api.Client
+	// Env is the machine. Its Resolver finds the other offices as the node does, including names in the hosts file. The checks
+	// use that, Dial and SourceAddr.
+	Env environment.Environment
 	// Root is the machine's root directory.
 	Root fs.FS
-	// NeedsClamAV is true if this machine must run ClamAV, and so needs enough memory for it. That is the
-	// case if the mail filter is on and uses the rspamd on this machine.
-	NeedsClamAV bool
-	// ClockAlert is the running node's alert that the offices' clocks differ, if there is one.
-	ClockAlert Finding
-	// FilterResolver returns a resolver for the DNS server at address:port. It is nil unless the filter is on and uses
-	// the rspamd that is configured under Root.
-	FilterResolver func(server string) dnsbl.Resolver
-	// Reputation holds this office's current results, if reputation monitoring is on.
-	Reputation []apitypes.GatewayReputation
+	// LocalAddrs holds the machine's IP addresses.
+	LocalAddrs []netip.Addr
+	// Resolver performs the DNS lookups that must reflect the view from the Internet.
+	Resolver Resolver
+	// ResolverAt returns a resolver for the DNS server at address:port.
+	ResolverAt func(server string) dnsbl.Resolver
+	// TestDomain is the domain to whose mail server the checks connect if there is no smart host.
+	TestDomain string
+	// At names the offices to test, as for posthouse join. If it is "", the checks test those that the node cannot reach.
+	At string
+}
+
+// doctor is one run of the checks.
+type doctor struct {
+	Deps
+	nodeState
+	// targets lists the other offices that this machine must reach, each as "host" or "host:port".
+	targets []string
+	// httpsPort is where to try a tunnel to the targets that do not respond over UDP. 0 means not to try.
+	httpsPort uint16
 }
 
 // stepLimit is the timeout of each network request.
 const stepLimit = 10 * time.Second
 
 // Run performs all checks and returns the findings in order of importance.
-func Run(ctx context.Context, d Deps) []Finding {
+func Run(ctx context.Context, deps Deps) []Finding {
+	d := &doctor{Deps: deps, nodeState: readNode(ctx, deps.Node, deps.Config)}
+	d.targets = d.unreachable
+	if d.At != "" {
+		offices, https := join.ParseAddresses(d.At)
+		d.targets = offices
+		d.httpsPort = https.Port
+	}
+	return d.checkAll(ctx)
+}
+
+func (d *doctor) checkAll(ctx context.Context) []Finding {
 	out := []Finding{d.ports(ctx)}
 	out = append(out, d.names(ctx)...)
 	out = append(out, d.inside(ctx)...)
-	if d.Reachability != nil {
+	if d.reachability != nil {
 		out = append(out, d.fromOutside())
 	}
 	out = append(out, d.offices(ctx)...)
-	for _, text := range d.Tunnels {
-		out = append(out, ok("other office", "%s", text))
+	for _, c := range d.ownAlerts(alerts.Tunneled) {
+		out = append(out, ok("other office", "%s %s", c.Text, c.NextStep))
 	}
 	out = append(out, d.clock(), d.outside(ctx))
 	out = append(out, d.sender(ctx)...)
@@ -132,8 +121,8 @@ func Run(ctx context.Context, d Deps) []Finding {
 }
 
 // copies reports the offices whose mail has no copy on another machine.
-func (d *Deps) copies() (out []Finding) {
-	for _, c := range d.Alerts {
+func (d *doctor) copies() (out []Finding) {
+	for _, c := range d.conditions {
 		if isNotice := c.Name == alerts.NoCopy; isNotice || c.Name == alerts.CopyLost {
 			out = append(out, Finding{Check: "copies", OK: isNotice, IsNotice: isNotice, Text: c.Text, NextStep: c.NextStep})
 		}
@@ -146,14 +135,15 @@ func ok(check, format string, args ...any) Finding {
 }
 
 // ports checks that each port responds or, if the node is not running, that it is free.
-func (d *Deps) ports(ctx context.Context) Finding {
+func (d *doctor) ports(ctx context.Context) Finding {
 	const check = "ports"
 	l := d.Config.Listen
-	if len(d.PortAlerts) > 0 {
-		return Finding{Check: check, Text: d.PortAlerts[0].Text, NextStep: d.PortAlerts[0].NextStep}
+	// Connecting cannot reveal an optional port that the node failed to open, because another program may answer on it.
+	if taken := d.ownAlerts(alerts.ListenerPortUnavailable); len(taken) > 0 {
+		return Finding{Check: check, Text: taken[0].Text, NextStep: taken[0].NextStep}
 	}
 	var good []string
-	for _, address := range append([]string{l.SMTP, l.Submission, l.Submissions, l.IMAP, l.IMAPS, l.HTTPS}, d.OptionalAddresses...) {
+	for _, address := range append([]string{l.SMTP, l.Submission, l.Submissions, l.IMAP, l.IMAPS, l.HTTPS}, d.optionalAddresses...) {
 		if address == config.Off {
 			continue
 		}
@@ -162,7 +152,7 @@ func (d *Deps) ports(ctx context.Context) Finding {
 		switch {
 		case err == nil:
 			good = append(good, port)
-		case d.IsRunning:
+		case d.isRunning:
 			return Finding{Check: check, Text: fmt.Sprintf("Posthouse is running, but port %s is not responding: %v.", port, err),
 				NextStep: "For details, run: posthouse status."}
 		case errors.Is(err, syscall.EADDRINUSE):
@@ -176,7 +166,7 @@ func (d *Deps) ports(ctx context.Context) Finding {
 				NextStep: "Correct the [listen] section of the configuration file."}
 		}
 	}
-	if !d.IsRunning {
+	if !d.isRunning {
 		return Finding{Check: check, Text: "Posthouse is not running. Its ports are free: " + strings.Join(good, ", ") + ".",
 			NextStep: "To start the service, run: systemctl start posthouse."}
 	}
@@ -185,10 +175,10 @@ func (d *Deps) ports(ctx context.Context) Finding {
 		strings.Join(good, ", "), mesh)
 }
 
-func (d *Deps) port(ctx context.Context, address string) error {
+func (d *doctor) port(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
-	if !d.IsRunning {
+	if !d.isRunning {
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 		if err == nil {
 			l.Close()
@@ -207,7 +197,7 @@ func (d *Deps) port(ctx context.Context, address string) error {
 }
 
 // names checks the forward and reverse DNS records of this machine.
-func (d *Deps) names(ctx context.Context) []Finding {
+func (d *doctor) names(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
 	host := d.Config.Host
@@ -224,7 +214,7 @@ func (d *Deps) names(ctx context.Context) []Finding {
 	name := ok("name", "%s resolves to %s, which is this machine.", host, list(addrs))
 	if !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return slices.Contains(d.LocalAddrs, a) }) {
 		name = ok("name", "%s resolves to %s, which must be this office's router and must forward the ports.", host, list(addrs))
-		if d.Reachability != nil { // then it was tried whether the router does
+		if d.reachability != nil { // then it was tried whether the router does
 			name = ok("name", "%s resolves to %s, which must be this office's router.", host, list(addrs))
 		}
 	}
@@ -243,7 +233,7 @@ func (d *Deps) names(ctx context.Context) []Finding {
 	switch {
 	case len(reverse) == 0:
 		return []Finding{name, ok("reverse name", "Reverse DNS for %s is %s.", list(addrs), host)}
-	case !d.IsGateway:
+	case !d.isGateway:
 		return []Finding{name, ok("reverse name", "%s. This does not matter, because this office does not send mail directly to the Internet.",
 			strings.Join(reverse, ", "))}
 	}
@@ -261,9 +251,9 @@ func list(addrs []netip.Addr) string {
 }
 
 // fromOutside reports the result of another office's reachability test.
-func (d *Deps) fromOutside() Finding {
+func (d *doctor) fromOutside() Finding {
 	const check = "from outside"
-	r, port := d.Reachability, "44337"
+	r, port := d.reachability, "44337"
 	if _, p, err := net.SplitHostPort(d.Config.Listen.Mesh); err == nil {
 		port = p
 	}
@@ -288,16 +278,18 @@ func (d *Deps) fromOutside() Finding {
 		word = "partly"
 	}
 	text := fmt.Sprintf("Reachable from the Internet: %s, %s.", word, by)
-	if r.Mail == "no" && !d.HasOtherMX {
+	if r.Mail == "no" && !d.hasOtherMX {
 		return Finding{Check: check, Text: text + " No office is known to accept mail from the Internet.", NextStep: "To fix this, " + open}
 	}
 	return ok(check, "%s The DNS records point to other offices instead. To change this, %s", text, open)
 }
 
 // clock asks the kernel whether a time server keeps the clock (adjtimex(2)). A difference between the offices comes first.
-func (d *Deps) clock() Finding {
-	if d.ClockAlert.Text != "" {
-		return Finding{Check: "clock", Text: d.ClockAlert.Text, NextStep: d.ClockAlert.NextStep}
+func (d *doctor) clock() Finding {
+	for _, c := range slices.Backward(d.conditions) {
+		if c.Name == alerts.ClockDiffers {
+			return Finding{Check: "clock", Text: c.Text, NextStep: c.NextStep}
+		}
 	}
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
@@ -315,14 +307,14 @@ func (d *Deps) clock() Finding {
 }
 
 // outside connects to an external mail server.
-func (d *Deps) outside(ctx context.Context) Finding {
+func (d *doctor) outside(ctx context.Context) Finding {
 	const check = "outside"
-	if !d.IsGateway {
+	if !d.isGateway {
 		return ok(check, "Another office sends this office's mail to the Internet.")
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
-	at := d.Smarthost
+	at := d.smarthost
 	if at == "" {
 		mx, err := d.Resolver.LookupMX(ctx, d.TestDomain)
 		if err != nil || len(mx) == 0 {
@@ -333,7 +325,7 @@ func (d *Deps) outside(ctx context.Context) Finding {
 	}
 	if err := d.greet(ctx, at); err != nil {
 		f := Finding{Check: check, Text: fmt.Sprintf("Cannot send mail to the Internet: %s: %v.", at, err)}
-		if f.NextStep = "Check the smart host settings: posthouse settings show."; d.Smarthost == "" {
+		if f.NextStep = "Check the smart host settings: posthouse settings show."; d.smarthost == "" {
 			f.NextStep = "Ask your Internet provider to unblock outgoing port 25, or use the provider's smart host: posthouse settings set " +
 				"--smarthost HOST:587."
 		}
@@ -343,8 +335,8 @@ func (d *Deps) outside(ctx context.Context) Finding {
 }
 
 // greet waits for a mail server's greeting and leaves.
-func (d *Deps) greet(ctx context.Context, at string) error {
-	c, err := d.Dial(ctx, "tcp", at)
+func (d *doctor) greet(ctx context.Context, at string) error {
+	c, err := d.Env.Dial(ctx, "tcp", at)
 	if err != nil {
 		return err
 	}
@@ -366,7 +358,7 @@ func (d *Deps) greet(ctx context.Context, at string) error {
 // enough is the percentage of free disk space below which the check fails.
 const enough = 10
 
-func (d *Deps) disk() Finding {
+func (d *doctor) disk() Finding {
 	var s unix.Statfs_t
 	if err := unix.Statfs(d.Config.DataDir, &s); err != nil || s.Blocks == 0 {
 		return Finding{Check: "disk", Text: fmt.Sprintf("Cannot check %s: %v.", d.Config.DataDir, err),

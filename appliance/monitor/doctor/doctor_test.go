@@ -72,16 +72,16 @@ func found(join, mail string) *apitypes.Reachability {
 }
 
 // inside has the name in mail programs lead to an address.
-func inside(d *Deps, leads string) {
-	d.HasOtherOffices, d.InternalRecord = true, &apitypes.LocalDNSRecord{Office: "hq", Name: "mail.company.test", Address: "192.168.1.10"}
+func inside(d *doctor, leads string) {
+	d.hasOtherOffices, d.internalRecord = true, &apitypes.LocalDNSRecord{Office: "hq", Name: "mail.company.test", Address: "192.168.1.10"}
 	d.Resolver = known{hosts: map[string][]string{"mail.company.test": {leads}, "hq.company.test": {"192.0.2.7"}}}
 }
 
 // leaves has mail leave by IPv6, and by IPv4 from an address.
-func leaves(d *Deps, v4 string) {
+func leaves(d *doctor, v4 string) {
 	d.Resolver = known{hosts: map[string][]string{"127.0.0.1": {"127.0.0.1", "::1"}, "hq.company.test": {"192.0.2.7"}},
 		names: map[string]string{"192.0.2.7": "hq.company.test"}, mx: "127.0.0.1"}
-	d.SourceAddr = func(to netip.Addr) (netip.Addr, error) {
+	d.Env.SourceAddr = func(to netip.Addr) (netip.Addr, error) {
 		if to.Is4() {
 			return netip.ParseAddr(v4)
 		}
@@ -95,63 +95,64 @@ func TestEachFindingSaysWhatToDo(t *testing.T) {
 	taken := ":" + strconv.Itoa(greeter(t, "220 other"))
 	for _, c := range []struct {
 		name, check string
-		change      func(*Deps)
+		change      func(*doctor)
 		ok          bool
 		says        string
 	}{
 		{"all is well", "name", nil, true, "resolves to 192.0.2.7, which is this machine"},
 		{"all is well", "reverse name", nil, true, "Reverse DNS for 192.0.2.7 is hq.company.test"},
 		{"all is well", "outside", nil, true, "responds"},
-		{"a port is held by another program", "ports", func(d *Deps) { d.Config.Listen.SMTP = taken }, false,
+		{"a port is held by another program", "ports", func(d *doctor) { d.Config.Listen.SMTP = taken }, false,
 			"Another program is using port " + taken[1:]},
 		{"the node does not run", "ports", nil, false, "systemctl start posthouse"},
-		{"the node answers", "ports", func(d *Deps) { d.IsRunning, d.Config.Listen.SMTP = true, taken }, true,
+		{"the node answers", "ports", func(d *doctor) { d.isRunning, d.Config.Listen.SMTP = true, taken }, true,
 			"Ports " + taken[1:] + " respond locally"},
-		{"no address", "name", func(d *Deps) { d.Resolver = known{} }, false, "Publish an A record"},
-		{"behind a router", "name", func(d *Deps) { d.LocalAddrs = nil }, true, "router"},
+		{"no address", "name", func(d *doctor) { d.Resolver = known{} }, false, "Publish an A record"},
+		{"behind a router", "name", func(d *doctor) { d.LocalAddrs = nil }, true, "router"},
 		{"a name of the provider's", "reverse name",
-			func(d *Deps) { d.Resolver = known{good.hosts, map[string]string{public: "dsl-7.example.net"}, ""} }, false,
+			func(d *doctor) { d.Resolver = known{good.hosts, map[string]string{public: "dsl-7.example.net"}, ""} }, false,
 			"resolves back to dsl-7.example.net"},
 		{"no reverse name at an office that does not send", "reverse name",
-			func(d *Deps) { d.Resolver, d.IsGateway = known{hosts: good.hosts}, false },
+			func(d *doctor) { d.Resolver, d.isGateway = known{hosts: good.hosts}, false },
 			true, "does not matter"},
-		{"reached from outside", "from outside", func(d *Deps) { d.Reachability = found("yes", "yes") }, true,
+		{"reached from outside", "from outside", func(d *doctor) { d.reachability = found("yes", "yes") }, true,
 			"Reachable from the Internet: yes, tested by hq at 02:10."},
-		{"a branch behind a router", "from outside", func(d *Deps) { d.Reachability, d.HasOtherMX = found("no", "no"), true }, true,
+		{"a branch behind a router", "from outside", func(d *doctor) { d.reachability, d.hasOtherMX = found("no", "no"), true }, true,
 			"no, tested by hq at 02:10. The DNS records point to other offices instead. To change this, configure the router to forward TCP " +
 				"port 25 and UDP"},
-		{"no office takes mail", "from outside", func(d *Deps) { d.Reachability = found("yes", "no") }, false,
+		{"no office takes mail", "from outside", func(d *doctor) { d.reachability = found("yes", "no") }, false,
 			"partly, tested by hq at 02:10. No office is known to accept mail from the Internet. To fix this, configure the router to forward " +
 				"TCP port 25."},
-		{"nobody can say of mail", "from outside", func(d *Deps) { d.Reachability = found("yes", "") }, true,
+		{"nobody can say of mail", "from outside", func(d *doctor) { d.reachability = found("yes", "") }, true,
 			"yes, tested by hq at 02:10; no result yet for TCP port 25."},
-		{"its people are led to another office first", "own network", func(d *Deps) { inside(d, "192.0.2.99") }, false,
+		{"its people are led to another office first", "own network", func(d *doctor) { inside(d, "192.0.2.99") }, false,
 			"To direct them to this office, configure the local DNS server to resolve mail.company.test to 192.168.1.10"},
-		{"the company has one office, behind a router", "own network", func(d *Deps) {
+		{"the company has one office, behind a router", "own network", func(d *doctor) {
 			inside(d, "192.0.2.7")
-			d.HasOtherOffices, d.LocalAddrs = false, nil
+			d.hasOtherOffices, d.LocalAddrs = false, nil
 		}, true, "reachable for its users while the Internet connection is down"},
-		{"its people are led here", "own network", func(d *Deps) { inside(d, "192.168.1.10") }, true, "resolves to this office"},
-		{"mail leaves from an address without a name", "sender", func(d *Deps) { leaves(d, "192.0.2.7") }, true,
+		{"its people are led here", "own network", func(d *doctor) { inside(d, "192.168.1.10") }, true, "resolves to this office"},
+		{"mail leaves from an address without a name", "sender", func(d *doctor) { leaves(d, "192.0.2.7") }, true,
 			"over IPv4 only, because 2001:db8::7"},
-		{"and IPv4 is no better", "sender", func(d *Deps) { leaves(d, "192.0.2.8") }, false, "Outgoing mail is sent from 2001:db8::7"},
-		{"the provider blocks port 25", "outside", func(d *Deps) { d.Config.SMTPOutPort = 1 }, false, "--smarthost"},
-		{"a smarthost that refuses", "outside", func(d *Deps) { d.Smarthost = "127.0.0.1:" + strconv.Itoa(greeter(t, "554 go away")) }, false,
+		{"and IPv4 is no better", "sender", func(d *doctor) { leaves(d, "192.0.2.8") }, false, "Outgoing mail is sent from 2001:db8::7"},
+		{"the provider blocks port 25", "outside", func(d *doctor) { d.Config.SMTPOutPort = 1 }, false, "--smarthost"},
+		{"a smarthost that refuses", "outside", func(d *doctor) { d.smarthost = "127.0.0.1:" + strconv.Itoa(greeter(t, "554 go away")) }, false,
 			"554 go away"},
-		{"no data folder yet", "disk", func(d *Deps) { d.Config.DataDir = "/nowhere" }, false, "Start Posthouse"},
+		{"no data folder yet", "disk", func(d *doctor) { d.Config.DataDir = "/nowhere" }, false, "Start Posthouse"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg, _ := config.Parse(`host = "hq.company.test"`)
 			l := &cfg.Listen
 			l.SMTP, l.Submission, l.Submissions, l.IMAP, l.IMAPS, l.HTTPS = "off", "off", "off", "off", "off", "off"
 			cfg.DataDir, cfg.SMTPOutPort = t.TempDir(), greeter(t, "220 mx.example.net ESMTP")
-			d := Deps{Config: cfg, Root: os.DirFS("/"), Resolver: good, Dial: new(net.Dialer).DialContext,
-				LocalAddrs: []netip.Addr{netip.MustParseAddr(public), netip.MustParseAddr(other)}, IsGateway: true, TestDomain: "example.net"}
+			d := doctor{Deps: Deps{Config: cfg, Root: os.DirFS("/"), Resolver: good, TestDomain: "example.net",
+				LocalAddrs: []netip.Addr{netip.MustParseAddr(public), netip.MustParseAddr(other)}}, nodeState: nodeState{isGateway: true}}
+			d.Env.Dial = new(net.Dialer).DialContext
 			if c.change != nil {
 				c.change(&d)
 			}
 			seen := false
-			for _, f := range Run(t.Context(), d) {
+			for _, f := range d.checkAll(t.Context()) {
 				seen = seen || f.Check == c.check
 				if (f.OK && !f.IsNotice) == (f.NextStep != "") {
 					t.Errorf("%s: ok %t, next step %q", f.Check, f.OK, f.NextStep)

@@ -11,7 +11,7 @@ import (
 )
 
 // encryption reports whether the data directory is on dm-crypt. It reports nothing if it cannot tell, as on Btrfs, ZFS or NFS.
-func (d *Deps) encryption() []Finding {
+func (d *doctor) encryption() []Finding {
 	var s unix.Stat_t
 	if unix.Stat(d.Config.DataDir, &s) != nil {
 		return nil

@@ -25,7 +25,7 @@ func TestEncryptionIsFoundBelowLVMAndRAID(t *testing.T) {
 			root[fmt.Sprint(block, name, "/slaves/", i)] = link("../../" + slave)
 		}
 	}
-	d := Deps{Config: &config.Config{DataDir: t.TempDir()}, Root: root}
+	d := doctor{Deps: Deps{Config: &config.Config{DataDir: t.TempDir()}, Root: root}}
 	var s unix.Stat_t
 	if err := unix.Stat(d.Config.DataDir, &s); err != nil {
 		t.Fatal(err)

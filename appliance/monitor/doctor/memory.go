@@ -18,7 +18,7 @@ const (
 
 // memory compares the machine's memory with the recommendation. Only too little memory for ClamAV
 // is a failure, because a small office runs with less than the recommendation.
-func (d *Deps) memory() Finding {
+func (d *doctor) memory() Finding {
 	const check = "memory"
 	bytes, err := totalMemoryBytes(d.Root)
 	if err != nil {
@@ -31,10 +31,10 @@ func (d *Deps) memory() Finding {
 	switch {
 	case gib >= clamAVMemoryGiB*usableShare:
 		return ok(check, "%s, which is enough for Posthouse and ClamAV.", has)
-	case d.NeedsClamAV || isClamAVRunning:
+	case d.needsClamAV || isClamAVRunning:
 		f := Finding{Check: check, Text: fmt.Sprintf("%s, but needs %d GiB to run ClamAV.", has, clamAVMemoryGiB),
 			NextStep: "Add memory, or stop ClamAV: systemctl disable --now clamav-daemon."}
-		if d.NeedsClamAV {
+		if d.needsClamAV {
 			f.NextStep = "Add memory, or turn off the filter at all offices: posthouse filter off."
 		}
 		return f

@@ -28,7 +28,7 @@ func TestMemoryIsComparedWithWhatTheMachineRuns(t *testing.T) {
 		for name, text := range tc.files {
 			root[name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		d := Deps{Root: root, NeedsClamAV: tc.needsClamAV}
+		d := doctor{Deps: Deps{Root: root}, nodeState: nodeState{needsClamAV: tc.needsClamAV}}
 		if f := d.memory(); f.OK != tc.ok || !strings.Contains(f.Text+" "+f.NextStep, tc.want) {
 			t.Errorf("%s: got %+v, want %q", tc.name, f, tc.want)
 		}

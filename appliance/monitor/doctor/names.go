@@ -13,9 +13,9 @@ import (
 
 // inside checks that, at this office, the host name for mail clients resolves to this office first. It reports nothing while
 // DNS is down, which another check covers.
-func (d *Deps) inside(ctx context.Context) []Finding {
+func (d *doctor) inside(ctx context.Context) []Finding {
 	const check = "own network"
-	x := d.InternalRecord
+	x := d.internalRecord
 	if x == nil {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (d *Deps) inside(ctx context.Context) []Finding {
 	how := fmt.Sprintf("configure the local DNS server to resolve %s to %s; posthouse domain dns prints the required lines.",
 		x.Name, x.Address)
 	switch {
-	case d.HasOtherOffices && slices.ContainsFunc(found, elsewhere):
+	case d.hasOtherOffices && slices.ContainsFunc(found, elsewhere):
 		const text = "On this network, %s resolves to %s: this office's users may connect to another office, and cannot reach any server " +
 			"while the Internet connection is down."
 		return []Finding{{Check: check, Text: fmt.Sprintf(text, x.Name, list(found)),
@@ -47,9 +47,9 @@ func (d *Deps) inside(ctx context.Context) []Finding {
 }
 
 // sender checks the source addresses of mail to the test domain.
-func (d *Deps) sender(ctx context.Context) []Finding {
+func (d *doctor) sender(ctx context.Context) []Finding {
 	const check = "sender"
-	if !d.IsGateway || d.Smarthost != "" || d.SourceAddr == nil {
+	if !d.isGateway || d.smarthost != "" || d.Env.SourceAddr == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
@@ -62,7 +62,7 @@ func (d *Deps) sender(ctx context.Context) []Finding {
 	if err != nil {
 		return nil
 	}
-	f := sourceip.New(sourceip.Deps{Host: d.Config.Host, LocalAddr: d.SourceAddr, Resolver: d.Resolver})
+	f := sourceip.New(sourceip.Deps{Host: d.Config.Host, LocalAddr: d.Env.SourceAddr, Resolver: d.Resolver})
 	f.Choose(ctx, to)
 	c, is := f.Condition(time.Now())
 	switch {

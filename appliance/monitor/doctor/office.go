@@ -20,28 +20,19 @@ import (
 	"posthouse/transport/link/tunnel"
 )
 
-// SystemResolver resolves names as the node does when it joins or connects to other offices,
-// including names in the machine's hosts file. Its methods behave like those of net.Resolver.
-type SystemResolver interface {
-	// LookupNetIP returns the IP addresses of host.
-	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
-	// LookupSRV returns the SRV records of a service at the domain name.
-	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
-}
-
 const (
 	meshPort   = "44337"
 	mostTried  = 5 // offices, and addresses of one
 	answerTime = 3 * time.Second
 )
 
-// offices checks that each office in Offices responds on the mesh's UDP port and, if not, whether its machine is reachable at
+// offices checks that each of the targets responds on the mesh's UDP port and, if not, whether its machine is reachable at
 // all. It contacts only their addresses.
-func (d *Deps) offices(ctx context.Context) []Finding {
+func (d *doctor) offices(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
 	var at []string
-	for _, name := range d.Offices {
+	for _, name := range d.targets {
 		at = append(at, d.doors(ctx, name)...)
 	}
 	at = at[:min(len(at), mostTried)]
@@ -55,12 +46,12 @@ func (d *Deps) offices(ctx context.Context) []Finding {
 }
 
 // doors resolves an office as posthouse join does: from "host", "host:port", or a domain whose SRV records name offices.
-func (d *Deps) doors(ctx context.Context, name string) (out []string) {
+func (d *doctor) doors(ctx context.Context, name string) (out []string) {
 	if _, _, err := net.SplitHostPort(name); err == nil {
 		return []string{name}
 	}
 	if _, err := netip.ParseAddr(name); err != nil {
-		if _, found, err := d.SystemResolver.LookupSRV(ctx, "posthouse", "udp", name); err == nil {
+		if _, found, err := d.Env.Resolver.LookupSRV(ctx, "posthouse", "udp", name); err == nil {
 			for _, s := range found {
 				out = append(out, net.JoinHostPort(strings.TrimSuffix(s.Target, "."), fmt.Sprint(s.Port)))
 			}
@@ -73,7 +64,7 @@ func (d *Deps) doors(ctx context.Context, name string) (out []string) {
 }
 
 // office checks one office.
-func (d *Deps) office(ctx context.Context, at string) Finding {
+func (d *doctor) office(ctx context.Context, at string) Finding {
 	const check = "other office"
 	host, port, err := net.SplitHostPort(at)
 	if err != nil {
@@ -84,7 +75,7 @@ func (d *Deps) office(ctx context.Context, at string) Finding {
 	if a, err := netip.ParseAddr(host); err == nil {
 		addrs = append(addrs, a)
 	} else {
-		addrs, err = d.SystemResolver.LookupNetIP(ctx, "ip", host)
+		addrs, err = d.Env.Resolver.LookupNetIP(ctx, "ip", host)
 		var dns *net.DNSError
 		if err != nil && !(errors.As(err, &dns) && dns.IsNotFound) {
 			return Finding{Check: check, Text: fmt.Sprintf("Cannot resolve %s: the DNS server is not responding.", host),
@@ -117,7 +108,7 @@ func (d *Deps) office(ctx context.Context, at string) Finding {
 		return ok(check, "%s responds on UDP port %s.", host, port)
 	case tunnels:
 		return ok(check, "%s does not respond on UDP port %s, so traffic will use its HTTPS port %d. UDP is faster: check the firewalls "+
-			"between the offices, and that the MTU is at least 1280.", host, port, d.HTTPSPort)
+			"between the offices, and that the MTU is at least 1280.", host, port, d.httpsPort)
 	case posthouse:
 		return Finding{Check: check, Text: fmt.Sprintf("%s is online, but UDP port %s is blocked.", host, port),
 			NextStep: "Check the firewalls between the offices, or ask your Internet provider."}
@@ -141,7 +132,7 @@ const (
 )
 
 // look tries the mesh port at an address and, if that does not respond, the SMTP and HTTPS ports.
-func (d *Deps) look(ctx context.Context, host string, a netip.Addr, port string) presence {
+func (d *doctor) look(ctx context.Context, host string, a netip.Addr, port string) presence {
 	if d.speaksQUIC(ctx, net.JoinHostPort(a.String(), port)) {
 		return answers
 	}
@@ -154,9 +145,9 @@ func (d *Deps) look(ctx context.Context, host string, a netip.Addr, port string)
 }
 
 // tunnel opens a tunnel to the HTTPS port and closes it again.
-func (d *Deps) tunnel(ctx context.Context, host string, a netip.Addr) presence {
-	target := tunnel.Target{Addr: netip.AddrPortFrom(a, d.HTTPSPort), Host: host}
-	if d.HTTPSPort == 0 || a.IsLoopback() || target.Probe(ctx, d.Dial) != nil { // offices on one machine use no tunnels
+func (d *doctor) tunnel(ctx context.Context, host string, a netip.Addr) presence {
+	target := tunnel.Target{Addr: netip.AddrPortFrom(a, d.httpsPort), Host: host}
+	if d.httpsPort == 0 || a.IsLoopback() || target.Probe(ctx, d.Env.Dial) != nil { // offices on one machine use no tunnels
 		return nobody
 	}
 	return tunnels
@@ -164,10 +155,10 @@ func (d *Deps) tunnel(ctx context.Context, host string, a netip.Addr) presence {
 
 // speaksQUIC requests the QUIC versions of a UDP port, which needs no key. A server answers a packet of an unknown version
 // with its own versions (RFC 9000 section 6.1), if the packet has the minimum size of an initial one (section 14.1).
-func (d *Deps) speaksQUIC(ctx context.Context, at string) bool {
+func (d *doctor) speaksQUIC(ctx context.Context, at string) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	c, err := d.Dial(ctx, "udp", at)
+	c, err := d.Env.Dial(ctx, "udp", at)
 	if err != nil {
 		return false
 	}
@@ -206,8 +197,8 @@ func atError(err error) presence {
 }
 
 // greeting reads the SMTP greeting at an address.
-func (d *Deps) greeting(ctx context.Context, a netip.Addr) presence {
-	c, err := d.Dial(ctx, "tcp", net.JoinHostPort(a.String(), "25"))
+func (d *doctor) greeting(ctx context.Context, a netip.Addr) presence {
+	c, err := d.Env.Dial(ctx, "tcp", net.JoinHostPort(a.String(), "25"))
 	if err != nil {
 		return atError(err)
 	}
@@ -224,12 +215,12 @@ func (d *Deps) greeting(ctx context.Context, a netip.Addr) presence {
 }
 
 // page reads the title of the public sign-in page.
-func (d *Deps) page(ctx context.Context, host string, a netip.Addr) presence {
+func (d *doctor) page(ctx context.Context, host string, a netip.Addr) presence {
 	reached := nobody
 	t := &http.Transport{DisableKeepAlives: true,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // it is told nothing, and a new office has no public certificate
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			c, err := d.Dial(ctx, "tcp", net.JoinHostPort(a.String(), "443"))
+			c, err := d.Env.Dial(ctx, "tcp", net.JoinHostPort(a.String(), "443"))
 			if reached = atError(err); err == nil {
 				reached = machine
 			}

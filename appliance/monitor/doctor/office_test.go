@@ -14,11 +14,14 @@ import (
 	"syscall"
 	"testing"
 
+	"posthouse/appliance/core/resolver"
 	"posthouse/transport/link/tunnel"
 )
 
 // machineNames is what a machine finds by name.
 type machineNames struct {
+	resolver.Resolver // for the lookups that the checks do not make
+
 	hosts map[string]string
 	srv   map[string]string
 	down  bool
@@ -92,7 +95,9 @@ func TestABlockedPortIsToldFromAWrongAddress(t *testing.T) {
 		{"no DNS", "hq.company.test", nil, machineNames{down: true}, "the DNS server is not responding"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := Deps{Offices: []string{c.at}, SystemResolver: c.names, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			d := doctor{targets: []string{c.at}}
+			d.Env.Resolver = c.names
+			d.Env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 				host, port, _ := net.SplitHostPort(address)
 				if host != hq {
 					t.Errorf("it tries %s", address)
@@ -106,7 +111,7 @@ func TestABlockedPortIsToldFromAWrongAddress(t *testing.T) {
 					return new(net.Dialer).DialContext(ctx, network, to)
 				}
 				return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
-			}}
+			}
 			got := d.offices(t.Context())
 			if len(got) != 1 || got[0].OK || !strings.HasPrefix(got[0].Text+" "+got[0].NextStep, c.says) && !strings.Contains(got[0].Text, c.says) {
 				t.Errorf("it says %+v, want %q", got, c.says)
@@ -120,12 +125,13 @@ func TestAnOfficeThatAcceptsATunnelPasses(t *testing.T) {
 	defer mux.Close()
 	s := httptest.NewTLSServer(mux.Wrap(http.NotFoundHandler()))
 	defer s.Close()
-	d := Deps{Offices: []string{"203.0.113.1"}, HTTPSPort: 8443, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+	d := doctor{targets: []string{"203.0.113.1"}, httpsPort: 8443}
+	d.Env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		if address != "203.0.113.1:8443" {
 			return nil, os.ErrDeadlineExceeded
 		}
 		return new(net.Dialer).DialContext(ctx, network, s.Listener.Addr().String())
-	}}
+	}
 	const want = "does not respond on UDP port 44337, so traffic will use its HTTPS port 8443."
 	if got := d.offices(t.Context()); len(got) != 1 || !got[0].OK || !strings.Contains(got[0].Text, want) {
 		t.Errorf("got %+v, want %q", got, want)

@@ -1,0 +1,116 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"strconv"
+
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/config"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// packagedRspamd is the address of the rspamd that /etc/rspamd configures. The DNS servers of any other are unknown.
+const packagedRspamd = "127.0.0.1:11333"
+
+// nodeState is what the running node reports.
+type nodeState struct {
+	isRunning bool
+	// isGateway reports whether the node sends mail to the Internet itself. One that is not running is assumed to.
+	isGateway bool
+	// reachability is the result of the last test from the Internet, or nil if no other office has run that test.
+	reachability    *apitypes.Reachability
+	hasOtherOffices bool
+	// hasOtherMX reports whether another office accepts mail from the Internet.
+	hasOtherMX bool
+	// unreachable lists, as host:port, the offices that should respond to this one but do not.
+	unreachable []string
+	conditions  []alerts.Condition
+
+	// needsClamAV reports whether the mail filter is on and uses an rspamd on this machine.
+	needsClamAV bool
+	// usesPackagedRspamd reports whether that rspamd is the one that is configured under Deps.Root.
+	usesPackagedRspamd bool
+	// gateways holds this office's current results, if reputation monitoring is on.
+	gateways []apitypes.GatewayReputation
+
+	// smarthost is the smart host (host:port) for outgoing mail, if any.
+	smarthost string
+	// internalRecord is the record that this office's local DNS server should have, or nil if it is unknown.
+	internalRecord *apitypes.LocalDNSRecord
+	// optionalAddresses lists the listen addresses of the optional protocols that the company has turned on.
+	optionalAddresses []string
+}
+
+// readNode asks the node for its state. A request that fails leaves its fields empty.
+func readNode(ctx context.Context, node *api.Client, cfg *config.Config) nodeState {
+	s := nodeState{isGateway: true}
+	status, err := api.Status.Call(ctx, node)
+	if err != nil {
+		return s
+	}
+	s.isRunning = true
+	s.conditions = status.Conditions
+	self := s.readMembers(status.Members)
+	if filter, err := api.Filter.Call(ctx, node); err == nil {
+		rspamd, err := netip.ParseAddrPort(filter.Rspamd)
+		s.needsClamAV = filter.State != "off" && (err != nil || rspamd.Addr().IsLoopback())
+		s.usesPackagedRspamd = s.needsClamAV && filter.Rspamd == packagedRspamd
+	}
+	if r, err := api.CheckReputation.Call(ctx, node, apitypes.ReputationCheck{Office: self}); err == nil { // it may be off
+		s.gateways = r.Gateways
+	}
+	if settings, err := api.Settings.Call(ctx, node); err == nil {
+		s.readSettings(settings, cfg)
+	}
+	return s
+}
+
+// readMembers returns the name of this office.
+func (s *nodeState) readMembers(members []apitypes.Member) (self string) {
+	s.hasOtherOffices = len(members) > 1
+	for _, m := range members {
+		if m.Path == "self" {
+			self = m.Name
+			s.isGateway = m.MX
+			s.reachability = m.Reachability
+		} else if m.Reachability != nil && m.Reachability.Mail == "yes" {
+			s.hasOtherMX = true
+		}
+		// An office behind a NAT router responds only to hosts that it has contacted.
+		isBehindNAT := m.Reachability != nil && m.Reachability.Join == "no"
+		if m.State == string(mesh.Unreachable) && m.Path == "none" && !isBehindNAT {
+			s.unreachable = append(s.unreachable, net.JoinHostPort(m.Host, cmp.Or(m.MeshPort, join.DefaultPort)))
+		}
+	}
+	return self
+}
+
+func (s *nodeState) readSettings(settings apitypes.Settings, cfg *config.Config) {
+	s.internalRecord = settings.LocalDNS
+	if settings.POP3 {
+		s.optionalAddresses = append(s.optionalAddresses, cfg.Listen.POP3S)
+	}
+	if settings.LDAPAddressBook {
+		s.optionalAddresses = append(s.optionalAddresses, cfg.Listen.LDAPS)
+	}
+	if host, port, err := domain.ParseSmarthost(settings.Smarthost); err == nil && settings.Smarthost != "" {
+		s.smarthost = net.JoinHostPort(host, strconv.Itoa(cmp.Or(int(port), cfg.SMTPOutPort)))
+	}
+}
+
+// ownAlerts returns the alerts with the given name that this office has detected itself.
+func (s *nodeState) ownAlerts(name string) (out []alerts.Condition) {
+	for _, c := range s.conditions {
+		if c.Name == name && c.Office == "" {
+			out = append(out, c)
+		}
+	}
+	return out
+}
