@@ -1,80 +1,84 @@
 package schedule
 
 import (
+	"maps"
 	"slices"
-	"strings"
 
 	"posthouse/freebusy/ical"
 )
 
-// Answered returns old, the owner's copy of another organizer's event, with the reply m that the owner has sent by mail
+// Answered returns oldObject, the owner's copy of another organizer's event, with the reply msg that the owner has sent by mail
 // applied. It returns nil if nothing changes. The organizer receives the mail itself.
-func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
-	events := m.Events()
-	if old == nil || len(events) == 0 || len(events) > 500 || c.IsOrganizer(old) ||
-		!strings.EqualFold(strings.TrimSpace(m.Value("METHOD")), "REPLY") || events[0].Value("UID") != old.Events()[0].Value("UID") {
+func (c *Calendar) Answered(oldObject, msg *ical.Component) *ical.Component {
+	if oldObject == nil || c.IsOrganizer(oldObject) {
 		return nil
 	}
-	o, m := old.Clone(), c.aligned(old, m)
-	now, answers, changed := c.dates(o), c.dates(m), false
+	if !hasValidEventCount(msg) || methodOf(msg) != "REPLY" {
+		return nil
+	}
+	if msg.Events()[0].Value("UID") != oldObject.Events()[0].Value("UID") {
+		return nil
+	}
+	newObject := oldObject.Clone()
+	msg = c.aligned(oldObject, msg)
+	newDates := c.dates(newObject)
+	replies := c.dates(msg)
+	isChanged := false
 	// The series comes last, so that an override created from it starts with the previous response.
-	for _, d := range slices.Backward(answers.keys()) {
-		e := answers[d]
-		answer, x := c.invited(e), now[d]
-		single := x == nil && d != "" && c.invited(now[""]) != nil && c.hasOccurrence(old, d)
-		if single {
-			s, _ := m.RecurrenceID(e, c.Zone)
-			x = o.Single(now[""], s)
+	for _, date := range slices.Backward(replies.keys()) {
+		reply := replies[date]
+		event := newDates[date]
+		isNewOverride := event == nil && c.invited(newDates.series()) != nil && c.hasOccurrence(oldObject, date)
+		if isNewOverride {
+			id, _ := msg.RecurrenceID(reply, c.Zone)
+			event = newObject.Single(newDates.series(), id)
 		}
-		me := c.invited(x)
-		if answer == nil || me == nil || partstat(answer) == partstat(me) || strings.EqualFold(x.Value("STATUS"), "CANCELLED") ||
-			sequence(e) < sequence(x) || stamped(e) <= me.Param(replied) {
+		sender := c.invited(reply)
+		me := c.invited(event)
+		if sender == nil || me == nil {
 			continue
 		}
-		me.SetParam("PARTSTAT", partstat(answer))
-		me.SetParam("RSVP", "")
-		me.SetParam(replied, stamped(e))
-		setSentBy(me, "")
-		if single {
-			o.Sub = append(o.Sub, x)
+		isOutdated := sequence(reply) < sequence(event) || stamped(reply) <= me.Param(replied)
+		if isOutdated || isCanceled(event) || partstat(sender) == partstat(me) {
+			continue
 		}
-		changed = true
+		setResponse(me, partstat(sender))
+		me.SetParam(replied, stamped(reply))
+		setSentBy(me, "")
+		if isNewOverride {
+			newObject.Sub = append(newObject.Sub, event)
+		}
+		isChanged = true
 	}
-	if !changed {
+	if !isChanged {
 		return nil
 	}
-	return o
+	return newObject
 }
 
-// OnlyAnswers reports whether o differs from old only in attendees' responses. A client that has read old may then
-// still write its changes (RFC 6638 section 3.2.10).
-func (c *Calendar) OnlyAnswers(old, o *ical.Component) bool {
-	if old == nil || o == nil {
+// OnlyAnswers reports whether newObject differs from oldObject only in attendees' responses. A client that has read oldObject
+// may then still write its changes (RFC 6638 section 3.2.10).
+func (c *Calendar) OnlyAnswers(oldObject, newObject *ical.Component) bool {
+	if oldObject == nil || newObject == nil {
 		return false
 	}
-	was, now := c.dates(old), c.dates(o)
-	for d, e := range now {
-		before := was[d]
-		if before == nil { // an attendee has responded to one date of the series
-			before = was[""]
-		}
-		if before == nil || !c.same(old, was, o, e, d) {
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(newObject)
+	for date, newEvent := range newDates {
+		oldEvent := oldDates.ownOrSeries(date) // an attendee may have responded to one date of the series
+		if oldEvent == nil || !c.keepsTime(oldObject, oldDates, newObject, newEvent, date) {
 			return false
 		}
-		if l := e.Get("LOCATION"); l != nil && strings.TrimSpace(before.Text("LOCATION")) == "" { // see restore
-			before = before.Clone()
-			before.Set("LOCATION", l.Value, l.Params...)
+		if location := newEvent.Get("LOCATION"); location != nil && !hasLocation(oldEvent) { // see restore
+			oldEvent = oldEvent.Clone()
+			oldEvent.Set("LOCATION", location.Value, location.Params...)
 		}
-		if notableDetails(before, true) != notableDetails(e, true) {
+		if notableDetails(oldEvent, allDetails) != notableDetails(newEvent, allDetails) {
 			return false
 		}
 	}
-	left := c.excluded(o, now[""])
-	for d := range c.excluded(old, was[""]) {
-		if _, still := left[d]; !still {
-			return false
-		}
-		delete(left, d)
-	}
-	return len(left) == 0 && !slices.ContainsFunc(was.keys(), func(d string) bool { return now[d] == nil })
+	oldExclusions := c.excluded(oldObject, oldDates.series())
+	newExclusions := c.excluded(newObject, newDates.series())
+	excludesSameDates := maps.EqualFunc(oldExclusions, newExclusions, func(_, _ ical.Stamp) bool { return true })
+	return excludesSameDates && !oldDates.hasDateMissingFrom(newDates)
 }

@@ -1,129 +1,126 @@
 package schedule
 
 import (
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/freebusy/ical"
 )
 
-// Attend adjusts the object o that an attendee writes in place of old (nil for a new one), and returns the reply to
+// Attend adjusts newObject, which an attendee writes in place of oldObject (nil for a new one), and returns the reply to
 // the organizer, if any. Attendees may change their response and what only they see; other times return ErrNotYours.
-// A nil o means that the attendee deletes the event, which declines it. A user who is not an attendee has a private
+// A nil newObject means that the attendee deletes the event, which declines it. A user who is not an attendee has a private
 // copy. Past events cause no reply.
-func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
-	over := c.isPast(old) && c.isPast(o)
-	if o == nil && over {
+func (c *Calendar) Attend(oldObject, newObject *ical.Component) ([]Message, error) {
+	isOver := c.isPast(oldObject) && c.isPast(newObject)
+	if newObject == nil && isOver {
 		return nil, nil
 	}
-	if o == nil {
-		return c.leave(old), nil
+	if newObject == nil {
+		return c.leave(oldObject), nil
 	}
-	c.keepRoomlessDates(old, o)
-	was, now := c.dates(old), c.dates(o)
+	c.keepRoomlessDates(oldObject, newObject)
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(newObject)
 	answers := dates{}
-	for _, d := range now.keys() {
-		e := now[d]
-		before := was[d]
-		if before == nil {
-			before = was[""]
-		}
-		if err := c.keepTimes(old, was, o, e, d); err != nil {
+	for _, date := range newDates.keys() {
+		newEvent := newDates[date]
+		oldEvent := oldDates.ownOrSeries(date)
+		if err := c.keepTimes(oldObject, oldDates, newObject, newEvent, date); err != nil {
 			return nil, err
 		}
-		me := c.invited(e)
-		if c.invited(before) != nil {
-			c.restore(e, before, me)
+		me := c.invited(newEvent)
+		oldMe := c.invited(oldEvent)
+		if oldMe != nil {
+			c.restore(newEvent, oldEvent, me)
 		}
-		if me == nil {
+		if me == nil || isCanceled(newEvent) {
 			continue
 		}
-		w := "NEEDS-ACTION"
-		if a := c.invited(before); a != nil {
-			w = partstat(a)
-		}
-		said := c.Comment != "" && d != "" && (was[d] == nil || e.Value("RECURRENCE-ID") == c.CommentOn)
-		if (partstat(me) != w || said) && !strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
-			answers[d] = e
+		isCommentedDate := oldDates[date] == nil || newEvent.Value("RECURRENCE-ID") == c.CommentOn
+		hasComment := c.Comment != "" && date != seriesKey && isCommentedDate
+		if hasComment || partstat(me) != partstat(oldMe) {
+			answers[date] = newEvent
 		}
 	}
-	for d, s := range c.newlyExcluded(old, was, o, now) {
-		e := c.single(old, was, d, s)
-		if a := c.invited(e); a != nil && partstat(a) != "DECLINED" && !strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
-			a.SetParam("PARTSTAT", "DECLINED")
-			answers[d] = e
+	for date, id := range c.newlyExcluded(oldObject, newObject, oldDates, newDates) {
+		event := c.single(oldObject, oldDates, date, id)
+		if c.canDecline(event) {
+			c.invited(event).SetParam("PARTSTAT", "DECLINED")
+			answers[date] = event
 		}
 	}
-	if over {
+	if isOver {
 		return nil, nil
 	}
 	if len(answers) == 0 && c.Comment != "" { // an unchanged response with a comment; one for the series covers its dates
-		for _, d := range now.keys() {
-			if a := c.invited(now[d]); len(answers) == 0 && a != nil && partstat(a) != "NEEDS-ACTION" {
-				answers[d] = now[d]
+		for _, date := range newDates.keys() {
+			if partstat(c.invited(newDates[date])) != "NEEDS-ACTION" {
+				answers[date] = newDates[date]
+				break
 			}
 		}
 	}
-	return c.answer(o, answers), nil
+	return c.answer(newObject, answers), nil
+}
+
+// canDecline reports whether the owner is invited to an event that is neither declined nor canceled.
+func (c *Calendar) canDecline(event *ical.Component) bool {
+	me := c.invited(event)
+	return me != nil && partstat(me) != "DECLINED" && !isCanceled(event)
 }
 
 // restore resets what the organizer controls in an attendee's event: the other attendees with their responses, and a
 // location that the app has not synchronized yet.
-func (c *Calendar) restore(e, before *ical.Component, me *ical.Property) {
-	var list []*ical.Property
-	for _, a := range before.All("ATTENDEE") {
-		if c.Mine(ical.Address(a)) && me != nil {
-			me.SetParam(replied, a.Param(replied))
-			list = append(list, me)
-			me = nil
+func (c *Calendar) restore(newEvent, oldEvent *ical.Component, me *ical.Property) {
+	var attendees []*ical.Property
+	isMissing := me != nil
+	for _, guest := range oldEvent.All("ATTENDEE") {
+		if isMissing && c.Mine(ical.Address(guest)) {
+			me.SetParam(replied, guest.Param(replied))
+			attendees = append(attendees, me)
+			isMissing = false
 			continue
 		}
-		list = append(list, a.Clone())
+		attendees = append(attendees, guest.Clone())
 	}
-	if me != nil {
-		list = append(list, me)
+	if isMissing {
+		attendees = append(attendees, me)
 	}
-	at := slices.IndexFunc(e.Props, func(p *ical.Property) bool { return p.Name == "ATTENDEE" })
-	e.Del("ATTENDEE")
-	if at < 0 || at > len(e.Props) {
-		at = len(e.Props)
+	position := slices.IndexFunc(newEvent.Props, func(p *ical.Property) bool { return p.Name == "ATTENDEE" })
+	newEvent.Del("ATTENDEE")
+	if position < 0 {
+		position = len(newEvent.Props)
 	}
-	e.Props = slices.Insert(e.Props, at, list...)
-	if p := before.Get("ORGANIZER"); p != nil {
-		e.Set("ORGANIZER", p.Value, p.Params...)
+	newEvent.Props = slices.Insert(newEvent.Props, position, attendees...)
+	if p := oldEvent.Get("ORGANIZER"); p != nil {
+		newEvent.Set(p.Name, p.Value, p.Params...)
 	}
-	if p := before.Get("LOCATION"); p != nil && strings.TrimSpace(e.Text("LOCATION")) == "" {
-		e.Set("LOCATION", p.Value, p.Params...)
+	if p := oldEvent.Get("LOCATION"); p != nil && !hasLocation(newEvent) {
+		newEvent.Set(p.Name, p.Value, p.Params...)
 	}
-	if p := before.Get("SEQUENCE"); p != nil {
-		e.Set("SEQUENCE", p.Value)
-	}
-	if p := before.Get("DTSTAMP"); p != nil { // the organizer's value, which orders invitations
-		e.Set("DTSTAMP", p.Value)
-	}
-	if p := before.Get(ical.MigratedProperty); p != nil {
-		e.Set(p.Name, p.Value)
+	for _, name := range []string{"SEQUENCE", "DTSTAMP", ical.MigratedProperty} { // the organizer's values order invitations
+		if p := oldEvent.Get(name); p != nil {
+			newEvent.Set(name, p.Value)
+		}
 	}
 }
 
 // leave declines everything that is not already declined or canceled.
-func (c *Calendar) leave(old *ical.Component) []Message {
+func (c *Calendar) leave(object *ical.Component) []Message {
 	answers := dates{}
-	for d, e := range c.dates(old) {
-		a := c.invited(e)
-		if a == nil || partstat(a) == "DECLINED" || strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
+	for date, event := range c.dates(object) {
+		if !c.canDecline(event) {
 			continue
 		}
-		e = e.Clone()
-		c.invited(e).SetParam("PARTSTAT", "DECLINED")
-		answers[d] = e
+		event = event.Clone()
+		c.invited(event).SetParam("PARTSTAT", "DECLINED")
+		answers[date] = event
 	}
-	if len(answers) > 1 && answers[""] != nil { // the reply to the series covers its dates
-		maps.DeleteFunc(answers, func(d string, _ *ical.Component) bool { return d != "" })
+	if series := answers.series(); series != nil { // the reply to the series covers its dates
+		answers = dates{seriesKey: series}
 	}
-	return c.answer(old, answers)
+	return c.answer(object, answers)
 }
 
 // answerStamp returns the DTSTAMP for a reply. It is later than that of the previous reply, which the attendee's copy records.
@@ -135,29 +132,29 @@ func (c *Calendar) answerStamp(own *ical.Property) string {
 }
 
 // answer builds one REPLY from an attendee's responses to some dates.
-func (c *Calendar) answer(o *ical.Component, answers dates) []Message {
-	var events []*ical.Component
+func (c *Calendar) answer(object *ical.Component, answers dates) []Message {
+	var replies []*ical.Component
 	to := ""
-	for _, d := range answers.keys() {
-		e := forOthers(answers[d])
-		org := answers[d].Get("ORGANIZER")
-		if org == nil || !isServerScheduled(org) || ical.Address(org) == "" || c.Mine(ical.Address(org)) {
+	for _, event := range answers.events() {
+		organizer := organizerOf(event)
+		if organizer == "" || c.Mine(organizer) || !isServerScheduled(event.Get("ORGANIZER")) {
 			continue
 		}
-		to = ical.Address(org)
-		me := c.invited(e)
-		own := c.invited(answers[d])
-		stamp := c.answerStamp(own)
-		own.SetParam(replied, stamp)
-		e.Del("ATTENDEE", "DESCRIPTION", "ATTACH", "RRULE", "RDATE", "EXDATE", "X-ALT-DESC")
-		c.spellID(o.Series(c.Zone), o, e)
-		e.Add(me)
-		e.Set("DTSTAMP", stamp)
-		c.comment(e)
-		events = append(events, e)
+		to = organizer
+		reply := forOthers(event)
+		sender := c.invited(reply)
+		me := c.invited(event)
+		stamp := c.answerStamp(me)
+		me.SetParam(replied, stamp)
+		reply.Del("ATTENDEE", "DESCRIPTION", "ATTACH", "RRULE", "RDATE", "EXDATE", "X-ALT-DESC")
+		c.spellID(object.Series(c.Zone), object, reply)
+		reply.Add(sender)
+		reply.Set("DTSTAMP", stamp)
+		c.comment(reply)
+		replies = append(replies, reply)
 	}
 	if to == "" {
 		return nil
 	}
-	return []Message{message("REPLY", to, o, events...)}
+	return []Message{message("REPLY", to, object, replies...)}
 }

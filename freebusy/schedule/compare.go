@@ -22,29 +22,30 @@ type Claim struct {
 	IsAccepted bool
 }
 
-// Claim returns what the owner's meeting o expects of a room. It reports false if o does not tell, because the owner is
+// Claim returns what the owner's meeting expects of a room. It reports false if the object does not tell, because the owner is
 // not its organizer or the owner's app notifies the room.
-func (c *Calendar) Claim(o *ical.Component, room string) (claim Claim, ok bool) {
-	if !c.IsOrganizer(o) {
+func (c *Calendar) Claim(object *ical.Component, room string) (claim Claim, ok bool) {
+	if !c.IsOrganizer(object) {
 		return claim, false
 	}
-	o, claim.IsAccepted = o.Clone(), true
-	for _, e := range o.Events() {
-		a := c.attendee(e, room)
-		if a == nil {
+	object = object.Clone()
+	claim.IsAccepted = true
+	for _, event := range object.Events() {
+		guest := c.attendee(event, room)
+		if guest == nil {
 			continue
 		}
-		if !isServerScheduled(a) {
+		if !isServerScheduled(guest) {
 			return Claim{}, false
 		}
-		claim.Replied = max(claim.Replied, a.Param(replied))
-		if partstat(a) == "DECLINED" {
-			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return p == a })
-		} else if partstat(a) != "ACCEPTED" && !isCanceled(e) {
+		claim.Replied = max(claim.Replied, guest.Param(replied))
+		if partstat(guest) == "DECLINED" {
+			removeProperty(event, guest)
+		} else if partstat(guest) != "ACCEPTED" && !isCanceled(event) {
 			claim.IsAccepted = false
 		}
 	}
-	if invitation := c.invitationTo(room, o); invitation != nil && !c.isPast(invitation) {
+	if invitation := c.invitationTo(room, object); invitation != nil && !c.isPast(invitation) {
 		claim.Invitation = invitation
 	}
 	return claim, true
@@ -52,14 +53,17 @@ func (c *Calendar) Claim(o *ical.Component, room string) (claim Claim, ok bool) 
 
 // BookingDigest summarizes the dates of a Claim's invitation or of a room's booking, for Checked from a time. The two
 // digests are equal if the organizer and the room agree.
-func (c *Calendar) BookingDigest(o *ical.Component, room string, from time.Time) string {
+func (c *Calendar) BookingDigest(object *ical.Component, room string, from time.Time) string {
 	var lines []string
-	list, _ := o.Occurrences(from, from.Add(Checked), c.Zone) // both sides fail alike
-	for _, x := range list {
-		if e := x.Event; !isCanceled(e) {
-			lines = append(lines, fmt.Sprintln(keyOf(x.Interval), sequence(e), partstat(c.attendee(e, room)), o.IsPrivate(e),
-				ical.Address(e.Get("ORGANIZER")), e.Text("SUMMARY")))
+	occurrences, _ := object.Occurrences(from, from.Add(Checked), c.Zone) // both sides fail alike
+	for _, occurrence := range occurrences {
+		event := occurrence.Event
+		if isCanceled(event) {
+			continue
 		}
+		response := partstat(c.attendee(event, room))
+		lines = append(lines, fmt.Sprintln(keyOf(occurrence.Interval), sequence(event), response, object.IsPrivate(event),
+			organizerOf(event), event.Text("SUMMARY")))
 	}
 	slices.Sort(lines)
 	sum := sha256.Sum256([]byte(strings.Join(lines, "")))
@@ -67,7 +71,9 @@ func (c *Calendar) BookingDigest(o *ical.Component, room string, from time.Time)
 }
 
 // IsBlock reports whether an object was written into the room's calendar directly.
-func (c *Calendar) IsBlock(o *ical.Component) bool { return c.rank(Booking{Object: o}) == blockRank }
+func (c *Calendar) IsBlock(object *ical.Component) bool {
+	return c.rank(Booking{Object: object}) == blockRank
+}
 
 // HasForgotten reports whether the room accepted a claim in a reply of which its booking has no record.
 func (c *Calendar) HasForgotten(b Booking, claim Claim) bool {
@@ -77,20 +83,22 @@ func (c *Calendar) HasForgotten(b Booking, claim Claim) bool {
 // Rebook replaces a booking with the invitation of a Claim, whatever their versions. since is "" for a new request, or
 // else the DTSTAMP of the acceptance that the room has forgotten. Such a booking yields only to blocks and to older
 // bookings, so the caller must then call ReviewByAge. A booking that gains no time keeps its age.
-func (c *Calendar) Rebook(r Room, b Booking, request Request, since string, others func(freebusy.Interval) []Booking) Answer {
-	d := c.asOf(request.Message).newDecision(r, b, request.Message, Ledger{})
-	if b.Object != nil && !slices.ContainsFunc(d.upcoming, func(x ical.Occurrence) bool { return !d.isHeld(x) && !isCanceled(x.Event) }) {
-		since, request.IsForbidden = c.lastReply(b.Object), false
+func (c *Calendar) Rebook(room Room, booking Booking, request Request, since string, others func(freebusy.Interval) []Booking) Answer {
+	d := c.asOf(request.Message).newDecision(room, booking, request.Message, Ledger{})
+	gainsTime := slices.ContainsFunc(d.upcoming, func(x ical.Occurrence) bool { return !d.isHeld(x) && !isCanceled(x.Event) })
+	if booking.Object != nil && !gainsTime {
+		since = c.lastReply(booking.Object)
+		request.IsForbidden = false
 	}
 	if since == "" {
-		return c.BookMigrated(r, b, request, others)
+		return c.BookMigrated(room, booking, request, others)
 	}
-	r.Horizon = max(r.Horizon, freebusy.Known) // it may have been extended for a migration
-	a := c.BookMigrated(r, b, request, func(period freebusy.Interval) []Booking {
-		return slices.DeleteFunc(others(period), func(o Booking) bool { return !c.IsBlock(o.Object) && c.lastReply(o.Object) > since })
-	})
-	for _, e := range orEmpty(a.Object).Events() {
-		c.invited(e).SetParam(replied, since)
+	room.Horizon = max(room.Horizon, freebusy.Known) // it may have been extended for a migration
+	isYounger := func(other Booking) bool { return !c.IsBlock(other.Object) && c.lastReply(other.Object) > since }
+	older := func(period freebusy.Interval) []Booking { return slices.DeleteFunc(others(period), isYounger) }
+	answer := c.BookMigrated(room, booking, request, older)
+	for _, event := range orEmpty(answer.Object).Events() {
+		c.invited(event).SetParam(replied, since)
 	}
-	return a
+	return answer
 }

@@ -16,26 +16,37 @@ func (c *Calendar) isBookable(address string) bool {
 }
 
 // isResource reports whether an attendee is bookable, or has a company address and is marked as a room or equipment.
-func (c *Calendar) isResource(a *ical.Property) bool {
-	return a != nil && (c.isBookable(ical.Address(a)) || !ical.Person(a) && c.Ours(ical.Address(a)))
+func (c *Calendar) isResource(attendee *ical.Property) bool {
+	if attendee == nil {
+		return false
+	}
+	address := ical.Address(attendee)
+	return c.isBookable(address) || !ical.Person(attendee) && c.Ours(address)
 }
 
-// roomlessDates returns the dates of o that a room has declined, and that take place when the series has them.
-func (c *Calendar) roomlessDates(o *ical.Component, all dates) []string {
-	return slices.DeleteFunc(all.keys(), func(date string) bool {
-		return date == "" || !slices.ContainsFunc(all[date].All("ATTENDEE"), func(a *ical.Property) bool {
-			return partstat(a) == "DECLINED" && c.isResource(a)
-		}) || !c.same(o, dates{"": all[""]}, o, all[date], date)
-	})
+// roomlessDates returns the dates of an object that a room has declined, and that take place when the series has them.
+func (c *Calendar) roomlessDates(object *ical.Component, all dates) (roomless []string) {
+	isDecliningRoom := func(guest *ical.Property) bool { return partstat(guest) == "DECLINED" && c.isResource(guest) }
+	for _, date := range all.keys() {
+		isDeclined := date != seriesKey && slices.ContainsFunc(all[date].All("ATTENDEE"), isDecliningRoom)
+		if isDeclined && c.hasSeriesTime(object, all, date) {
+			roomless = append(roomless, date)
+		}
+	}
+	return roomless
 }
 
-// seriesDate returns a date as the series of o has it, disregarding exceptions, or nil.
-func (c *Calendar) seriesDate(o, series *ical.Component, date string) *ical.Component {
-	at, ok := o.Stamp(&ical.Property{Value: date}, c.Zone)
-	if !ok || !c.hasOccurrence(ical.New("", append(zones(o), series)...), date) {
+// seriesDate returns a date as the series of object has it, disregarding exceptions, or nil.
+func (c *Calendar) seriesDate(object, series *ical.Component, date string) *ical.Component {
+	id, ok := object.Stamp(&ical.Property{Value: date}, c.Zone)
+	if !ok {
 		return nil
 	}
-	return o.Single(series, ical.Stamp{Time: at.Time, Zone: c.Zone})
+	withoutOverrides := ical.New("", append(zones(object), series)...)
+	if !c.hasOccurrence(withoutOverrides, date) {
+		return nil
+	}
+	return object.Single(series, ical.Stamp{Time: id.Time, Zone: c.Zone})
 }
 
 // inherited are the properties that a date without a room takes from its series.
@@ -44,35 +55,46 @@ var inherited = []string{"SUMMARY", "DESCRIPTION", "X-ALT-DESC", "LOCATION", "UR
 
 // followSeries applies the organizer's change of a series to its dates without a room. Clients change only
 // the series, or save a copy from before the room's reply.
-func (c *Calendar) followSeries(old, o *ical.Component) {
-	was, now := c.dates(old), c.dates(o)
-	if was[""] == nil || now[""] == nil {
+func (c *Calendar) followSeries(oldObject, newObject *ical.Component) {
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(newObject)
+	oldSeries := oldDates.series()
+	newSeries := newDates.series()
+	if oldSeries == nil || newSeries == nil {
 		return
 	}
-	for _, date := range c.roomlessDates(old, was) {
-		before, e, fresh := was[date], now[date], c.seriesDate(o, now[""], date)
+	for _, date := range c.roomlessDates(oldObject, oldDates) {
+		oldStart := c.start(oldObject, oldDates[date])
+		override := newDates[date]
+		fromSeries := c.seriesDate(newObject, newSeries, date)
 		switch {
-		case e == nil:
-			if fresh != nil && c.start(old, before) == c.start(o, fresh) && slices.ContainsFunc(fresh.All("ATTENDEE"), c.isResource) {
-				o.Sub = append(o.Sub, fresh) // prepare restores the responses
+		case override == nil:
+			keepsTime := fromSeries != nil && c.start(newObject, fromSeries) == oldStart
+			if keepsTime && slices.ContainsFunc(fromSeries.All("ATTENDEE"), c.isResource) {
+				newObject.Sub = append(newObject.Sub, fromSeries) // prepare restores the responses
 			}
-		case c.start(old, before) != c.start(o, e): // the organizer has moved it
-		case fresh != nil:
-			if c.start(o, e) != c.start(o, fresh) {
+		case c.start(newObject, override) != oldStart: // the organizer has moved it
+		case fromSeries != nil:
+			if c.start(newObject, fromSeries) != oldStart {
 				for _, name := range []string{"DTSTART", "DTEND", "DURATION"} {
-					copyProperty(e, fresh, name)
+					copyProperty(override, fromSeries, name)
 				}
 			}
-			c.inherit(e, was[""], now[""])
-		case !slices.ContainsFunc(inherited, func(name string) bool { return userText(e, name) != userText(was[""], name) }):
-			o.Sub = slices.DeleteFunc(o.Sub, func(s *ical.Component) bool { return s == e }) // it would remain as a stray meeting
+			c.inherit(override, oldSeries, newSeries)
+		case !hasOwnValues(override, oldSeries):
+			removeEvent(newObject, override) // it would remain as a stray meeting
 		}
 	}
 }
 
+// hasOwnValues reports whether an override differs from a series in an inherited property.
+func hasOwnValues(override, series *ical.Component) bool {
+	return slices.ContainsFunc(inherited, func(name string) bool { return userText(override, name) != userText(series, name) })
+}
+
 // userText returns the values of a property, except for a location that the server wrote.
-func userText(e *ical.Component, name string) (text string) {
-	for _, p := range e.All(name) {
+func userText(event *ical.Component, name string) (text string) {
+	for _, p := range event.All(name) {
 		if p.Param(placedParam) == "" {
 			text += strings.TrimSpace(p.Text())
 		}
@@ -88,90 +110,110 @@ func copyProperty(to, from *ical.Component, name string) {
 }
 
 // inherit applies the difference between two versions of a series to a date, unless it has values of its own.
-func (c *Calendar) inherit(e, before, series *ical.Component) {
+func (c *Calendar) inherit(override, oldSeries, newSeries *ical.Component) {
 	for _, name := range inherited {
-		if was := userText(before, name); userText(series, name) != was && series.Text(name) != before.Text(name) && userText(e, name) == was {
-			copyProperty(e, series, name)
+		oldText := userText(oldSeries, name)
+		isChanged := userText(newSeries, name) != oldText && newSeries.Text(name) != oldSeries.Text(name)
+		if isChanged && userText(override, name) == oldText {
+			copyProperty(override, newSeries, name)
 		}
 	}
-	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
-		return p.Name == "ATTENDEE" && c.attendee(before, ical.Address(p)) != nil && c.attendee(series, ical.Address(p)) == nil
-	})
-	for _, a := range series.All("ATTENDEE") {
-		if c.attendee(before, ical.Address(a)) == nil && c.attendee(e, ical.Address(a)) == nil {
-			e.Add(a.Clone())
+	isRemovedGuest := func(p *ical.Property) bool {
+		address := ical.Address(p)
+		return p.Name == "ATTENDEE" && c.attendee(oldSeries, address) != nil && c.attendee(newSeries, address) == nil
+	}
+	override.Props = slices.DeleteFunc(override.Props, isRemovedGuest)
+	for _, guest := range newSeries.All("ATTENDEE") {
+		address := ical.Address(guest)
+		if c.attendee(oldSeries, address) == nil && c.attendee(override, address) == nil {
+			override.Add(guest.Clone())
 		}
 	}
 }
 
-// tellResource replaces the messages ms that messagesTo has built for an attendee, if that is a room. A room gets all its
+// tellResource replaces the messages that messagesTo has built for an attendee, if that is a room. A room gets all its
 // dates with every change, so that the order of arrival does not matter. It also gets every new SEQUENCE,
 // without which the organizer would ignore a later refusal.
-func (c *Calendar) tellResource(to string, old, o *ical.Component, ms []Message, stamp string) []Message {
-	if old == nil || o == nil ||
-		!slices.ContainsFunc(o.Events(), func(e *ical.Component) bool { return c.isResource(c.attendee(e, to)) }) {
-		return ms
+func (c *Calendar) tellResource(to string, oldObject, newObject *ical.Component, messages []Message, stamp string) []Message {
+	if oldObject == nil || newObject == nil {
+		return messages
 	}
-	before, now := c.view(to, old), c.view(to, o)
-	isRenumbered := func(date string) bool { return before[date] == nil || sequence(before[date]) != sequence(now[date]) }
-	if len(ms) == 0 && !slices.ContainsFunc(now.keys(), isRenumbered) {
+	invitesAsResource := func(event *ical.Component) bool { return c.isResource(c.attendee(event, to)) }
+	if !slices.ContainsFunc(newObject.Events(), invitesAsResource) {
+		return messages
+	}
+	oldView := c.view(to, oldObject)
+	newView := c.view(to, newObject)
+	isRenumbered := func(date string) bool {
+		return oldView[date] == nil || sequence(oldView[date]) != sequence(newView[date])
+	}
+	if len(messages) == 0 && !slices.ContainsFunc(newView.keys(), isRenumbered) {
 		return nil
 	}
-	var events []*ical.Component
-	for _, date := range now.keys() {
-		events = append(events, now[date])
-	}
-	request := message("REQUEST", to, o, events...)
-	request.Change = len(before) > 0
-	request.Quiet = !slices.ContainsFunc(ms, func(m Message) bool { return m.Method == "REQUEST" && !m.Quiet })
+	request := message("REQUEST", to, newObject, newView.events()...)
+	request.Change = len(oldView) > 0
+	request.Quiet = !slices.ContainsFunc(messages, func(m Message) bool { return m.Method == "REQUEST" && !m.Quiet })
 	switch {
-	case now[""] != nil:
+	case newView.series() != nil:
 		return []Message{request}
-	case before[""] != nil:
-		return []Message{c.cancel(to, old, dates{"": before[""]}, stamp, false), request} // a room applies them in any order
+	case oldView.series() != nil:
+		cancellation := c.cancel(to, oldObject, dates{seriesKey: oldView.series()}, stamp, false)
+		return []Message{cancellation, request} // a room applies them in any order
 	}
-	return append(slices.DeleteFunc(slices.Clone(ms), func(m Message) bool { return m.Method == "REQUEST" }), request)
+	cancellations := slices.DeleteFunc(slices.Clone(messages), func(m Message) bool { return m.Method == "REQUEST" })
+	return append(cancellations, request)
 }
 
-// keepRoomlessDates restores the dates without a room in what a guest has written, o, and applies the
+// keepRoomlessDates restores the dates without a room in newObject, which a guest has written, and applies the
 // guest's response to the series to them.
-func (c *Calendar) keepRoomlessDates(old, o *ical.Component) {
-	was, now := c.dates(old), c.dates(o)
-	before, answer := c.invited(was[""]), c.invited(now[""])
-	if before == nil || answer == nil {
+func (c *Calendar) keepRoomlessDates(oldObject, newObject *ical.Component) {
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(newObject)
+	newSeries := newDates.series()
+	if c.invited(oldDates.series()) == nil || c.invited(newSeries) == nil {
 		return
 	}
-	for _, date := range c.roomlessDates(old, was) {
-		e := now[date]
-		if e == nil {
-			if c.seriesDate(o, now[""], date) == nil {
+	oldResponse := partstat(c.invited(oldDates.series()))
+	newResponse := partstat(c.invited(newSeries))
+	for _, date := range c.roomlessDates(oldObject, oldDates) {
+		override := newDates[date]
+		if override == nil {
+			if c.seriesDate(newObject, newSeries, date) == nil {
 				continue
 			}
-			e = was[date].Clone()
-			c.keepOwn(e, now[""])
-			o.Sub = append(o.Sub, e)
+			override = oldDates[date].Clone()
+			c.keepOwn(override, newSeries)
+			newObject.Sub = append(newObject.Sub, override)
 		}
-		if me := c.invited(e); me != nil && partstat(me) == partstat(before) && partstat(c.invited(was[date])) == partstat(before) &&
-			partstat(me) != partstat(answer) {
-			me.SetParam("PARTSTAT", partstat(answer))
-			me.SetParam("RSVP", "")
+		me := c.invited(override)
+		if me == nil || newResponse == oldResponse {
+			continue
+		}
+		followsSeries := partstat(me) == oldResponse && partstat(c.invited(oldDates[date])) == oldResponse
+		if followsSeries {
+			setResponse(me, newResponse)
 		}
 	}
 }
 
 // extendToUnchangedDates adds the dates without a room, and overrides that repeat the series, to a guest's answers to the series.
 // External guests never learn that such a date is an exception, and colleagues may not have yet.
-func (c *Calendar) extendToUnchangedDates(o *ical.Component, all, answers dates, from func(string) bool) {
-	if all[""] == nil || answers[""] == nil {
+func (c *Calendar) extendToUnchangedDates(object *ical.Component, all, answers dates, from func(string) bool) {
+	if all.series() == nil || answers.series() == nil {
 		return
 	}
-	roomless := c.roomlessDates(o, all)
+	isSenderFollowingSeries := func(guest *ical.Property) bool {
+		address := ical.Address(guest)
+		return from(address) && !c.isResource(guest) && partstat(guest) == partstat(c.attendee(all.series(), address))
+	}
+	roomless := c.roomlessDates(object, all)
 	for _, date := range all.keys() {
-		isUnchanged := slices.Contains(roomless, date) || c.repeatsSeries(o, all, date)
-		if isUnchanged && answers[date] == nil && slices.ContainsFunc(all[date].All("ATTENDEE"), func(a *ical.Property) bool {
-			return from(ical.Address(a)) && !c.isResource(a) && partstat(a) == partstat(c.attendee(all[""], ical.Address(a)))
-		}) {
-			answers[date] = answers[""]
+		isUnchanged := slices.Contains(roomless, date) || c.repeatsSeries(object, all, date)
+		if !isUnchanged || answers[date] != nil {
+			continue
+		}
+		if slices.ContainsFunc(all[date].All("ATTENDEE"), isSenderFollowingSeries) {
+			answers[date] = answers.series()
 		}
 	}
 }

@@ -41,18 +41,21 @@ type DeclinedDate struct {
 	End      int64  `cbor:"4,keyasint"`
 }
 
-func declinedDate(date string, e *ical.Component, x ical.Occurrence) DeclinedDate {
-	return DeclinedDate{Date: date, Sequence: sequence(e), Start: x.Start.Unix(), End: x.End.Unix()}
+func declinedDate(date string, event *ical.Component, x ical.Occurrence) DeclinedDate {
+	return DeclinedDate{Date: date, Sequence: sequence(event), Start: x.Start.Unix(), End: x.End.Unix()}
 }
 
 func (l Ledger) clone() Ledger {
-	dates := map[string]Revision{}
-	maps.Copy(dates, l.Dates)
-	l.Dates, l.Declined = dates, slices.Clone(l.Declined)
+	revisions := map[string]Revision{}
+	maps.Copy(revisions, l.Dates)
+	l.Dates = revisions
+	l.Declined = slices.Clone(l.Declined)
 	return l
 }
 
-func messageRevision(e *ical.Component) Revision { return Revision{true, sequence(e), stamped(e)} }
+func messageRevision(event *ical.Component) Revision {
+	return Revision{IsSet: true, Sequence: sequence(event), Stamp: stamped(event)}
+}
 
 // supersedes compares two revisions of a series (RFC 5546 section 2.1.5).
 func (r Revision) supersedes(other Revision) bool {
@@ -64,66 +67,79 @@ func (r Revision) isAfter(other Revision) bool {
 	return !other.IsSet || cmp.Or(cmp.Compare(r.Stamp, other.Stamp), cmp.Compare(r.Sequence, other.Sequence)) > 0
 }
 
-// merge applies the message m to a room's object and ledger. It returns what the organizer wants the room
-// for, and the components of it that come from m. The object is nil if m is outdated or a duplicate.
-func (c *Calendar) merge(old, m *ical.Component, l *Ledger) (o *ical.Component, asked dates) {
-	if old == nil && !l.Whole.IsSet && len(l.Dates) == 0 && Version(m) <= c.Seen {
+// merge applies msg to a room's object and ledger. It returns what the organizer wants the room
+// for, and the events of it that come from msg. The object is nil if msg is outdated or a duplicate.
+func (c *Calendar) merge(oldObject, msg *ical.Component, ledger *Ledger) (newObject *ical.Component, asked dates) {
+	hasNoRecord := oldObject == nil && !ledger.Whole.IsSet && len(ledger.Dates) == 0
+	if hasNoRecord && Version(msg) <= c.Seen {
 		return nil, nil
 	}
-	stored, said := c.dates(orEmpty(old).Clone()), c.dates(c.aligned(old, m).Clone())
-	if series := stored[""]; series != nil && messageRevision(series).supersedes(l.Whole) { // an older release stored it
-		l.Whole = messageRevision(series)
+	stored := c.dates(orEmpty(oldObject).Clone())
+	asked = c.dates(c.aligned(oldObject, msg).Clone())
+	if series := stored.series(); series != nil && messageRevision(series).supersedes(ledger.Whole) { // an older release stored it
+		ledger.Whole = messageRevision(series)
 	}
-	isCancellation := methodOf(m) == "CANCEL"
-	if series := said[""]; series != nil {
-		whole := messageRevision(series)
-		for _, e := range said {
-			whole.Stamp = max(whole.Stamp, stamped(e))
-		}
-		if !whole.supersedes(l.Whole) {
+	isCancellation := methodOf(msg) == "CANCEL"
+	if asked.series() != nil {
+		if !ledger.recordWhole(stored, asked) {
 			return nil, nil
 		}
-		l.Whole, l.Components = whole, len(said)
-		maps.DeleteFunc(l.Dates, func(_ string, r Revision) bool { return !r.isAfter(whole) })
-		maps.DeleteFunc(stored, func(date string, _ *ical.Component) bool { return !l.Dates[date].IsSet })
-		maps.DeleteFunc(said, func(date string, _ *ical.Component) bool { return l.Dates[date].IsSet })
 		if isCancellation {
-			l.Declined = nil
+			ledger.Declined = nil
 		}
 	} else {
-		maps.DeleteFunc(said, func(date string, e *ical.Component) bool {
-			r := messageRevision(e)
-			return !r.isAfter(l.Whole) || !r.isAfter(l.Dates[date]) || stored[date] != nil && !r.isAfter(messageRevision(stored[date]))
-		})
-		if len(said) == 0 {
+		ledger.recordDates(stored, asked)
+		if len(asked) == 0 {
 			return nil, nil
 		}
-		for date, e := range said {
-			l.Dates[date] = messageRevision(e)
+	}
+	maps.Copy(stored, asked)
+	newObject = newObjectWithZones(msg, oldObject)
+	newObject.Sub = append(newObject.Sub, stored.events()...)
+	for _, date := range slices.Sorted(maps.Keys(ledger.Dates)) {
+		if asked.series() != nil && stored[date] == nil { // a message that overtook this one has freed the date
+			leaveOut(newObject, stored, date, &ical.Property{Name: "RECURRENCE-ID", Value: date})
 		}
 	}
-	maps.Copy(stored, said)
-	o = ical.New("")
-	for _, z := range append(zones(m), zones(orEmpty(old))...) {
-		if !slices.ContainsFunc(o.Sub, func(x *ical.Component) bool { return x.Value("TZID") == z.Value("TZID") }) {
-			o.Sub = append(o.Sub, z)
+	for _, date := range asked.keys() {
+		event := asked[date]
+		event.Del(earlierTimeProperty, "TRANSP") // the organizer may be free at that time, but the room is not
+		if isCancellation || isCanceled(event) || c.invited(event) == nil {
+			leaveOut(newObject, stored, date, event.Get("RECURRENCE-ID"))
+			delete(asked, date)
 		}
 	}
-	for _, date := range stored.keys() {
-		o.Sub = append(o.Sub, stored[date])
+	return newObject, asked
+}
+
+// recordWhole records a message that has the series, or reports false if it is outdated. Afterward, stored has only the dates
+// about which a later message has arrived, and asked only the others.
+func (l *Ledger) recordWhole(stored, asked dates) bool {
+	whole := messageRevision(asked.series())
+	for _, event := range asked {
+		whole.Stamp = max(whole.Stamp, stamped(event))
 	}
-	for _, date := range slices.Sorted(maps.Keys(l.Dates)) {
-		if said[""] != nil && stored[date] == nil { // a message that overtook this one has freed the date
-			leaveOut(o, stored, date, &ical.Property{Name: "RECURRENCE-ID", Value: date})
+	if !whole.supersedes(l.Whole) {
+		return false
+	}
+	l.Whole = whole
+	l.Components = len(asked)
+	maps.DeleteFunc(l.Dates, func(_ string, revision Revision) bool { return !revision.isAfter(whole) })
+	maps.DeleteFunc(stored, func(date string, _ *ical.Component) bool { return !l.Dates[date].IsSet })
+	maps.DeleteFunc(asked, func(date string, _ *ical.Component) bool { return l.Dates[date].IsSet })
+	return true
+}
+
+// recordDates records a message about single dates, and removes the outdated ones from asked.
+func (l *Ledger) recordDates(stored, asked dates) {
+	for date, event := range asked {
+		revision := messageRevision(event)
+		isAfterLedger := revision.isAfter(l.Whole) && revision.isAfter(l.Dates[date])
+		isAfterStored := stored[date] == nil || revision.isAfter(messageRevision(stored[date]))
+		if isAfterLedger && isAfterStored {
+			l.Dates[date] = revision
+		} else {
+			delete(asked, date)
 		}
 	}
-	for _, date := range said.keys() {
-		e := said[date]
-		e.Del(earlierTimeProperty, "TRANSP") // the organizer may be free at that time, but the room is not
-		if isCancellation || isCanceled(e) || c.invited(e) == nil {
-			leaveOut(o, stored, date, e.Get("RECURRENCE-ID"))
-			delete(said, date)
-		}
-	}
-	return o, said
 }

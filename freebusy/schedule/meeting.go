@@ -3,7 +3,6 @@ package schedule
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -69,179 +68,234 @@ type Guest struct {
 	Except []time.Time
 }
 
-// Meeting summarizes the calendar part m of a message. old is the owner's object with that UID, or nil. It returns
-// nil unless m is an invitation, a cancellation, a reply or a published event, which includes a file without a
+// Meeting summarizes the calendar part of a message. stored is the owner's object with that UID, or nil. It returns
+// nil unless msg is an invitation, a cancellation, a reply or a published event, which includes a file without a
 // METHOD.
-func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
-	m = c.aligned(old, m)
-	x := &Meeting{Method: methodOf(m)}
-	said := c.dates(m)
-	if len(said) == 0 || len(m.Events()) > 500 || m.Events()[0].Name != "VEVENT" ||
-		!slices.Contains([]string{"REQUEST", "CANCEL", "REPLY", "PUBLISH"}, x.Method) {
+func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
+	msg = c.aligned(stored, msg)
+	method := methodOf(msg)
+	sentDates := c.dates(msg)
+	if !hasValidEventCount(msg) || msg.Events()[0].Name != "VEVENT" {
 		return nil
 	}
-	date := said.keys()[0] // the series, if the message has it
-	e, in := said[date], m
-	before, days, update := c.earlierTime(m, e)
-	if x.Update = update && x.Method == "REQUEST"; x.Update {
-		if now, allDay := c.Next(m, e); allDay != days || !now.Start.Equal(before.Start) || !now.End.Equal(before.End) {
-			x.Was = &Meeting{Interval: before, AllDay: days}
-		}
+	if !slices.Contains([]string{"REQUEST", "CANCEL", "REPLY", "PUBLISH"}, method) {
+		return nil
 	}
-	x.SentBy = SentBy(e.Get("ORGANIZER"))
-	if x.Method == "REPLY" {
-		x.SentBy = SentBy(e.Get("ATTENDEE"))
-		if all := e.All("ATTENDEE"); len(all) > 0 {
-			x.Sender = c.guest(all[0])
-			x.Sender.Comment = CommentOf(e)
-		}
+	date := sentDates.keys()[0] // the series, if the message has it
+	sent := sentDates[date]
+	meeting := &Meeting{Method: method}
+	c.describeMessage(meeting, msg, sent)
+
+	organizer := organizerOf(sent)
+	if stored != nil {
+		isReplyToOwner := method == "REPLY" && c.IsOrganizer(stored)
+		meeting.Kept = isReplyToOwner || c.isOrganizedBy(stored, organizer) // otherwise the UID belongs to another organizer
 	}
-	organizer := ical.Address(e.Get("ORGANIZER"))
-	if old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer) && (x.Method != "REPLY" || !c.IsOrganizer(old)) {
-		old = nil // the UID belongs to another organizer
-	}
-	if x.Kept = old != nil; x.Kept {
-		was := c.dates(old)
-		own := c.on(old, was, m, e, date)
+	// The summary shows the calendar's version unless the message is newer.
+	object := msg
+	event := sent
+	if meeting.Kept {
+		storedDates := c.dates(stored)
+		own := c.eventOn(stored, storedDates, msg, sent, date)
 		switch {
 		case own == nil:
-			x.Cancelled = date != "" && was[""] != nil
-		case x.Method == "REPLY" || c.Ours(organizer) || !newer(e, own): // otherwise the sender could not be verified
-			x.Changed = x.Method == "REQUEST" && !c.sameDates(old, own, m, e)
-			e, in = own, old
-		default:
-			x.IsUnapplied = true
-			x.CanRemove = x.Method == "CANCEL" && isUsable(m) && !strings.EqualFold(own.Value("STATUS"), "CANCELLED")
+			meeting.Cancelled = date != seriesKey && storedDates.series() != nil
+		case method == "REPLY" || c.Ours(organizer) || !newer(sent, own):
+			meeting.Changed = method == "REQUEST" && !c.sameDates(stored, own, msg, sent)
+			object = stored
+			event = own
+		default: // the sender could not be verified
+			meeting.IsUnapplied = true
+			meeting.CanRemove = method == "CANCEL" && isUsable(msg) && !isCanceled(own)
 		}
 	}
-	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), c.Place(e), ruleOf(e)
-	x.Interval, x.AllDay = c.Next(in, e)
-	x.Zones = []*time.Location{c.Zone}
-	if start, ok := in.Stamp(e.Get("DTSTART"), c.Zone); ok && start.Zone.String() != "UTC" {
-		x.Zones = append(x.Zones, start.Zone)
+	c.describeEvent(meeting, object, event)
+	isWithdrawn := object == msg && (method == "CANCEL" || Version(msg) <= c.Withdrawn)
+	if isWithdrawn || isCanceled(event) {
+		meeting.Cancelled = true
 	}
-	if last, ok := c.Last(in, e); ok {
-		x.Last = last.Time
+	c.describeParticipants(meeting, event, organizer, object == stored)
+	if date == seriesKey && len(object.Events()) > 1 {
+		c.addUnbookedDates(object, meeting.Guests)
 	}
-	x.Cancelled = x.Cancelled || strings.EqualFold(e.Value("STATUS"), "CANCELLED") ||
-		in == m && (x.Method == "CANCEL" || Version(m) <= c.Withdrawn)
-	if p := e.Get("ORGANIZER"); p != nil {
-		x.Organiser = c.guest(p)
+
+	isPast := !meeting.End.After(c.Now)
+	if date == seriesKey {
+		isPast = c.isPast(object)
 	}
-	for _, a := range e.All("ATTENDEE") {
-		switch {
-		case c.Mine(ical.Address(a)):
-			x.Answer, x.IsOptional = partstat(a), IsOptional(a)
-			if in == old && x.Answer != "NEEDS-ACTION" {
-				x.AnsweredBy = SentBy(a)
-			}
-		case ical.Address(a) != organizer:
-			x.Guests = append(x.Guests, c.guest(a))
-		}
-	}
-	if date == "" && len(in.Events()) > 1 {
-		c.addUnbookedDates(in, x.Guests)
-	}
-	past := c.isPast(in)
-	if date != "" {
-		past = !x.End.After(c.Now)
-	}
-	x.Open = x.Method == "REQUEST" && x.Answer != "" && !x.Cancelled && !past && !c.Mine(organizer)
-	return x
+	isInvitation := method == "REQUEST" && meeting.Answer != "" && !c.Mine(organizer)
+	meeting.Open = isInvitation && !meeting.Cancelled && !isPast
+	return meeting
 }
 
-// addUnbookedDates sets Except for the company's rooms and equipment among the guests of the series o.
-func (c *Calendar) addUnbookedDates(o *ical.Component, guests []Guest) {
+// describeMessage sets the fields that only the message has: the previous time and the sender.
+func (c *Calendar) describeMessage(meeting *Meeting, msg, event *ical.Component) {
+	earlier, wasAllDay, hasEarlier := c.earlierTime(msg, event)
+	meeting.Update = hasEarlier && meeting.Method == "REQUEST"
+	if meeting.Update {
+		next, isAllDay := c.Next(msg, event)
+		isSameTime := isAllDay == wasAllDay && next.Start.Equal(earlier.Start) && next.End.Equal(earlier.End)
+		if !isSameTime {
+			meeting.Was = &Meeting{Interval: earlier, AllDay: wasAllDay}
+		}
+	}
+	if meeting.Method != "REPLY" {
+		meeting.SentBy = SentBy(event.Get("ORGANIZER"))
+		return
+	}
+	if respondent := event.Get("ATTENDEE"); respondent != nil {
+		meeting.SentBy = SentBy(respondent)
+		meeting.Sender = c.guest(respondent)
+		meeting.Sender.Comment = CommentOf(event)
+	}
+}
+
+// describeEvent sets the title, the place and the times.
+func (c *Calendar) describeEvent(meeting *Meeting, object, event *ical.Component) {
+	meeting.Event = event
+	meeting.Title = event.Text("SUMMARY")
+	meeting.Place = c.Place(event)
+	meeting.Rule = ruleOf(event)
+	meeting.Interval, meeting.AllDay = c.Next(object, event)
+	meeting.Zones = []*time.Location{c.Zone}
+	if start, ok := object.Stamp(event.Get("DTSTART"), c.Zone); ok && start.Zone.String() != "UTC" {
+		meeting.Zones = append(meeting.Zones, start.Zone)
+	}
+	if last, ok := c.Last(object, event); ok {
+		meeting.Last = last.Time
+	}
+}
+
+// describeParticipants sets the organizer, the guests and the owner's response. isStored is true if the event is the calendar's.
+func (c *Calendar) describeParticipants(meeting *Meeting, event *ical.Component, organizer string, isStored bool) {
+	if p := event.Get("ORGANIZER"); p != nil {
+		meeting.Organiser = c.guest(p)
+	}
+	for _, guest := range event.All("ATTENDEE") {
+		switch {
+		case c.Mine(ical.Address(guest)):
+			meeting.Answer = partstat(guest)
+			meeting.IsOptional = IsOptional(guest)
+			if isStored && meeting.Answer != "NEEDS-ACTION" {
+				meeting.AnsweredBy = SentBy(guest)
+			}
+		case ical.Address(guest) != organizer:
+			meeting.Guests = append(meeting.Guests, c.guest(guest))
+		}
+	}
+}
+
+// addUnbookedDates sets Except for the company's rooms and equipment among the guests of a series.
+func (c *Calendar) addUnbookedDates(object *ical.Component, guests []Guest) {
 	upcoming := sync.OnceValue(func() []ical.Occurrence {
-		all, _ := o.Occurrences(c.Now, c.Now.Add(Checked), c.Zone)
+		all, _ := object.Occurrences(c.Now, c.Now.Add(Checked), c.Zone)
 		return all
 	})
-	for i, g := range guests {
-		if !c.isBookable(g.Address) || g.Answer != "ACCEPTED" {
+	for i, guest := range guests {
+		if !c.isBookable(guest.Address) || guest.Answer != "ACCEPTED" {
 			continue
 		}
-		for _, x := range upcoming() {
-			if a := c.attendee(x.Event, g.Address); !isCanceled(x.Event) && (a == nil || partstat(a) == "DECLINED") {
-				guests[i].Except = append(guests[i].Except, x.Start)
+		for _, occurrence := range upcoming() {
+			room := c.attendee(occurrence.Event, guest.Address)
+			isUnbooked := room == nil || partstat(room) == "DECLINED"
+			if isUnbooked && !isCanceled(occurrence.Event) {
+				guests[i].Except = append(guests[i].Except, occurrence.Start)
 			}
 		}
 	}
 }
 
-// on returns the component of o for the date of the event e of m, or nil if o has no such occurrence.
-func (c *Calendar) on(o *ical.Component, all dates, m, e *ical.Component, date string) *ical.Component {
-	if all[date] != nil || date == "" || all[""] == nil || !c.hasOccurrence(o, date) {
+// eventOn returns the event of object for the date that the event sent in msg is about, or nil if object has no such occurrence.
+func (c *Calendar) eventOn(object *ical.Component, all dates, msg, sent *ical.Component, date string) *ical.Component {
+	if all[date] != nil || all.series() == nil {
 		return all[date]
 	}
-	s, _ := m.RecurrenceID(e, c.Zone)
-	return o.Single(all[""], s)
+	if !c.hasOccurrence(object, date) {
+		return nil
+	}
+	id, _ := msg.RecurrenceID(sent, c.Zone)
+	return object.Single(all.series(), id)
 }
 
-func (c *Calendar) guest(p *ical.Property) Guest {
-	g := Guest{Name: p.Param("CN"), Address: ical.Address(p), Answer: partstat(p), Comment: CommentBy(p), IsOptional: IsOptional(p)}
-	g.Name, g.Room = cmp.Or(c.room(g.Address), g.Name), c.isBookable(g.Address) || !ical.Person(p)
-	return g
+func (c *Calendar) guest(participant *ical.Property) Guest {
+	address := ical.Address(participant)
+	return Guest{
+		Name:       cmp.Or(c.room(address), participant.Param("CN")),
+		Address:    address,
+		Answer:     partstat(participant),
+		Comment:    CommentBy(participant),
+		Room:       c.isBookable(address) || !ical.Person(participant),
+		IsOptional: IsOptional(participant),
+	}
 }
 
 // Admit applies an invitation to which the owner responds manually, and which the calendar lacks because its sender
 // could not be verified or the event was deleted. A colleague's changes are already applied.
-func (c *Calendar) Admit(old, m *ical.Component) Received {
-	now := *c
-	now.Seen = ""
+func (c *Calendar) Admit(oldObject, msg *ical.Component) Received {
+	forgetful := *c
+	forgetful.Seen = ""
 	anybody := func(string) bool { return true }
-	switch events := m.Events(); {
-	case len(events) == 0 || !strings.EqualFold(strings.TrimSpace(m.Value("METHOD")), "REQUEST"):
+	events := msg.Events()
+	switch {
+	case len(events) == 0 || methodOf(msg) != "REQUEST":
 		return Received{}
-	case !c.Ours(ical.Address(events[0].Get("ORGANIZER"))):
-		return now.ReceiveOutside(old, m, anybody)
-	case old == nil:
-		return now.Receive(nil, m, anybody, true, true)
+	case !c.Ours(organizerOf(events[0])):
+		return forgetful.ReceiveOutside(oldObject, msg, anybody)
+	case oldObject == nil:
+		return forgetful.Receive(nil, msg, anybody, true, true)
 	}
 	return Received{}
 }
 
-// OneDate returns the RECURRENCE-ID, as written in o, of the single date that the message m is about. It returns ""
+// OneDate returns the RECURRENCE-ID, as written in object, of the single date that msg is about. It returns ""
 // for a whole series and for an event that does not recur.
-func (c *Calendar) OneDate(o, m *ical.Component) string {
-	asked := c.dates(c.aligned(o, m)).keys()
-	if len(asked) != 1 || asked[0] == "" || c.dates(o)[asked[0]] == nil {
+func (c *Calendar) OneDate(object, msg *ical.Component) string {
+	asked := c.dates(c.aligned(object, msg)).keys()
+	if len(asked) != 1 || asked[0] == seriesKey {
 		return ""
 	}
-	return c.dates(o)[asked[0]].Value("RECURRENCE-ID")
+	override := c.dates(object)[asked[0]]
+	return override.Value("RECURRENCE-ID") // "" for nil
 }
 
-// WithResponse returns the owner's copy old with a response (a PARTSTAT) to the invitation m, or nil if there is nothing to
+// WithResponse returns the owner's copy oldObject with a response (a PARTSTAT) to the invitation msg, or nil if there is nothing to
 // respond to. Dates with a response of their own keep it.
-func (c *Calendar) WithResponse(old, m *ical.Component, answer string) *ical.Component {
-	if old == nil || c.IsOrganizer(old) {
+func (c *Calendar) WithResponse(oldObject, msg *ical.Component, answer string) *ical.Component {
+	if oldObject == nil || c.IsOrganizer(oldObject) {
 		return nil
 	}
-	o, m := old.Clone(), c.aligned(old, m)
-	now, asked := c.dates(o), c.dates(m)
-	for _, d := range asked.keys() {
-		if x := c.on(o, now, m, asked[d], d); x != nil && now[d] == nil && asked[""] == nil {
-			o.Sub = append(o.Sub, x)
-			now[d] = x
-		}
-	}
-	before := "NEEDS-ACTION"
-	if a := c.invited(now[""]); a != nil {
-		before = partstat(a)
-	}
-	found := false
-	for d, e := range now {
-		me := c.invited(e)
-		if me == nil || strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
+	newObject := oldObject.Clone()
+	msg = c.aligned(oldObject, msg)
+	newDates := c.dates(newObject)
+	asked := c.dates(msg)
+	isAboutSeries := asked.series() != nil
+	for _, date := range asked.keys() {
+		if isAboutSeries || newDates[date] != nil {
 			continue
 		}
-		if asked[""] != nil && (partstat(me) == before || partstat(me) == "NEEDS-ACTION") || asked[""] == nil && asked[d] != nil {
-			me.SetParam("PARTSTAT", answer)
-			me.SetParam("RSVP", "")
-			found = true
+		if override := c.eventOn(newObject, newDates, msg, asked[date], date); override != nil {
+			newObject.Sub = append(newObject.Sub, override)
+			newDates[date] = override
 		}
 	}
-	if !found {
+	seriesResponse := partstat(c.invited(newDates.series()))
+	hasResponded := false
+	for date, event := range newDates {
+		me := c.invited(event)
+		if me == nil || isCanceled(event) {
+			continue
+		}
+		isCovered := asked[date] != nil
+		if isAboutSeries {
+			isCovered = partstat(me) == seriesResponse || partstat(me) == "NEEDS-ACTION"
+		}
+		if isCovered {
+			setResponse(me, answer)
+			hasResponded = true
+		}
+	}
+	if !hasResponded {
 		return nil
 	}
-	return o
+	return newObject
 }

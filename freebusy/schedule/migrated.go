@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"posthouse/freebusy"
@@ -11,26 +10,29 @@ import (
 
 // PrepareMigration changes an object from another server so that this server can continue its scheduling. Unlike
 // PrepareImport it keeps the rooms; see RoomRequest.
-func (c *Calendar) PrepareMigration(o *ical.Component) {
-	if !c.IsUpcomingMeeting(o) {
-		ScheduleOnServer(o)
+func (c *Calendar) PrepareMigration(object *ical.Component) {
+	if !c.IsUpcomingMeeting(object) {
+		ScheduleOnServer(object)
 		return
 	}
-	if isInert(o) {
+	if isInert(object) {
 		return
 	}
-	isOrganizer, now := c.IsOrganizer(o), ical.UTC(c.Now)
-	for _, e := range o.Events() {
-		if stamp := stamped(e); stamp == "" || stamp > now { // a later change would look outdated
-			e.Set("DTSTAMP", now)
+	isOrganizer := c.IsOrganizer(object)
+	now := ical.UTC(c.Now)
+	for _, event := range object.Events() {
+		if stamp := stamped(event); stamp == "" || stamp > now { // a later change would look outdated
+			event.Set("DTSTAMP", now)
 		}
-		for _, p := range participantsOf(e) {
+		for _, p := range participantsOf(event) {
 			address := ical.Address(p)
 			if c.Ours(address) || !strings.EqualFold(p.Param("SCHEDULE-AGENT"), "NONE") {
 				p.SetParam("SCHEDULE-AGENT", "")
 			}
 			p.SetParam("SCHEDULE-FORCE-SEND", "")
-			if status := p.Param("SCHEDULE-STATUS"); status != "1.1" && status != "1.2" && !strings.HasPrefix(status, "2.") {
+			status := p.Param("SCHEDULE-STATUS")
+			wasSent := status == "1.1" || status == "1.2" || strings.HasPrefix(status, "2.")
+			if !wasSent {
 				p.SetParam("SCHEDULE-STATUS", "") // the old server's queue or failure
 			}
 			if isOrganizer && p.Name == "ATTENDEE" && c.isBookable(address) {
@@ -40,51 +42,66 @@ func (c *Calendar) PrepareMigration(o *ical.Component) {
 				}
 			}
 		}
-		e.Del(ical.MigratedProperty)
-		if !isOrganizer && c.Ours(ical.Address(e.Get("ORGANIZER"))) && c.invited(e) != nil {
-			e.Set(ical.MigratedProperty, versionOf(e))
+		event.Del(ical.MigratedProperty)
+		if !isOrganizer && c.Ours(organizerOf(event)) && c.invited(event) != nil {
+			event.Set(ical.MigratedProperty, versionOf(event))
 		}
 	}
 }
 
-func participantsOf(e *ical.Component) []*ical.Property {
-	return append(e.All("ORGANIZER"), e.All("ATTENDEE")...)
+func participantsOf(event *ical.Component) []*ical.Property {
+	return append(event.All("ORGANIZER"), event.All("ATTENDEE")...)
 }
 
 // isInert reports whether scheduling is turned off for every participant, as in a copy that was restored from a backup.
-func isInert(o *ical.Component) bool {
-	isScheduled := func(p *ical.Property) bool { return !strings.EqualFold(p.Param("SCHEDULE-AGENT"), "NONE") }
-	return !slices.ContainsFunc(o.Events(), func(e *ical.Component) bool { return slices.ContainsFunc(participantsOf(e), isScheduled) })
+func isInert(object *ical.Component) bool {
+	for _, event := range object.Events() {
+		for _, p := range participantsOf(event) {
+			if !strings.EqualFold(p.Param("SCHEDULE-AGENT"), "NONE") {
+				return false
+			}
+		}
+	}
+	return true
 }
 
-func versionOf(e *ical.Component) string { return fmt.Sprintf("%010d %s", sequence(e), stamped(e)) }
+func versionOf(event *ical.Component) string {
+	return fmt.Sprintf("%010d %s", sequence(event), stamped(event))
+}
 
 // isMigrated reports whether a guest's event is still the version that came from another server. Its SEQUENCE and
 // DTSTAMP may be unrelated to the organizer's, so any message from the organizer supersedes it.
-func isMigrated(e *ical.Component) bool { return e.Value(ical.MigratedProperty) == versionOf(e) }
-
-// answersMigratedCopy reports whether the event e of the reply m comes from a migrated copy with the same time as the
-// organizer's event x of o. Such a reply counts whatever its SEQUENCE.
-func (c *Calendar) answersMigratedCopy(m, e, o, x *ical.Component) bool {
-	return strings.HasPrefix(e.Value(ical.MigratedProperty), fmt.Sprintf("%010d ", sequence(e))) && c.start(m, e) == c.start(o, x)
+func isMigrated(event *ical.Component) bool {
+	return event.Value(ical.MigratedProperty) == versionOf(event)
 }
 
-// AddMissingDates adds to stored, which has only single dates of a meeting, the series and the other dates of o. It
+// answersMigratedCopy reports whether a reply in msg comes from a migrated copy with the same time as the
+// organizer's event. Such a reply counts whatever its SEQUENCE.
+func (c *Calendar) answersMigratedCopy(msg, reply, object, event *ical.Component) bool {
+	isFromMigratedCopy := strings.HasPrefix(reply.Value(ical.MigratedProperty), fmt.Sprintf("%010d ", sequence(reply)))
+	return isFromMigratedCopy && c.start(msg, reply) == c.start(object, event)
+}
+
+// AddMissingDates adds to stored, which has only single dates of a meeting, the series and the other dates of whole. It
 // reports false and changes nothing if stored is anything else.
-func (c *Calendar) AddMissingDates(stored, o *ical.Component) bool {
-	has, all := c.dates(stored), c.dates(o)
-	organizerOf := func(o *ical.Component) string { return ical.Address(o.Events()[0].Get("ORGANIZER")) }
-	if has[""] != nil || all[""] == nil || organizerOf(o) == "" || !c.isSameUser(organizerOf(stored), organizerOf(o)) {
+func (c *Calendar) AddMissingDates(stored, whole *ical.Component) bool {
+	storedDates := c.dates(stored)
+	all := c.dates(whole)
+	if storedDates.series() != nil || all.series() == nil {
+		return false
+	}
+	organizer := organizerOf(whole.Events()[0])
+	if organizer == "" || !c.isOrganizedBy(stored, organizer) {
 		return false
 	}
 	var added []*ical.Component
-	for _, z := range zones(o) {
-		if !slices.ContainsFunc(zones(stored), func(x *ical.Component) bool { return x.Value("TZID") == z.Value("TZID") }) {
-			added = append(added, z)
+	for _, zone := range zones(whole) {
+		if !hasZone(stored, zone) {
+			added = append(added, zone)
 		}
 	}
 	for _, date := range all.keys() {
-		if has[date] == nil {
+		if storedDates[date] == nil {
 			added = append(added, all[date])
 		}
 	}
@@ -92,60 +109,61 @@ func (c *Calendar) AddMissingDates(stored, o *ical.Component) bool {
 	return true
 }
 
-// RoomRequest returns the invitation that books a room for the owner's migrated meeting o, or nil if the meeting does
+// RoomRequest returns the invitation that books a room for the owner's migrated meeting, or nil if the meeting does
 // not need the room. Dates that the room declined on the old server are left out.
-func (c *Calendar) RoomRequest(o *ical.Component, room string) *ical.Component {
-	o = o.Clone()
-	for _, e := range o.Events() {
-		start, _ := o.Stamp(e.Get("DTSTART"), c.Zone)
-		switch a := c.attendee(e, room); {
-		case a == nil:
-		case !isServerScheduled(a) || partstat(a) == "DECLINED" && a.Param(replied) == "":
-			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return p == a })
-		case e.Get("RECURRENCE-ID") == nil || start.Time.After(c.Now):
-			a.SetParam("PARTSTAT", "NEEDS-ACTION") // a room does not explain a refusal that the organizer already has
+func (c *Calendar) RoomRequest(object *ical.Component, room string) *ical.Component {
+	object = object.Clone()
+	for _, event := range object.Events() {
+		guest := c.attendee(event, room)
+		if guest == nil {
+			continue
+		}
+		start, _ := object.Stamp(event.Get("DTSTART"), c.Zone)
+		declinedOnOldServer := partstat(guest) == "DECLINED" && guest.Param(replied) == ""
+		switch {
+		case declinedOnOldServer || !isServerScheduled(guest):
+			removeProperty(event, guest)
+		case !isOverride(event) || start.After(c.Now):
+			guest.SetParam("PARTSTAT", "NEEDS-ACTION") // a room does not explain a refusal that the organizer already has
 		}
 	}
-	return c.invitationTo(room, o)
+	return c.invitationTo(room, object)
 }
 
-// invitationTo returns the request for all dates of o to which a room is invited, or nil if none takes place.
-func (c *Calendar) invitationTo(room string, o *ical.Component) *ical.Component {
-	view := c.view(room, o)
-	if cancelled(view) {
+// invitationTo returns the request for all dates of an object to which a room is invited, or nil if none takes place.
+func (c *Calendar) invitationTo(room string, object *ical.Component) *ical.Component {
+	view := c.view(room, object)
+	if allCanceled(view) {
 		return nil
 	}
-	var events []*ical.Component
-	for _, date := range view.keys() {
-		events = append(events, view[date])
-	}
-	return message("REQUEST", room, o, events...).Data
+	return message("REQUEST", room, object, view.events()...).Data
 }
 
 // BookMigrated is Book for a RoomRequest. The request is the organizer's current state, so it replaces the booking
 // whatever their versions: the old server's numbering need not grow.
-func (c *Calendar) BookMigrated(r Room, b Booking, request Request, others func(freebusy.Interval) []Booking) Answer {
-	if !c.isRoomRequest(b.Object, request) || methodOf(request.Message) != "REQUEST" {
+func (c *Calendar) BookMigrated(room Room, booking Booking, request Request, others func(freebusy.Interval) []Booking) Answer {
+	if !c.isRoomRequest(booking.Object, request) || methodOf(request.Message) != "REQUEST" {
 		return Answer{}
 	}
-	isStored := b.Object != nil
-	b.Ledger = Ledger{Order: b.Ledger.Order, Replied: max(b.Ledger.Replied, c.lastReply(b.Object))}
+	isStored := booking.Object != nil
+	lastReply := max(booking.Ledger.Replied, c.lastReply(booking.Object))
+	booking.Ledger = Ledger{Order: booking.Ledger.Order, Replied: lastReply}
 	if isStored {
-		b.Object = b.Object.Clone()
+		booking.Object = booking.Object.Clone()
 		asked := c.dates(request.Message)
-		for date, e := range c.dates(b.Object) {
-			e.Del("SEQUENCE", "DTSTAMP")
-			if asked[""] == nil && asked[date] == nil {
-				b.Object.Sub = slices.DeleteFunc(b.Object.Sub, func(s *ical.Component) bool { return s == e })
+		for date, event := range c.dates(booking.Object) {
+			event.Del("SEQUENCE", "DTSTAMP")
+			if asked.ownOrSeries(date) == nil {
+				removeEvent(booking.Object, event)
 			}
 		}
-		if len(b.Object.Events()) == 0 {
-			b.Object = nil
+		if len(booking.Object.Events()) == 0 {
+			booking.Object = nil
 		}
 	}
-	fresh := *c
-	fresh.Seen = ""
-	a := fresh.Book(r, b, request, others)
-	a.Remove = isStored && a.Object == nil && a.Ledger != nil
-	return a
+	forgetful := *c
+	forgetful.Seen = ""
+	answer := forgetful.Book(room, booking, request, others)
+	answer.Remove = isStored && answer.Object == nil && answer.Ledger != nil
+	return answer
 }

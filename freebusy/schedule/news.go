@@ -13,162 +13,172 @@ import (
 // earlierTimeProperty is the property, used only in messages, that has the event's time before the change.
 const earlierTimeProperty = "X-POSTHOUSE-EARLIER"
 
-// changedDates returns the components to send to an attendee whose view changes from before to now: those that have changed,
-// or all if the series has.
-func (c *Calendar) changedDates(old *ical.Component, before dates, o *ical.Component, now dates) dates {
+// changedDates returns the events to send to an attendee whose view changes: those that have changed, or all if the series has.
+func (c *Calendar) changedDates(oldObject, newObject *ical.Component, oldView, newView dates) dates {
 	changed := dates{}
-	for d, e := range now {
-		w := before[d]
-		if w == nil || notableDetails(w, true) != notableDetails(e, true) || !c.sameDates(old, w, o, e) {
-			changed[d] = e
+	for date, newEvent := range newView {
+		oldEvent := oldView[date]
+		hasSameDetails := oldEvent != nil && notableDetails(oldEvent, allDetails) == notableDetails(newEvent, allDetails)
+		if !hasSameDetails || !c.sameDates(oldObject, oldEvent, newObject, newEvent) {
+			changed[date] = newEvent
 		}
 	}
-	if len(changed) == 0 || changed[""] != nil || c.hasRestoredDate(old, o, before, now) ||
-		slices.ContainsFunc(before.keys(), func(d string) bool { return now[d] == nil }) {
-		return now
+	if len(changed) == 0 || changed.series() != nil {
+		return newView
+	}
+	if c.hasRestoredDate(oldObject, newObject, oldView, newView) || oldView.hasDateMissingFrom(newView) {
+		return newView
 	}
 	return changed
 }
 
 // changedUntil reports whether a shortened series has another change that justifies a notification.
-func (c *Calendar) changedUntil(old *ical.Component, before dates, o *ical.Component, now dates) bool {
-	for d, e := range now {
-		w := before[d]
-		if w == nil || !c.differsOnlyInEnd(old, w, o, e) || notableDetails(w, false) != notableDetails(e, false) || c.newRoom(w, e) != "" {
+func (c *Calendar) changedUntil(oldObject, newObject *ical.Component, oldView, newView dates) bool {
+	for date, newEvent := range newView {
+		oldEvent := oldView[date]
+		if oldEvent == nil || !c.differsOnlyInEnd(oldObject, oldEvent, newObject, newEvent) {
+			return true
+		}
+		hasOtherDetails := notableDetails(oldEvent, notifyingDetails) != notableDetails(newEvent, notifyingDetails)
+		if hasOtherDetails || c.newRoom(oldEvent, newEvent) != "" {
 			return true
 		}
 	}
 	return false
 }
 
-// compare records in a message the previous version of its first event, taken from the recipient's view before.
-func (c *Calendar) compare(m *Message, old *ical.Component, before dates) {
-	e := m.Data.Events()[0]
-	date := c.date(m.Data, e)
-	was := c.on(old, before, m.Data, e, date)
-	if was == nil {
+// recordPreviousVersion lets an update say what has changed. It looks up the update's first event in the recipient's
+// oldView, and sets Was, NewRoom and earlierTimeProperty from that version.
+func (c *Calendar) recordPreviousVersion(update *Message, oldObject *ical.Component, oldView dates) {
+	newEvent := update.Data.Events()[0]
+	date := c.date(update.Data, newEvent)
+	oldEvent := c.eventOn(oldObject, oldView, update.Data, newEvent, date)
+	if oldEvent == nil {
 		return
 	}
-	if address := c.newRoom(was, e); address != "" {
-		m.NewRoom = c.room(address)
+	if address := c.newRoom(oldEvent, newEvent); address != "" {
+		update.NewRoom = c.room(address)
 	}
-	m.Was = ical.New("", append(zones(old), was)...)
-	if date == "" {
-		for _, d := range before.keys() {
-			if d != "" {
-				m.Was.Sub = append(m.Was.Sub, before[d])
-			}
-		}
+	oldEvents := []*ical.Component{oldEvent}
+	if date == seriesKey {
+		oldEvents = oldView.events()
 	}
-	at, days := c.Next(m.Was, was)
-	if at.Start.IsZero() {
+	update.Was = ical.New("", append(zones(oldObject), oldEvents...)...)
+	earlier, isAllDay := c.Next(update.Was, oldEvent)
+	if earlier.Start.IsZero() {
 		return
 	}
-	write := ical.UTC
-	if days {
-		write = func(t time.Time) string { return t.In(c.Zone).Format("20060102") }
+	format := ical.UTC
+	if isAllDay {
+		format = func(t time.Time) string { return t.In(c.Zone).Format("20060102") }
 	}
-	e.Set(earlierTimeProperty, write(at.Start)+"/"+write(at.End))
+	newEvent.Set(earlierTimeProperty, format(earlier.Start)+"/"+format(earlier.End))
 }
 
-// earlierTime returns the previous time that compare has recorded.
-func (c *Calendar) earlierTime(o, e *ical.Component) (at freebusy.Interval, days, ok bool) {
-	from, to, _ := strings.Cut(e.Value(earlierTimeProperty), "/")
-	start, ok1 := o.Stamp(&ical.Property{Value: from}, c.Zone)
-	end, ok2 := o.Stamp(&ical.Property{Value: to}, c.Zone)
-	return freebusy.Interval{Start: start.Time, End: end.Time}, start.Date, ok1 && ok2
+// earlierTime returns the time that recordPreviousVersion has written into an event of msg.
+func (c *Calendar) earlierTime(msg, event *ical.Component) (at freebusy.Interval, allDay, ok bool) {
+	from, to, _ := strings.Cut(event.Value(earlierTimeProperty), "/")
+	start, hasStart := msg.Stamp(&ical.Property{Value: from}, c.Zone)
+	end, hasEnd := msg.Stamp(&ical.Property{Value: to}, c.Zone)
+	return freebusy.Interval{Start: start.Time, End: end.Time}, start.Date, hasStart && hasEnd
 }
 
-// Next returns the time of an event of o, or the next occurrence of a series that has begun.
-func (c *Calendar) Next(o, e *ical.Component) (at freebusy.Interval, allDay bool) {
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
+// Next returns the time of an event of object, or the next occurrence of a series that has begun.
+func (c *Calendar) Next(object, event *ical.Component) (at freebusy.Interval, allDay bool) {
+	start, ok := object.Stamp(event.Get("DTSTART"), c.Zone)
 	if !ok {
 		return at, false
 	}
-	at = freebusy.Interval{Start: s.Time, End: s.Add(o.Length(e, c.Zone))}
-	if isRecurring(e) && !at.End.After(c.Now) {
-		if l, _ := o.Occurrences(c.Now, c.Now.Add(freebusy.Known), c.Zone); len(l) > 0 {
-			at = l[0].Interval
+	at = freebusy.Interval{Start: start.Time, End: start.Add(object.Length(event, c.Zone))}
+	if isRecurring(event) && !at.End.After(c.Now) {
+		upcoming, _ := object.Occurrences(c.Now, c.Now.Add(freebusy.Known), c.Zone)
+		if len(upcoming) > 0 {
+			at = upcoming[0].Interval
 		}
 	}
-	return at, s.Date
+	return at, start.Date
 }
 
 // maxLast is the number of dates that Last expands.
 const maxLast = 2000
 
 // Last returns the last date of a series whose rule has an end. ok is false for any other event, and for 2,000 or more dates.
-func (c *Calendar) Last(o, e *ical.Component) (last ical.Stamp, ok bool) {
-	s, begins := o.Stamp(e.Get("DTSTART"), c.Zone)
-	rule, err := recurrence.Parse(ruleOf(e))
-	if !begins || err != nil || rule.Count == 0 && rule.Until == "" {
+func (c *Calendar) Last(object, event *ical.Component) (last ical.Stamp, ok bool) {
+	start, hasStart := object.Stamp(event.Get("DTSTART"), c.Zone)
+	rule, err := recurrence.Parse(ruleOf(event))
+	if !hasStart || err != nil {
 		return last, false
 	}
-	n := 0
-	err = freebusy.Repeat(ruleOf(e), s.Wall, s.Zone, func(wall time.Time) bool {
-		last = ical.Stamp{Wall: wall, Zone: s.Zone, Date: s.Date}
-		n++
-		return n < maxLast
+	if rule.Count == 0 && rule.Until == "" {
+		return last, false
+	}
+	count := 0
+	err = freebusy.Repeat(ruleOf(event), start.Wall, start.Zone, func(wall time.Time) bool {
+		last = ical.Stamp{Wall: wall, Zone: start.Zone, Date: start.Date}
+		count++
+		return count < maxLast
 	})
-	last.Time = freebusy.At(last.Wall, s.Zone)
-	return last, err == nil && n < maxLast
+	last.Time = freebusy.At(last.Wall, start.Zone)
+	return last, err == nil && count < maxLast
 }
 
-// ContinuationUID returns the UID of the series that continues o (RFC 9253 section 5, RELTYPE=NEXT) if old did not name it yet, or "".
-func ContinuationUID(old, o *ical.Component) (uid string) {
-	if uid = related(o, "NEXT"); uid == related(old, "NEXT") {
+// ContinuationUID returns the UID of the series that continues newObject (RFC 9253 section 5, RELTYPE=NEXT) if oldObject
+// did not name it yet, or "".
+func ContinuationUID(oldObject, newObject *ical.Component) string {
+	uid := related(newObject, "NEXT")
+	if uid == related(oldObject, "NEXT") {
 		return ""
 	}
 	return uid
 }
 
 // related returns the UID in the series' RELATED-TO of a kind, or "".
-func related(o *ical.Component, kind string) string {
-	if o != nil {
-		for _, e := range o.Events() {
-			for _, p := range e.All("RELATED-TO") {
-				if e.Get("RECURRENCE-ID") == nil && strings.EqualFold(p.Param("RELTYPE"), kind) {
-					return p.Value
-				}
+func related(object *ical.Component, kind string) string {
+	for _, event := range orEmpty(object).Events() {
+		for _, p := range event.All("RELATED-TO") {
+			if !isOverride(event) && strings.EqualFold(p.Param("RELTYPE"), kind) {
+				return p.Value
 			}
 		}
 	}
 	return ""
 }
 
-// Rest returns the dates of the series old after the end of o, as an object with another UID, or nil if there are
-// none. Until that end, o must have the same dates as old.
-func (c *Calendar) Rest(old, o *ical.Component, uid string) *ical.Component {
-	was, now := c.dates(old), c.dates(o)
-	series := was[""]
-	if series == nil || now[""] == nil {
+// Rest returns the dates of the series oldObject after the end of newObject, as an object with another UID, or nil if there are
+// none. Until that end, both must have the same dates.
+func (c *Calendar) Rest(oldObject, newObject *ical.Component, uid string) *ical.Component {
+	oldDates := c.dates(oldObject)
+	oldSeries := oldDates.series()
+	newSeries := c.dates(newObject).series()
+	if oldSeries == nil || newSeries == nil {
 		return nil
 	}
-	all, ok1 := c.repeats(old, series)
-	kept, ok2 := c.repeats(o, now[""])
-	if !ok1 || !ok2 || len(kept) >= len(all) {
+	all, isOldKnown := c.repeats(oldObject, oldSeries)
+	kept, isNewKnown := c.repeats(newObject, newSeries)
+	if !isOldKnown || !isNewKnown || len(kept) >= len(all) {
 		return nil
 	}
-	first, _ := old.Stamp(&ical.Property{Value: all[len(kept)]}, c.Zone)
-	e := old.Single(series, ical.Stamp{Time: first.Time, Zone: c.Zone})
-	e.Del("RECURRENCE-ID")
-	for _, p := range append(series.All("RRULE"), append(series.All("RDATE"), series.All("EXDATE")...)...) {
-		e.Add(p.Clone())
+	firstDate := all[len(kept)]
+	first, _ := oldObject.Stamp(&ical.Property{Value: firstDate}, c.Zone)
+	series := oldObject.Single(oldSeries, ical.Stamp{Time: first.Time, Zone: c.Zone})
+	series.Del("RECURRENCE-ID")
+	for _, p := range slices.Concat(oldSeries.All("RRULE"), oldSeries.All("RDATE"), oldSeries.All("EXDATE")) {
+		series.Add(p.Clone())
 	}
-	for _, p := range e.All("RRULE") {
+	for _, p := range series.All("RRULE") {
 		if rule, err := recurrence.Parse(p.Value); err == nil && rule.Count > 0 {
 			rule.Count = max(1, rule.Count-len(kept))
 			*p = ical.Property{Name: p.Name, Value: rule.String()}
 		}
 	}
-	out := ical.New("", append(zones(old), e)...)
-	for _, d := range was.keys() {
-		if d >= all[len(kept)] {
-			out.Sub = append(out.Sub, was[d].Clone())
+	rest := ical.New("", append(zones(oldObject), series)...)
+	for _, date := range oldDates.keys() {
+		if date >= firstDate {
+			rest.Sub = append(rest.Sub, oldDates[date].Clone())
 		}
 	}
-	for _, e := range out.Events() {
-		e.Set("UID", uid)
+	for _, event := range rest.Events() {
+		event.Set("UID", uid)
 	}
-	return out
+	return rest
 }

@@ -1,54 +1,55 @@
 package schedule
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"posthouse/freebusy/ical"
 )
 
-// Organize adjusts the object o that the organizer writes in place of old (nil for a new one), and returns the
+// Organize adjusts newObject, which the organizer writes in place of oldObject (nil for a new one), and returns the
 // messages to send. Responses belong to the attendees: they are preserved, and requested again where the time has
-// changed. A nil o means that the organizer deletes the event. Past events, such as those of an imported calendar,
+// changed. A nil newObject means that the organizer deletes the event. Past events, such as those of an imported calendar,
 // notify nobody, but colleagues' copies are still updated.
-func (c *Calendar) Organize(old, o *ical.Component) []Message {
-	over := c.isPast(old) && c.isPast(o)
-	if over && (old == nil || o == nil) {
+func (c *Calendar) Organize(oldObject, newObject *ical.Component) []Message {
+	isOver := c.isPast(oldObject) && c.isPast(newObject)
+	if isOver && (oldObject == nil || newObject == nil) {
 		return nil
 	}
-	stamp := c.nextStamp(old, o)
-	was := c.dates(old)
+	stamp := c.nextStamp(oldObject, newObject)
+	oldDates := c.dates(oldObject)
 	renumbered := dates{}
-	if o != nil {
-		c.followSeries(old, o)
-		c.keepAnsweredDates(old, o)
-		maps.Copy(renumbered, c.renumberRemainingDates(was, c.dates(o)))
-		for _, e := range o.Events() {
-			c.prepare(old, was, o, e, stamp, over)
-			if !over {
-				c.place(e)
-				c.placeRequested(e, cmp.Or(was[c.date(o, e)], was[""]))
+	if newObject != nil {
+		c.followSeries(oldObject, newObject)
+		c.keepAnsweredDates(oldObject, newObject)
+		maps.Copy(renumbered, c.renumberRemainingDates(oldDates, c.dates(newObject)))
+		for _, event := range newObject.Events() {
+			c.prepare(oldObject, oldDates, newObject, event, stamp, isOver)
+			if !isOver {
+				c.place(event)
+				c.placeRequested(event, oldDates.ownOrSeries(c.date(newObject, event)))
 			}
 		}
-		c.keepSequence(old, o, renumbered)
+		c.keepSequence(oldObject, newObject, renumbered)
 	}
-	now := c.dates(o)
+	newDates := c.dates(newObject)
 	var out []Message
-	told := map[string][]Message{} // by the dates to which an attendee was and is invited
-	for _, to := range c.attendees(old, o) {
-		key := fmt.Sprintf("%q %q %t", c.invitedTo(to, was), c.invitedTo(to, now), c.Ours(to))
-		ms, known := told[key]
-		if !known {
-			ms = c.messagesTo(to, old, o, renumbered, stamp)
-			told[key] = ms
+	built := map[string][]Message{} // by the dates to which an attendee was and is invited
+	for _, to := range c.attendees(oldObject, newObject) {
+		key := fmt.Sprintf("%q %q %t", c.invitedTo(to, oldDates), c.invitedTo(to, newDates), c.Ours(to))
+		messages, isBuilt := built[key]
+		if !isBuilt {
+			messages = c.messagesTo(to, oldObject, newObject, renumbered, stamp)
+			built[key] = messages
 		}
-		for _, m := range c.tellResource(to, old, o, ms, stamp) {
-			if m.To = to; m.Quiet || !over {
+		for _, m := range c.tellResource(to, oldObject, newObject, messages, stamp) {
+			m.To = to
+			if m.Quiet || !isOver {
 				out = append(out, m)
 			}
 		}
@@ -61,181 +62,210 @@ func (c *Calendar) invitedTo(to string, all dates) []string {
 	return slices.DeleteFunc(all.keys(), func(date string) bool { return c.attendee(all[date], to) == nil })
 }
 
-// prepare sets the values of e that the server controls. If over is true, no response is requested again.
-func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component, stamp string, over bool) {
-	date := c.date(o, e)
-	holds, more := c.keepsResponses(old, was, o, e, date)
-	holds, more = holds || over, more && !over
-	before := was[date]
-	if before == nil {
-		before = was[""]
+// prepare sets the values of newEvent that the server controls. If isOver is true, no response is requested again.
+func (c *Calendar) prepare(oldObject *ical.Component, oldDates dates, newObject, newEvent *ical.Component, stamp string, isOver bool) {
+	date := c.date(newObject, newEvent)
+	keepsResponses, hasNewDates := c.keepsResponses(oldObject, oldDates, newObject, newEvent, date)
+	if isOver {
+		keepsResponses = true
+		hasNewDates = false
 	}
-	if before != nil {
-		n := max(sequence(e), sequence(before))
-		if more && n == sequence(before) {
-			n++
+	oldEvent := oldDates.ownOrSeries(date)
+	if oldEvent != nil {
+		number := max(sequence(newEvent), sequence(oldEvent))
+		if hasNewDates && number == sequence(oldEvent) {
+			number++
 		}
-		e.Set("SEQUENCE", strconv.Itoa(n))
+		setSequence(newEvent, number)
 	}
-	if n, _, ok := strings.Cut(c.Seen, " "); ok && old == nil { // a deleted event is being restored
-		last, _ := strconv.Atoi(n)
-		e.Set("SEQUENCE", strconv.Itoa(max(sequence(e), last+1)))
+	seenSequence, _, wasDeleted := strings.Cut(c.Seen, " ")
+	if wasDeleted && oldObject == nil { // the event is being restored
+		last, _ := strconv.Atoi(seenSequence)
+		setSequence(newEvent, max(sequence(newEvent), last+1))
 	}
-	e.Set("DTSTAMP", stamp)
-	c.keepPlace(e, before)
-	for _, a := range e.All("ATTENDEE") {
-		if c.Mine(ical.Address(a)) {
-			if a.Param("PARTSTAT") == "" {
-				a.SetParam("PARTSTAT", "ACCEPTED")
+	newEvent.Set("DTSTAMP", stamp)
+	c.keepPlace(newEvent, oldEvent)
+	for _, guest := range newEvent.All("ATTENDEE") {
+		address := ical.Address(guest)
+		if c.Mine(address) {
+			if guest.Param("PARTSTAT") == "" {
+				guest.SetParam("PARTSTAT", "ACCEPTED")
 			}
 			continue
 		}
-		if !isServerScheduled(a) {
+		if !isServerScheduled(guest) {
 			continue
 		}
-		isBookable := c.isBookable(ical.Address(a))
-		if isBookable && a.Param("CUTYPE") == "" { // so that it is not counted as a guest
+		isBookable := c.isBookable(address)
+		if isBookable && guest.Param("CUTYPE") == "" { // so that it is not counted as a guest
 			kind := "RESOURCE"
-			if c.room(ical.Address(a)) != "" {
+			if c.room(address) != "" {
 				kind = "ROOM"
 			}
-			a.SetParam("CUTYPE", kind)
+			guest.SetParam("CUTYPE", kind)
 		}
-		// Rooms and equipment must check their availability on new dates.
-		if w := c.attendee(before, ical.Address(a)); w != nil && holds && !((more || c.Renamed) && isBookable) {
-			for _, n := range []string{"PARTSTAT", "SCHEDULE-STATUS", replied, commented, sentByParam} {
-				a.SetParam(n, w.Param(n))
-			}
-			continue
+		mustCheckAvailability := isBookable && (hasNewDates || c.Renamed)
+		oldGuest := c.attendee(oldEvent, address)
+		switch {
+		case oldGuest != nil && keepsResponses && !mustCheckAvailability:
+			copyResponse(guest, oldGuest)
+		case !isOver:
+			requestResponse(guest)
 		}
-		if over {
-			continue
-		}
-		a.SetParam("PARTSTAT", "NEEDS-ACTION")
-		a.SetParam("RSVP", "TRUE")
-		a.SetParam("SCHEDULE-STATUS", "1.0")
-		a.SetParam(replied, "")
-		a.SetParam(commented, "")
-		a.SetParam(sentByParam, "")
 	}
 }
 
+// copyResponse copies what the organizer's event records about an attendee's reply.
+func copyResponse(to, from *ical.Property) {
+	for _, name := range []string{"PARTSTAT", "SCHEDULE-STATUS", replied, commented, sentByParam} {
+		to.SetParam(name, from.Param(name))
+	}
+}
+
+// requestResponse forgets an attendee's reply and asks for a new one.
+func requestResponse(guest *ical.Property) {
+	guest.SetParam("PARTSTAT", "NEEDS-ACTION")
+	guest.SetParam("RSVP", "TRUE")
+	guest.SetParam("SCHEDULE-STATUS", "1.0")
+	guest.SetParam(replied, "")
+	guest.SetParam(commented, "")
+	guest.SetParam(sentByParam, "")
+}
+
 // attendees returns the attendees of the objects whom the server notifies, each by the address that appears last.
-func (c *Calendar) attendees(os ...*ical.Component) []string {
-	all := map[string]bool{}
-	of := map[string]string{} // the listed address for each primary address
-	for _, o := range os {
-		if o == nil {
-			continue
-		}
-		for _, e := range o.Events() {
-			for _, a := range e.All("ATTENDEE") {
-				if to := ical.Address(a); to != "" && !c.Mine(to) {
-					// The latest SCHEDULE-AGENT counts: an app that takes over also sends the cancellation.
-					all[to] = isServerScheduled(a)
-					if c.Main != nil {
-						if was := of[c.Main(to)]; was != "" && was != to {
-							delete(all, was)
-						}
-						of[c.Main(to)] = to
-					}
+func (c *Calendar) attendees(objects ...*ical.Component) []string {
+	latest := map[string]*ical.Property{} // by primary address
+	for _, object := range objects {
+		for _, event := range orEmpty(object).Events() {
+			for _, guest := range event.All("ATTENDEE") {
+				address := ical.Address(guest)
+				if address != "" && !c.Mine(address) {
+					latest[c.primaryAddress(address)] = guest
 				}
 			}
 		}
 	}
-	maps.DeleteFunc(all, func(_ string, told bool) bool { return !told })
-	return slices.Sorted(maps.Keys(all))
+	var addresses []string
+	for _, guest := range latest {
+		// The latest SCHEDULE-AGENT counts: an app that takes over also sends the cancellation.
+		if isServerScheduled(guest) {
+			addresses = append(addresses, ical.Address(guest))
+		}
+	}
+	slices.Sort(addresses)
+	return addresses
 }
 
-// view returns the components of an object to which an attendee is invited. The series excludes the other dates.
-func (c *Calendar) view(to string, o *ical.Component) dates {
-	v := dates{}
-	all := c.dates(o)
-	for date, e := range all {
-		if c.attendee(e, to) != nil {
-			v[date] = forOthers(e)
-			c.spellID(o.Series(c.Zone), o, v[date])
+// view returns the events of an object to which an attendee is invited. The series excludes the other dates.
+func (c *Calendar) view(to string, object *ical.Component) dates {
+	view := dates{}
+	all := c.dates(object)
+	for date, event := range all {
+		if c.attendee(event, to) != nil {
+			view[date] = forOthers(event)
+			c.spellID(object.Series(c.Zone), object, view[date])
 		}
 	}
-	series := v[""]
+	series := view.series()
 	if series == nil {
-		for date, e := range v {
-			if !e.Private() && o.IsPrivate(all[date]) { // the attendee does not get the series that makes it private
-				e.Set("CLASS", "PRIVATE")
+		for date, event := range view {
+			if !event.Private() && object.IsPrivate(all[date]) { // the attendee does not get the series that makes it private
+				event.Set("CLASS", "PRIVATE")
 			}
 		}
-		return v
+		return view
 	}
 	for _, date := range all.keys() {
-		if v[date] == nil {
+		if view[date] == nil {
 			id := all[date].Get("RECURRENCE-ID")
 			series.Add(&ical.Property{Name: "EXDATE", Params: id.Params, Value: id.Value})
 		}
 	}
-	return v
+	return view
 }
 
 // messagesTo returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
 // and on whether the attendee is a colleague. renumbered has the dates whose new SEQUENCE every guest must get.
-func (c *Calendar) messagesTo(to string, old, o *ical.Component, renumbered dates, stamp string) (out []Message) {
-	before, now := c.view(to, old), c.view(to, o)
-	if len(now) == 0 {
-		if len(before) == 0 || cancelled(before) {
+func (c *Calendar) messagesTo(to string, oldObject, newObject *ical.Component, renumbered dates, stamp string) (out []Message) {
+	oldView := c.view(to, oldObject)
+	newView := c.view(to, newObject)
+	if len(newView) == 0 {
+		if allCanceled(oldView) {
 			return nil
 		}
-		return []Message{c.cancel(to, old, before, stamp, o == nil)}
+		return []Message{c.cancel(to, oldObject, oldView, stamp, newObject == nil)}
 	}
-	if before[""] != nil && now[""] == nil && !isCanceled(before[""]) {
-		return c.tellRemainingDates(to, old, o, before, now, stamp)
+	leavesSeries := oldView.series() != nil && newView.series() == nil
+	if leavesSeries && !isCanceled(oldView.series()) {
+		return c.tellRemainingDates(to, oldObject, newObject, oldView, newView, stamp)
 	}
-	ours := c.Ours(to)
-	// A guest who misses a new SEQUENCE would send replies that look outdated.
-	isOutdated := c.Renamed || slices.ContainsFunc(now.keys(), func(date string) bool { return renumbered[date] != nil })
-	loud := !ours && (isOutdated || c.hasOtherRooms(before, now)) || c.differs(old, before, o, now, false) ||
-		c.hasRestoredDate(old, o, before, now)
-	if !ours {
-		c.addRoomsToLocation(before)
-		c.addRoomsToLocation(now)
+	if request, ok := c.requestTo(to, oldObject, newObject, oldView, newView, renumbered); ok {
+		out = append(out, request)
 	}
-	if loud && ours && ContinuationUID(old, o) != "" { // the series that continues it sends the notification
-		loud = c.changedUntil(old, before, o, now)
-	}
-	if loud || ours && (isOutdated || c.differs(old, before, o, now, true)) {
-		said := now
-		if loud && !isOutdated {
-			said = c.changedDates(old, before, o, now)
-		}
-		var events []*ical.Component
-		for _, d := range said.keys() {
-			events = append(events, said[d])
-		}
-		m := message("REQUEST", to, o, events...)
-		if m.Quiet, m.Change = !loud, len(before) > 0; m.Change && loud {
-			c.compare(&m, old, before)
-		}
-		out = append(out, m)
-	}
-	// Cancel the dates that were removed from a series that continues.
-	gone := dates{}
-	for d, s := range c.newlyExcluded(old, before, o, now) {
-		gone[d] = c.single(old, before, d, s)
-	}
-	for d, e := range before {
-		if d != "" && now[d] == nil && now[""] == nil {
-			gone[d] = e
-		}
-	}
-	if len(gone) > 0 {
-		out = append(out, c.cancel(to, old, gone, stamp, false))
+	if removed := c.removedDates(oldObject, newObject, oldView, newView); len(removed) > 0 {
+		out = append(out, c.cancel(to, oldObject, removed, stamp, false))
 	}
 	return out
 }
 
+// requestTo returns the invitation or update for an attendee, and false if none is needed.
+// For an external guest, it adds the rooms to the locations in both views.
+func (c *Calendar) requestTo(to string, oldObject, newObject *ical.Component, oldView, newView, renumbered dates) (Message, bool) {
+	isColleague := c.Ours(to)
+	// A guest who misses a new SEQUENCE would send replies that look outdated.
+	isRenumbered := func(date string) bool { return renumbered[date] != nil }
+	isOutdated := c.Renamed || slices.ContainsFunc(newView.keys(), isRenumbered)
+	// Only colleagues can get a quiet update.
+	needsExternalUpdate := !isColleague && (isOutdated || c.hasOtherRooms(oldView, newView))
+	notifies := needsExternalUpdate ||
+		c.differs(oldObject, newObject, oldView, newView, notifyingDetails) ||
+		c.hasRestoredDate(oldObject, newObject, oldView, newView)
+	if !isColleague {
+		c.addRoomsToLocation(oldView)
+		c.addRoomsToLocation(newView)
+	}
+	if notifies && isColleague && ContinuationUID(oldObject, newObject) != "" { // the series that continues it sends the notification
+		notifies = c.changedUntil(oldObject, newObject, oldView, newView)
+	}
+	if !notifies {
+		needsQuietUpdate := isColleague && (isOutdated || c.differs(oldObject, newObject, oldView, newView, allDetails))
+		if !needsQuietUpdate {
+			return Message{}, false
+		}
+	}
+	sent := newView
+	if notifies && !isOutdated {
+		sent = c.changedDates(oldObject, newObject, oldView, newView)
+	}
+	request := message("REQUEST", to, newObject, sent.events()...)
+	request.Quiet = !notifies
+	request.Change = len(oldView) > 0
+	if request.Change && notifies {
+		c.recordPreviousVersion(&request, oldObject, oldView)
+	}
+	return request, true
+}
+
+// removedDates returns the dates that an attendee has lost from a meeting that continues.
+func (c *Calendar) removedDates(oldObject, newObject *ical.Component, oldView, newView dates) dates {
+	removed := dates{}
+	for date, id := range c.newlyExcluded(oldObject, newObject, oldView, newView) {
+		removed[date] = c.single(oldObject, oldView, date, id)
+	}
+	for date, event := range oldView {
+		if date != seriesKey && newView.ownOrSeries(date) == nil {
+			removed[date] = event
+		}
+	}
+	return removed
+}
+
 // hasRestoredDate reports whether a series has regained a date that it excluded.
-func (c *Calendar) hasRestoredDate(old, o *ical.Component, before, now dates) bool {
-	out := c.excluded(o, now[""])
-	for d := range c.excluded(old, before[""]) {
-		if _, still := out[d]; !still && before[d] == nil && c.hasOccurrence(o, d) {
+func (c *Calendar) hasRestoredDate(oldObject, newObject *ical.Component, oldDates, newDates dates) bool {
+	newExclusions := c.excluded(newObject, newDates.series())
+	for date := range c.excluded(oldObject, oldDates.series()) {
+		_, isStillExcluded := newExclusions[date]
+		if !isStillExcluded && oldDates[date] == nil && c.hasOccurrence(newObject, date) {
 			return true
 		}
 	}
@@ -243,78 +273,93 @@ func (c *Calendar) hasRestoredDate(old, o *ical.Component, before, now dates) bo
 }
 
 // hasOccurrence reports whether the object has an occurrence with a recurrence ID.
-func (c *Calendar) hasOccurrence(o *ical.Component, date string) bool {
-	at, ok := o.Stamp(&ical.Property{Value: date}, c.Zone)
+func (c *Calendar) hasOccurrence(object *ical.Component, date string) bool {
+	id, ok := object.Stamp(&ical.Property{Value: date}, c.Zone)
 	if !ok {
 		return false
 	}
-	l, _ := o.Occurrences(at.Time, at.Time.Add(1), c.Zone)
-	return slices.ContainsFunc(l, func(x ical.Occurrence) bool { return x.ID.Equal(at.Time) }) || c.dates(o)[date] != nil
+	occurrences, _ := object.Occurrences(id.Time, id.Add(time.Nanosecond), c.Zone)
+	hasID := func(occurrence ical.Occurrence) bool { return occurrence.ID.Equal(id.Time) }
+	return slices.ContainsFunc(occurrences, hasID) || c.dates(object)[date] != nil
 }
 
 // single returns one date of a series as a separate component.
-func (c *Calendar) single(o *ical.Component, view dates, date string, s ical.Stamp) *ical.Component {
-	if e := view[date]; e != nil {
-		return e.Clone()
+func (c *Calendar) single(object *ical.Component, view dates, date string, id ical.Stamp) *ical.Component {
+	if override := view[date]; override != nil {
+		return override.Clone()
 	}
-	return o.Single(view[""], s)
+	return object.Single(view.series(), id)
 }
 
-// cancel builds the cancellation of v for one attendee. If the event continues for others, its SEQUENCE stays, so
+// cancel builds the cancellation of some dates for one attendee. If the event continues for others, its SEQUENCE stays, so
 // that the attendee can be invited again.
-func (c *Calendar) cancel(to string, o *ical.Component, v dates, stamp string, all bool) Message {
+func (c *Calendar) cancel(to string, object *ical.Component, canceled dates, stamp string, isForEveryone bool) Message {
 	var events []*ical.Component
-	for _, d := range v.keys() {
-		e := v[d].Clone()
-		e.Set("STATUS", "CANCELLED")
-		e.Set("DTSTAMP", stamp)
-		c.comment(e)
-		if all {
-			e.Set("SEQUENCE", strconv.Itoa(sequence(e)+1))
+	for _, event := range canceled.events() {
+		event = event.Clone()
+		event.Set("STATUS", "CANCELLED")
+		event.Set("DTSTAMP", stamp)
+		c.comment(event)
+		if isForEveryone {
+			setSequence(event, sequence(event)+1)
 		}
-		events = append(events, e)
+		events = append(events, event)
 	}
-	return message("CANCEL", to, o, events...)
+	return message("CANCEL", to, object, events...)
 }
 
-func cancelled(v dates) bool {
-	for _, e := range v {
-		if !strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
+// allCanceled reports whether no event takes place. It is true if there are none.
+func allCanceled(all dates) bool {
+	for _, event := range all {
+		if !isCanceled(event) {
 			return false
 		}
 	}
 	return true
 }
 
-// notableDetails returns, for comparison, the details of an event that justify a notification: location, status and links for
-// joining. If all is true, it adds what only colleagues' copies receive: texts, the attendee list and a location that
-// the server wrote.
-func notableDetails(e *ical.Component, all bool) string {
+// detailScope selects the details of an event that are compared.
+type detailScope int
+
+const (
+	// notifyingDetails justify a notification: location, status and links for joining.
+	notifyingDetails detailScope = iota
+	// allDetails adds what only colleagues' copies receive: texts, the attendee list and a location that the server wrote.
+	allDetails
+)
+
+// notableDetails returns the details of an event for comparison.
+func notableDetails(event *ical.Component, scope detailScope) string {
 	var b strings.Builder
-	for _, n := range []string{"LOCATION", "STATUS", "SUMMARY", "DESCRIPTION", "URL", "CONFERENCE", "ATTACH",
+	for _, name := range []string{"LOCATION", "STATUS", "SUMMARY", "DESCRIPTION", "URL", "CONFERENCE", "ATTACH",
 		"X-MICROSOFT-ONLINEMEETINGCONFLINK"} {
-		text := e.Text(n)
+		text := event.Text(name)
 		switch {
-		case !all && e.Get(n).Param(placedParam) != "":
-			b.WriteString("\n") // equal to an empty location
-		case all, n == "LOCATION", n == "STATUS":
+		case scope == allDetails:
 			b.WriteString("\n" + text)
-		case n != "SUMMARY" && n != "ATTACH":
+		case event.Get(name).Param(placedParam) != "":
+			b.WriteString("\n") // equal to an empty location
+		case name == "LOCATION" || name == "STATUS":
+			b.WriteString("\n" + text)
+		case name != "SUMMARY" && name != "ATTACH":
 			b.WriteString("\n" + strings.Join(links.FindAllString(text, -1), " "))
 		}
 	}
-	if all {
-		var list []string
-		for _, a := range e.All("ATTENDEE") {
-			if list = append(list, ical.Address(a)); strings.EqualFold(a.Param("ROLE"), "OPT-PARTICIPANT") {
-				list[len(list)-1] += ";optional"
-			}
+	if scope != allDetails {
+		return b.String()
+	}
+	var guests []string
+	for _, guest := range event.All("ATTENDEE") {
+		entry := ical.Address(guest)
+		if IsOptional(guest) {
+			entry += ";optional"
 		}
-		slices.Sort(list)
-		b.WriteString("\n" + strings.Join(list, " "))
-		if e.Private() { // guests and rooms must hide it from their colleagues too
-			b.WriteString("\nprivate")
-		}
+		guests = append(guests, entry)
+	}
+	slices.Sort(guests)
+	b.WriteString("\n" + strings.Join(guests, " "))
+	if event.Private() { // guests and rooms must hide it from their colleagues too
+		b.WriteString("\nprivate")
 	}
 	return b.String()
 }

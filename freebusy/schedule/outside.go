@@ -1,88 +1,95 @@
 package schedule
 
-import (
-	"strings"
-
-	"posthouse/freebusy/ical"
-)
+import "posthouse/freebusy/ical"
 
 // ReceiveOutside is Receive for an external organizer. from reports whether an address is verified
 // as the sender's. The owner's PARTSTAT in the message is ignored, because only the owner can respond.
-func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address string) bool) Received {
-	m = c.aligned(old, m)
-	method := strings.ToUpper(strings.TrimSpace(m.Value("METHOD")))
-	in := ical.New(method, zones(m)...)
-	organizer := ""
-	for _, e := range m.Events() {
-		who := ical.Address(e.Get("ORGANIZER"))
+func (c *Calendar) ReceiveOutside(oldObject, msg *ical.Component, from func(address string) bool) Received {
+	msg = c.aligned(oldObject, msg)
+	method := methodOf(msg)
+	sanitized := ical.New(method, zones(msg)...)
+	events := msg.Events()
+	for _, event := range events {
+		organizer := organizerOf(event)
 		switch {
-		case who == "" || organizer != "" && who != organizer || !from(who):
+		case organizer == "" || organizer != organizerOf(events[0]) || !from(organizer):
 			return Received{}
-		case c.Ours(who): // colleagues sign in
+		case c.Ours(organizer): // colleagues sign in
 			return Received{}
-		case method == "REQUEST" && e.Name == "VEVENT" && e.Get("DTSTART") == nil: // RFC 5546 section 3.2.2
+		case method == "REQUEST" && event.Name == "VEVENT" && event.Get("DTSTART") == nil: // RFC 5546 section 3.2.2
 			return Received{}
-		case hasUnsupportedRules(e):
+		case hasUnsupportedRules(event):
 			return Received{}
 		}
-		organizer = who
-		in.Sub = append(in.Sub, c.fromOutside(e))
+		sanitized.Sub = append(sanitized.Sub, c.fromOutside(event))
 	}
-	was, now := c.dates(old), c.dates(in)
-	series := now[""]
-	if method == "CANCEL" && old == nil && series == nil {
-		return c.cancelledAhead(in)
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(sanitized)
+	series := newDates.series()
+	if method == "CANCEL" && oldObject == nil && series == nil {
+		return c.cancelledAhead(sanitized)
 	}
 	if method == "REQUEST" && series != nil {
-		for d, e := range was {
-			switch {
-			case d == "" || now[d] != nil:
-			case newer(e, series): // external mail arrives in any order
-				in.Sub = append(in.Sub, e.Clone())
-			case c.answeredApart(was[""], e) && c.hasOccurrence(in, d) && c.same(in, now, old, e, d):
-				s, _ := old.RecurrenceID(e, c.Zone)
-				in.Sub = append(in.Sub, in.Single(series, s))
+		for date, override := range oldDates {
+			if newDates[date] != nil {
+				continue
+			}
+			if newer(override, series) { // external mail arrives in any order
+				sanitized.Sub = append(sanitized.Sub, override.Clone())
+				continue
+			}
+			if !c.answeredApart(oldDates.series(), override) {
+				continue
+			}
+			if c.hasOccurrence(sanitized, date) && c.keepsTime(sanitized, newDates, oldObject, override, date) {
+				id, _ := oldObject.RecurrenceID(override, c.Zone)
+				sanitized.Sub = append(sanitized.Sub, sanitized.Single(series, id))
 			}
 		}
 	}
-	return c.Receive(old, in, from, true, false)
+	return c.Receive(oldObject, sanitized, from, true, false)
 }
 
 // answeredApart reports whether the owner has responded differently to one date than to its series.
-func (c *Calendar) answeredApart(series, date *ical.Component) bool {
-	to, all := c.invited(date), c.invited(series)
-	return to != nil && all != nil && partstat(to) != partstat(all) && !strings.EqualFold(date.Value("STATUS"), "CANCELLED")
+func (c *Calendar) answeredApart(series, override *ical.Component) bool {
+	inSeries := c.invited(series)
+	inOverride := c.invited(override)
+	if inSeries == nil || inOverride == nil {
+		return false
+	}
+	return partstat(inOverride) != partstat(inSeries) && !isCanceled(override)
 }
 
 // fromOutside returns a copy of an event that cannot respond for the owner, mark the time as more
 // than tentative, or prevent the owner's reply from being sent.
-func (c *Calendar) fromOutside(e *ical.Component) *ical.Component {
-	e = forOthers(e)
-	e.Del("X-MICROSOFT-CDO-BUSYSTATUS")
-	for _, a := range e.All("ATTENDEE") {
+func (c *Calendar) fromOutside(event *ical.Component) *ical.Component {
+	event = forOthers(event)
+	event.Del("X-MICROSOFT-CDO-BUSYSTATUS")
+	for _, a := range event.All("ATTENDEE") {
 		if c.Mine(ical.Address(a)) {
 			a.SetParam("PARTSTAT", "NEEDS-ACTION")
 		}
 	}
-	return e
+	return event
 }
 
 // cancelledAhead stores the canceled dates of a series that has not arrived yet, unless the owner
 // has deleted the series.
-func (c *Calendar) cancelledAhead(m *ical.Component) Received {
+func (c *Calendar) cancelledAhead(msg *ical.Component) Received {
 	if c.Seen != "" {
 		return Received{}
 	}
-	o := ical.New("", zones(m)...)
-	for _, e := range m.Events() {
-		if c.invited(e) == nil {
+	object := ical.New("", zones(msg)...)
+	for _, event := range msg.Events() {
+		if c.invited(event) == nil {
 			return Received{}
 		}
-		if date := e.Get("RECURRENCE-ID"); e.Get("DTSTART") == nil {
-			e.Set("DTSTART", date.Value, date.Params...)
+		if event.Get("DTSTART") == nil {
+			id := event.Get("RECURRENCE-ID")
+			event.Set("DTSTART", id.Value, id.Params...)
 		}
-		e.Set("STATUS", "CANCELLED")
-		o.Sub = append(o.Sub, e)
+		event.Set("STATUS", "CANCELLED")
+		object.Sub = append(object.Sub, event)
 	}
-	return Received{Applied: len(o.Events()) > 0, Object: o}
+	return Received{Applied: len(object.Events()) > 0, Object: object}
 }

@@ -13,108 +13,114 @@ import (
 // MaxPersonalCopies is the number of events that can be added from one message.
 const MaxPersonalCopies = 50
 
-func methodOf(m *ical.Component) string {
-	return cmp.Or(strings.ToUpper(strings.TrimSpace(m.Value("METHOD"))), "PUBLISH")
+func methodOf(msg *ical.Component) string {
+	return cmp.Or(strings.ToUpper(strings.TrimSpace(msg.Value("METHOD"))), "PUBLISH")
 }
 
 // isUsable reports whether the events of a message can be stored in a calendar.
-func isUsable(m *ical.Component) bool {
-	return !slices.ContainsFunc(m.Events(), func(e *ical.Component) bool {
-		return e.Name != "VEVENT" || hasUnsupportedRules(e) || methodOf(m) != "CANCEL" && e.Get("DTSTART") == nil
-	})
+func isUsable(msg *ical.Component) bool {
+	for _, event := range msg.Events() {
+		lacksStart := methodOf(msg) != "CANCEL" && event.Get("DTSTART") == nil
+		if event.Name != "VEVENT" || hasUnsupportedRules(event) || lacksStart {
+			return false
+		}
+	}
+	return true
 }
 
 // FirstEvent returns a message without the events whose UID differs from that of the first one, such
-// as the return trip on a ticket. The result shares its contents with m.
-func FirstEvent(m *ical.Component) *ical.Component {
-	first, events := &ical.Component{Name: m.Name, Props: m.Props}, m.Events()
-	first.Sub = slices.DeleteFunc(slices.Clone(m.Sub), func(e *ical.Component) bool {
-		return e.Name == "VEVENT" && identityOf(e) != identityOf(events[0])
-	})
-	return first
+// as the return trip on a ticket. The result shares its contents with msg.
+func FirstEvent(msg *ical.Component) *ical.Component {
+	events := msg.Events()
+	isOtherEvent := func(sub *ical.Component) bool {
+		return sub.Name == "VEVENT" && identityOf(sub) != identityOf(events[0])
+	}
+	kept := slices.DeleteFunc(slices.Clone(msg.Sub), isOtherEvent)
+	return &ical.Component{Name: msg.Name, Props: msg.Props, Sub: kept}
 }
 
 // identityOf returns the UID of an event, or its contents if it has none.
-func identityOf(e *ical.Component) string {
-	if uid := e.Value("UID"); uid != "" {
+func identityOf(event *ical.Component) string {
+	if uid := event.Value("UID"); uid != "" {
 		return uid
 	}
-	return string(e.Bytes())
+	return string(event.Bytes())
 }
 
 // PersonalCopies splits a message into one message for each event, for a user who is not invited by
 // name. The copies have no organizer, guests or alarms, so that changing one sends no mail, and a
 // derived UID, so that they replace no other event. It returns nil if the events are unusable or more
 // than MaxPersonalCopies.
-func PersonalCopies(m *ical.Component) (copies []*ical.Component) {
-	if !isUsable(m) {
+func PersonalCopies(msg *ical.Component) (copies []*ical.Component) {
+	if !isUsable(msg) {
 		return nil
 	}
 	byUID := map[string]*ical.Component{}
-	for _, e := range m.Events() {
-		hash := sha256.Sum256([]byte(ical.Address(e.Get("ORGANIZER")) + "\x00" + identityOf(e)))
+	for _, event := range msg.Events() {
+		hash := sha256.Sum256([]byte(organizerOf(event) + "\x00" + identityOf(event)))
 		uid := fmt.Sprintf("copy-%x", hash[:16])
 		if byUID[uid] == nil {
 			if len(copies) == MaxPersonalCopies {
 				return nil
 			}
-			byUID[uid] = ical.New(methodOf(m), zones(m)...)
+			byUID[uid] = ical.New(methodOf(msg), zones(msg)...)
 			copies = append(copies, byUID[uid])
 		}
-		e = forOthers(e)
-		e.Del("ORGANIZER", "ATTENDEE")
-		e.Set("UID", uid)
-		byUID[uid].Sub = append(byUID[uid].Sub, e)
+		event = forOthers(event)
+		event.Del("ORGANIZER", "ATTENDEE")
+		event.Set("UID", uid)
+		byUID[uid].Sub = append(byUID[uid].Sub, event)
 	}
 	return copies
 }
 
-// ApplyByHand returns what the calendar has once its owner has added the event in m, or removed the
-// one that m cancels; nil means nothing. old is what it has now, or nil.
-func (c *Calendar) ApplyByHand(old, m *ical.Component) *ical.Component {
-	if methodOf(m) == "CANCEL" {
-		return c.Without(old, m)
+// ApplyByHand returns what the calendar has once its owner has added the event in msg, or removed the
+// one that msg cancels; nil means nothing. oldObject is what it has now, or nil.
+func (c *Calendar) ApplyByHand(oldObject, msg *ical.Component) *ical.Component {
+	if methodOf(msg) == "CANCEL" {
+		return c.Without(oldObject, msg)
 	}
-	m = c.aligned(old, m)
-	dates := c.dates(m)
-	o := ical.New("", zones(m)...)
-	if old != nil && dates[""] == nil { // the other dates stay
-		o = old.Clone()
-		o.Sub = slices.DeleteFunc(o.Sub, func(e *ical.Component) bool { return e.Name == "VEVENT" && dates[c.date(old, e)] != nil })
+	msg = c.aligned(oldObject, msg)
+	sent := c.dates(msg)
+	newObject := ical.New("", zones(msg)...)
+	if oldObject != nil && sent.series() == nil { // the other dates stay
+		isReplaced := func(sub *ical.Component) bool { return sub.Name == "VEVENT" && sent[c.date(oldObject, sub)] != nil }
+		newObject = oldObject.Clone()
+		newObject.Sub = slices.DeleteFunc(newObject.Sub, isReplaced)
 	}
-	for _, date := range dates.keys() {
-		o.Sub = append(o.Sub, dates[date])
-	}
-	return o
+	newObject.Sub = append(newObject.Sub, sent.events()...)
+	return newObject
 }
 
-// Without returns old without the event or the single dates that the message m is about. It returns nil if nothing remains, and old
-// itself if that has none of them.
-func (c *Calendar) Without(old, m *ical.Component) *ical.Component {
-	if old == nil || c.dates(m)[""] != nil {
+// Without returns oldObject without the event or the single dates that msg is about. It returns nil if nothing remains, and
+// oldObject itself if that has none of them.
+func (c *Calendar) Without(oldObject, msg *ical.Component) *ical.Component {
+	if oldObject == nil || c.dates(msg).series() != nil {
 		return nil
 	}
-	m = c.aligned(old, m)
-	o, isChanged := old.Clone(), false
-	stored := c.dates(o)
-	for _, e := range m.Events() {
-		id, ok := m.RecurrenceID(e, c.Zone)
-		date := c.date(m, e)
-		if !ok || !c.hasOccurrence(old, date) {
+	msg = c.aligned(oldObject, msg)
+	newObject := oldObject.Clone()
+	stored := c.dates(newObject)
+	isChanged := false
+	for _, event := range msg.Events() {
+		id, ok := msg.RecurrenceID(event, c.Zone)
+		date := c.date(msg, event)
+		if !ok || !c.hasOccurrence(oldObject, date) {
 			continue
 		}
 		isChanged = true
-		o.Sub = slices.DeleteFunc(o.Sub, func(s *ical.Component) bool { return s == stored[date] })
-		if series := stored[""]; series != nil {
-			if p := o.Single(series, id).Get("RECURRENCE-ID"); p != nil { // in the zone and value type of the series
+		removeEvent(newObject, stored[date])
+		if series := stored.series(); series != nil {
+			if p := newObject.Single(series, id).Get("RECURRENCE-ID"); p != nil { // in the zone and value type of the series
 				series.Add(&ical.Property{Name: "EXDATE", Params: p.Params, Value: p.Value})
 			}
 		}
 	}
 	if !isChanged {
-		return old
-	} else if len(o.Events()) == 0 {
+		return oldObject
+	}
+	if len(newObject.Events()) == 0 {
 		return nil
 	}
-	return o
+	return newObject
 }

@@ -20,17 +20,20 @@ func (c *Calendar) room(address string) string {
 	return c.Room(address)
 }
 
+// hasLocation reports whether an event has a LOCATION that is not blank.
+func hasLocation(event *ical.Component) bool { return strings.TrimSpace(event.Text("LOCATION")) != "" }
+
 // Place returns the location of an event for readers: its LOCATION, or else the rooms that have not declined it.
-func (c *Calendar) Place(e *ical.Component) string {
-	if text := e.Text("LOCATION"); strings.TrimSpace(text) != "" {
-		return text
+func (c *Calendar) Place(event *ical.Component) string {
+	if hasLocation(event) {
+		return event.Text("LOCATION")
 	}
-	return strings.Join(c.Rooms(e), ", ")
+	return strings.Join(c.Rooms(event), ", ")
 }
 
 // Rooms returns the names of the rooms that have not declined an event. Equipment is not included.
-func (c *Calendar) Rooms(e *ical.Component) (names []string) {
-	for _, a := range e.All("ATTENDEE") {
+func (c *Calendar) Rooms(event *ical.Component) (names []string) {
+	for _, a := range event.All("ATTENDEE") {
 		name := c.room(ical.Address(a))
 		if name == "" && strings.EqualFold(a.Param("CUTYPE"), "ROOM") {
 			name = cmp.Or(a.Param("CN"), ical.Address(a))
@@ -43,69 +46,84 @@ func (c *Calendar) Rooms(e *ical.Component) (names []string) {
 }
 
 // keepPlace determines whether the LOCATION that a client has written is still the server's, and
-// restores it if the client saved an older copy without it. before may be nil.
-func (c *Calendar) keepPlace(e, before *ical.Component) {
-	now, was := e.Get("LOCATION"), before.Get("LOCATION")
-	text := strings.TrimSpace(now.Text())
-	switch room := now.Param(placedParam); {
-	case was.Param(placedParam) != "" && (text == "" || text == was.Text()):
-		e.Set("LOCATION", was.Value, was.Params...)
+// restores it if the client saved an older copy without it. oldEvent may be nil.
+func (c *Calendar) keepPlace(newEvent, oldEvent *ical.Component) {
+	oldLocation := oldEvent.Get("LOCATION")
+	newLocation := newEvent.Get("LOCATION")
+	text := strings.TrimSpace(newLocation.Text())
+	room := newLocation.Param(placedParam)
+	wasPlaced := oldLocation.Param(placedParam) != ""
+	switch {
+	case wasPlaced && (text == "" || text == oldLocation.Text()):
+		newEvent.Set("LOCATION", oldLocation.Value, oldLocation.Params...)
 	case room != "" && text != c.room(room): // a user has changed it
-		now.SetParam(placedParam, "")
+		newLocation.SetParam(placedParam, "")
 	}
 }
 
 // place makes the first room that has accepted the location of an event that has none. Such a
 // location is removed when its room declines or is no longer invited, but not while the room has
 // yet to answer a change. A location that a user entered is never changed.
-func (c *Calendar) place(e *ical.Component) {
-	l := e.Get("LOCATION")
-	ours := l.Param(placedParam)
-	if ours == "" && strings.TrimSpace(l.Text()) != "" {
+func (c *Calendar) place(event *ical.Component) {
+	placed := event.Get("LOCATION").Param(placedParam)
+	if placed == "" && hasLocation(event) {
 		return
 	}
 	accepted := ""
-	for _, a := range e.All("ATTENDEE") {
-		switch address := ical.Address(a); {
-		case !isServerScheduled(a):
-		case address == ours && partstat(a) != "DECLINED":
+	for _, guest := range event.All("ATTENDEE") {
+		address := ical.Address(guest)
+		switch {
+		case !isServerScheduled(guest):
+		case address == placed && partstat(guest) != "DECLINED":
 			return
-		case accepted == "" && partstat(a) == "ACCEPTED" && c.room(address) != "":
+		case accepted == "" && partstat(guest) == "ACCEPTED" && c.room(address) != "":
 			accepted = address
 		}
 	}
 	switch {
 	case accepted != "":
-		e.SetText("LOCATION", c.room(accepted)).SetParam(placedParam, accepted)
-	case ours != "":
-		e.Del("LOCATION")
+		c.setPlace(event, accepted)
+	case placed != "":
+		event.Del("LOCATION")
 	}
 }
 
+// setPlace makes the room with an address the location of an event.
+func (c *Calendar) setPlace(event *ical.Component, address string) {
+	location := event.SetText("LOCATION", c.room(address))
+	location.SetParam(placedParam, address)
+}
+
 // placeRequested makes a newly invited room the location of an event that has none, before the room has answered, so that
-// the message to the guests names it. before may be nil.
-func (c *Calendar) placeRequested(e, before *ical.Component) {
-	for _, a := range e.All("ATTENDEE") {
-		address := ical.Address(a)
-		if strings.TrimSpace(e.Text("LOCATION")) == "" && isServerScheduled(a) && c.room(address) != "" && c.attendee(before, address) == nil {
-			e.SetText("LOCATION", c.room(address)).SetParam(placedParam, address)
+// the message to the guests names it. oldEvent may be nil.
+func (c *Calendar) placeRequested(newEvent, oldEvent *ical.Component) {
+	for _, guest := range newEvent.All("ATTENDEE") {
+		if !hasLocation(newEvent) && c.isAddedRoom(guest, oldEvent) {
+			c.setPlace(newEvent, ical.Address(guest))
 		}
 	}
 }
 
+// isAddedRoom reports whether an attendee is a room that the server books, and that oldEvent, which may be nil, does not have.
+func (c *Calendar) isAddedRoom(guest *ical.Property, oldEvent *ical.Component) bool {
+	address := ical.Address(guest)
+	return isServerScheduled(guest) && c.room(address) != "" && c.attendee(oldEvent, address) == nil
+}
+
 // hasOtherRooms reports whether a date has gained or lost a room.
-func (c *Calendar) hasOtherRooms(before, now dates) bool {
-	rooms := func(e *ical.Component) (names []string) {
-		for _, a := range e.All("ATTENDEE") {
-			if name := c.room(ical.Address(a)); name != "" {
+func (c *Calendar) hasOtherRooms(oldDates, newDates dates) bool {
+	roomsOf := func(event *ical.Component) (names []string) {
+		for _, guest := range event.All("ATTENDEE") {
+			if name := c.room(ical.Address(guest)); name != "" {
 				names = append(names, name)
 			}
 		}
 		slices.Sort(names)
 		return names
 	}
-	for date, e := range now {
-		if was := cmp.Or(before[date], before[""]); was != nil && !slices.Equal(rooms(was), rooms(e)) {
+	for date, newEvent := range newDates {
+		oldEvent := oldDates.ownOrSeries(date)
+		if oldEvent != nil && !slices.Equal(roomsOf(oldEvent), roomsOf(newEvent)) {
 			return true
 		}
 	}
@@ -115,38 +133,45 @@ func (c *Calendar) hasOtherRooms(before, now dates) bool {
 // addRoomsToLocation appends the rooms that have not declined to each location of an external guest's view, unless it names
 // them already. That guest's app does not know the rooms, and gets no update when they accept.
 func (c *Calendar) addRoomsToLocation(view dates) {
-	for _, e := range view {
-		for _, a := range e.All("ATTENDEE") {
-			name, text := c.room(ical.Address(a)), strings.TrimSpace(e.Text("LOCATION"))
-			if name != "" && partstat(a) != "DECLINED" && !strings.Contains(strings.ToLower(text), strings.ToLower(name)) {
-				e.SetText("LOCATION", strings.TrimPrefix(text+"; "+name, "; "))
+	for _, event := range view {
+		for _, guest := range event.All("ATTENDEE") {
+			name := c.room(ical.Address(guest))
+			if name == "" || partstat(guest) == "DECLINED" {
+				continue
+			}
+			location := strings.TrimSpace(event.Text("LOCATION"))
+			if !strings.Contains(strings.ToLower(location), strings.ToLower(name)) {
+				event.SetText("LOCATION", strings.TrimPrefix(location+"; "+name, "; "))
 			}
 		}
 	}
 }
 
-// newRoom returns the address of the room in e that replaces a room of the version before, which has been removed or
-// has declined. It returns "" for a first booking and for an additional room. before may be nil.
-func (c *Calendar) newRoom(before, e *ical.Component) string {
-	if before == nil {
+// newRoom returns the address of the room in newEvent that replaces a room of oldEvent, which has been removed or
+// has declined. It returns "" for a first booking and for an additional room. oldEvent may be nil.
+func (c *Calendar) newRoom(oldEvent, newEvent *ical.Component) string {
+	if oldEvent == nil {
 		return ""
 	}
-	if was, now := before.Get("LOCATION").Param(placedParam), e.Get("LOCATION").Param(placedParam); was != "" && now != "" {
-		if was == now {
+	oldPlace := oldEvent.Get("LOCATION").Param(placedParam)
+	newPlace := newEvent.Get("LOCATION").Param(placedParam)
+	if oldPlace != "" && newPlace != "" {
+		if oldPlace == newPlace {
 			return ""
 		}
-		return now
+		return newPlace
 	}
-	isLost := func(a *ical.Property) bool {
-		now := c.attendee(e, ical.Address(a))
-		return c.room(ical.Address(a)) != "" && (now == nil || partstat(now) == "DECLINED")
+	isLostRoom := func(oldGuest *ical.Property) bool {
+		address := ical.Address(oldGuest)
+		guest := c.attendee(newEvent, address)
+		return c.room(address) != "" && (guest == nil || partstat(guest) == "DECLINED")
 	}
-	if !slices.ContainsFunc(before.All("ATTENDEE"), isLost) {
+	if !slices.ContainsFunc(oldEvent.All("ATTENDEE"), isLostRoom) {
 		return ""
 	}
-	for _, a := range e.All("ATTENDEE") {
-		if address := ical.Address(a); isServerScheduled(a) && c.room(address) != "" && c.attendee(before, address) == nil {
-			return address
+	for _, guest := range newEvent.All("ATTENDEE") {
+		if c.isAddedRoom(guest, oldEvent) {
+			return ical.Address(guest)
 		}
 	}
 	return ""

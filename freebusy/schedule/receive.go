@@ -3,7 +3,6 @@ package schedule
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/freebusy/ical"
@@ -25,333 +24,362 @@ type Received struct {
 	Answer string
 }
 
-// Receive applies an RFC 5546 message to old, the object with its UID or nil. from reports whether an address is the
+// maxMessageEvents is the largest number of events in a message that is applied.
+const maxMessageEvents = 500
+
+func hasValidEventCount(msg *ical.Component) bool {
+	count := len(msg.Events())
+	return count > 0 && count <= maxMessageEvents
+}
+
+// isAboutOneMeeting reports whether a message has only events or tasks, which share a UID, and not too many of them.
+func isAboutOneMeeting(msg *ical.Component) bool {
+	if !hasValidEventCount(msg) {
+		return false
+	}
+	events := msg.Events()
+	uid := events[0].Value("UID")
+	for _, event := range events {
+		isSchedulable := event.Name == "VEVENT" || event.Name == "VTODO"
+		if !isSchedulable || event.Value("UID") != uid {
+			return false
+		}
+	}
+	return uid != ""
+}
+
+// invitesOwner reports whether the owner is an attendee of an event of msg.
+func (c *Calendar) invitesOwner(msg *ical.Component) bool {
+	return slices.ContainsFunc(msg.Events(), func(event *ical.Component) bool { return c.invited(event) != nil })
+}
+
+// Receive applies an RFC 5546 message to oldObject, the object with its UID or nil. from reports whether an address is the
 // sender's, and known is true if the sender has signed in. Of other senders, only a reply about the sender is
 // trusted. A message that is not Applied remains ordinary mail.
-func (c *Calendar) Receive(old, m *ical.Component, from func(address string) bool, known, quiet bool) Received {
-	events := m.Events()
-	if len(events) == 0 || len(events) > 500 {
+func (c *Calendar) Receive(oldObject, msg *ical.Component, from func(address string) bool, known, quiet bool) Received {
+	if !isAboutOneMeeting(msg) {
 		return Received{}
 	}
-	uid := events[0].Value("UID")
-	for _, e := range events {
-		if e.Value("UID") != uid || uid == "" || e.Name != "VEVENT" && e.Name != "VTODO" {
-			return Received{}
-		}
-	}
-	m = c.aligned(old, m)
-	organizer := ical.Address(events[0].Get("ORGANIZER"))
-	switch method := strings.ToUpper(strings.TrimSpace(m.Value("METHOD"))); {
+	msg = c.aligned(oldObject, msg)
+	organizer := organizerOf(msg.Events()[0])
+	method := methodOf(msg)
+	switch {
 	case method == "REPLY":
-		if old == nil && known && c.Mine(organizer) && c.Seen != "" {
-			return Received{Applied: true} // the event was deleted meanwhile
+		wasDeleted := oldObject == nil && c.Seen != ""
+		if wasDeleted && known && c.Mine(organizer) {
+			return Received{Applied: true}
 		}
-		return c.replied(old, m, from)
+		return c.applyReply(oldObject, msg, from)
 	case !known || !from(organizer) || c.Mine(organizer):
 		return Received{}
-	case old == nil && Version(m) <= c.Seen:
+	case oldObject == nil && Version(msg) <= c.Seen:
 		return Received{Applied: true}
-	case old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer):
+	case oldObject != nil && !c.isOrganizedBy(oldObject, organizer):
 		return Received{} // the UID belongs to another organizer
-	case method == "REQUEST" && slices.ContainsFunc(events, func(e *ical.Component) bool { return c.invited(e) != nil }):
-		return c.invitation(old, m, quiet)
+	case method == "REQUEST" && c.invitesOwner(msg):
+		return c.applyInvitation(oldObject, msg, quiet)
 	case method == "CANCEL":
-		return c.cancelled(old, m)
+		return c.applyCancellation(oldObject, msg)
 	}
 	return Received{}
 }
 
-// invitation applies a REQUEST. A message with the series contains the whole event; one without it contains single dates.
-func (c *Calendar) invitation(old, m *ical.Component, quiet bool) Received {
-	was, now := c.dates(old), c.dates(m)
-	if series := now[""]; series != nil { // a message about one date may have overtaken it
-		for d, e := range was {
-			if now[d] == nil && d != "" && newer(e, series) && !strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
-				now[d] = e
+// applyInvitation applies a REQUEST. A message with the series contains the whole event; one without it contains single dates.
+func (c *Calendar) applyInvitation(oldObject, msg *ical.Component, quiet bool) Received {
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(msg)
+	series := newDates.series()
+	if series != nil { // a message about one date may have overtaken it
+		for date, oldEvent := range oldDates {
+			if newDates[date] == nil && newer(oldEvent, series) && !isCanceled(oldEvent) {
+				newDates[date] = oldEvent
 			}
 		}
 	}
-	changed := false
-	for _, d := range now.keys() {
-		e, before := now[d], was[d]
-		e.Del(earlierTimeProperty)
-		if before != nil && !newer(e, before) {
-			now[d] = before
+	isChanged := false
+	for _, date := range newDates.keys() {
+		newEvent := newDates[date]
+		newEvent.Del(earlierTimeProperty)
+		if oldDates[date] != nil && !newer(newEvent, oldDates[date]) {
+			newDates[date] = oldDates[date]
 			continue
 		}
-		changed = true
-		holds, _ := c.keepsResponses(old, was, m, e, d)
-		if !holds {
+		isChanged = true
+		keepsResponses, _ := c.keepsResponses(oldObject, oldDates, msg, newEvent, date)
+		if !keepsResponses {
 			quiet = false // the notifying message has not arrived yet
 		}
-		if before == nil {
-			before = was[""]
-		}
-		if me, w := c.invited(e), c.invited(before); me != nil && w != nil && holds &&
-			!strings.EqualFold(before.Value("STATUS"), "CANCELLED") {
-			// A response remains valid until the time changes or the event is canceled.
-			me.SetParam("PARTSTAT", w.Param("PARTSTAT"))
-			setSentBy(me, SentBy(w))
-		}
-		if me, w := c.invited(e), c.invited(before); me != nil && w != nil {
-			me.SetParam(replied, w.Param(replied))
-		}
-		if before != nil {
-			c.keepOwn(e, before)
+		if oldEvent := oldDates.ownOrSeries(date); oldEvent != nil {
+			c.keepOwnResponse(newEvent, oldEvent, keepsResponses)
+			c.keepOwn(newEvent, oldEvent)
 		}
 	}
-	if !changed {
+	if !isChanged {
 		return Received{Applied: true}
 	}
-	o := ical.New("")
-	for _, z := range append(zones(m), zones(orEmpty(old))...) {
-		if !slices.ContainsFunc(o.Sub, func(x *ical.Component) bool { return x.Value("TZID") == z.Value("TZID") }) {
-			o.Sub = append(o.Sub, z)
-		}
-	}
-	if now[""] == nil { // the message has single dates, so the others stay
-		for d, e := range was {
-			if now[d] == nil {
-				now[d] = e
+	if series == nil { // the message has single dates, so the others stay
+		for date, oldEvent := range oldDates {
+			if newDates[date] == nil {
+				newDates[date] = oldEvent
 			}
 		}
 	}
-	for _, d := range now.keys() {
-		o.Sub = append(o.Sub, now[d])
-	}
-	return Received{Applied: true, Object: o, Inbox: !quiet}
+	newObject := newObjectWithZones(msg, oldObject)
+	newObject.Sub = append(newObject.Sub, newDates.events()...)
+	return Received{Applied: true, Object: newObject, Inbox: !quiet}
 }
 
-func orEmpty(o *ical.Component) *ical.Component {
-	if o == nil {
+// keepOwnResponse copies the DTSTAMP of the owner's last reply to a new version, and the response too if it remains valid,
+// which it does until the time changes or the event is canceled.
+func (c *Calendar) keepOwnResponse(newEvent, oldEvent *ical.Component, keepsTime bool) {
+	me := c.invited(newEvent)
+	oldMe := c.invited(oldEvent)
+	if me == nil || oldMe == nil {
+		return
+	}
+	if keepsTime && !isCanceled(oldEvent) {
+		me.SetParam("PARTSTAT", oldMe.Param("PARTSTAT"))
+		setSentBy(me, SentBy(oldMe))
+	}
+	me.SetParam(replied, oldMe.Param(replied))
+}
+
+func orEmpty(object *ical.Component) *ical.Component {
+	if object == nil {
 		return &ical.Component{}
 	}
-	return o
+	return object
 }
 
 // keepOwn copies the owner's alarms, TRANSP and privacy to a new version.
-func (c *Calendar) keepOwn(e, before *ical.Component) {
-	e.Sub = slices.DeleteFunc(e.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
-	for _, s := range before.Sub {
-		if s.Name == "VALARM" {
-			e.Sub = append(e.Sub, s.Clone())
+func (c *Calendar) keepOwn(newEvent, oldEvent *ical.Component) {
+	newEvent.Sub = slices.DeleteFunc(newEvent.Sub, func(sub *ical.Component) bool { return sub.Name == "VALARM" })
+	for _, sub := range oldEvent.Sub {
+		if sub.Name == "VALARM" {
+			newEvent.Sub = append(newEvent.Sub, sub.Clone())
 		}
 	}
-	if p := before.Get("TRANSP"); p != nil {
-		e.Set("TRANSP", p.Value)
+	if p := oldEvent.Get("TRANSP"); p != nil {
+		newEvent.Set("TRANSP", p.Value)
 	}
-	if before.Private() && !e.Private() { // the owner may have made it private, so only the owner reveals it
-		e.Set("CLASS", "PRIVATE")
+	if oldEvent.Private() && !newEvent.Private() { // the owner may have made it private, so only the owner reveals it
+		newEvent.Set("CLASS", "PRIVATE")
 	}
 }
 
-// cancelled marks an event, or some of its dates, as canceled.
-func (c *Calendar) cancelled(old, m *ical.Component) Received {
-	was := c.dates(old)
-	if len(was) == 0 {
+// applyCancellation marks an event, or some of its dates, as canceled.
+func (c *Calendar) applyCancellation(oldObject, msg *ical.Component) Received {
+	oldDates := c.dates(oldObject)
+	if len(oldDates) == 0 {
 		return Received{Applied: true} // never received, or deleted
 	}
-	o := old.Clone()
-	now, changed := c.dates(o), false
-	for d, e := range c.dates(m) {
-		before := was[d]
-		if before == nil {
-			before = was[""]
-		}
-		if before == nil || !newer(e, before) {
+	newObject := oldObject.Clone()
+	newDates := c.dates(newObject)
+	isChanged := false
+	for date, cancellation := range c.dates(msg) {
+		oldEvent := oldDates.ownOrSeries(date)
+		if oldEvent == nil || !newer(cancellation, oldEvent) {
 			continue
 		}
-		changed = true
+		isChanged = true
 		switch {
-		case d == "":
-			for _, x := range now {
-				if outlives(x, e) && !isMigrated(x) {
-					continue
+		case date == seriesKey:
+			for _, event := range newDates {
+				if !outlives(event, cancellation) || isMigrated(event) {
+					markCanceled(event, cancellation)
 				}
-				x.Set("STATUS", "CANCELLED")
-				x.Set("SEQUENCE", e.Value("SEQUENCE"))
-				x.Set("DTSTAMP", stamped(e))
 			}
-		case now[d] != nil:
-			now[d].Set("STATUS", "CANCELLED")
-			now[d].Set("SEQUENCE", e.Value("SEQUENCE"))
-			now[d].Set("DTSTAMP", stamped(e))
+		case newDates[date] != nil:
+			markCanceled(newDates[date], cancellation)
 		default:
-			x := forOthers(e)
-			x.Set("STATUS", "CANCELLED")
-			o.Sub = append(o.Sub, x)
+			override := forOthers(cancellation)
+			override.Set("STATUS", "CANCELLED")
+			newObject.Sub = append(newObject.Sub, override)
 		}
 	}
 	switch {
-	case !changed:
+	case !isChanged:
 		return Received{Applied: true}
-	case c.isUndone(old, o, m):
+	case c.isUndone(oldObject, newObject, msg):
 		return Received{Applied: true, Remove: true, Inbox: true}
 	}
-	return Received{Applied: true, Object: o, Inbox: true}
+	return Received{Applied: true, Object: newObject, Inbox: true}
+}
+
+// markCanceled cancels an event and gives it the version of the cancellation.
+func markCanceled(event, cancellation *ical.Component) {
+	event.Set("STATUS", "CANCELLED")
+	event.Set("SEQUENCE", cancellation.Value("SEQUENCE"))
+	event.Set("DTSTAMP", stamped(cancellation))
 }
 
 // undoWindow is how long organizers are offered Undo.
 const undoWindow = 10 * time.Minute
 
-// isUndone reports whether the cancellation m leaves nothing worth keeping: the whole event is canceled, and it was
+// isUndone reports whether the cancellation msg leaves nothing worth keeping: the whole event is canceled, and it was
 // either withdrawn before the owner responded or the later part of a series that is in the calendar.
-func (c *Calendar) isUndone(old, o, m *ical.Component) bool {
-	if !cancelled(c.dates(o)) {
+func (c *Calendar) isUndone(oldObject, newObject, msg *ical.Component) bool {
+	if !allCanceled(c.dates(newObject)) {
 		return false
 	}
-	if related(old, "FIRST") != "" {
+	if related(oldObject, "FIRST") != "" {
 		return true
 	}
-	for _, e := range old.Events() {
-		made, ok1 := old.Stamp(e.Get("DTSTAMP"), time.UTC)
-		back, ok2 := m.Stamp(m.Events()[0].Get("DTSTAMP"), time.UTC)
-		me := c.invited(e)
-		if !ok1 || !ok2 || back.Sub(made.Time) > undoWindow || me == nil || partstat(me) != "NEEDS-ACTION" {
+	canceledAt, ok := msg.Stamp(msg.Events()[0].Get("DTSTAMP"), time.UTC)
+	if !ok {
+		return false
+	}
+	for _, event := range oldObject.Events() {
+		invitedAt, ok := oldObject.Stamp(event.Get("DTSTAMP"), time.UTC)
+		if !ok || canceledAt.Sub(invitedAt.Time) > undoWindow {
+			return false
+		}
+		if me := c.invited(event); me == nil || partstat(me) != "NEEDS-ACTION" {
 			return false
 		}
 	}
 	return true
 }
 
-// replied records an attendee's reply in the organizer's event.
-func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Received {
-	if old == nil || !c.IsOrganizer(old) {
+// applyReply records an attendee's reply in the organizer's event.
+func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) bool) Received {
+	if oldObject == nil || !c.IsOrganizer(oldObject) {
 		return Received{}
 	}
-	o := old.Clone()
-	now, known, who := c.dates(o), false, ""
-	answers := c.dates(m)
-	c.extendToUnchangedDates(o, now, answers, from)
+	newObject := oldObject.Clone()
+	newDates := c.dates(newObject)
+	replies := c.dates(msg)
+	c.extendToUnchangedDates(newObject, newDates, replies, from)
+	isSender := func(p *ical.Property) bool { return p.Name == "ATTENDEE" && from(ical.Address(p)) }
+	isFromGuest := false
+	respondent := ""
 	// The series comes last, so that an override created from it starts with the previous response.
-	for _, d := range slices.Backward(answers.keys()) {
-		e := answers[d]
-		i := slices.IndexFunc(e.Props, func(p *ical.Property) bool { return p.Name == "ATTENDEE" && from(ical.Address(p)) })
+	for _, date := range slices.Backward(replies.keys()) {
+		reply := replies[date]
+		i := slices.IndexFunc(reply.Props, isSender)
 		if i < 0 {
 			continue
 		}
-		answer := e.Props[i]
-		address := ical.Address(answer)
-		x := now[d]
-		if x == nil && now[""] != nil && d != "" {
-			if c.attendee(now[""], address) == nil {
-				continue
-			}
-			if !c.hasOccurrence(old, d) { // the date was canceled meanwhile
-				known = true
-				continue
-			}
-			s, _ := m.RecurrenceID(e, c.Zone)
-			x = o.Single(now[""], s)
-		}
-		a := c.attendee(x, address)
-		if a == nil {
+		sender := reply.Props[i]
+		address := ical.Address(sender)
+		if c.attendee(newDates.ownOrSeries(date), address) == nil {
 			continue
 		}
-		known = true
-		// A reply to an earlier time does not count for the current one.
-		if sequence(e) < sequence(x) && !c.answersMigratedCopy(m, e, o, x) || stamped(e) <= a.Param(replied) {
+		isFromGuest = true
+		event := newDates[date]
+		isNewOverride := event == nil
+		if isNewOverride {
+			if !c.hasOccurrence(oldObject, date) {
+				continue // the date was canceled meanwhile
+			}
+			id, _ := msg.RecurrenceID(reply, c.Zone)
+			event = newObject.Single(newDates.series(), id)
+		}
+		guest := c.attendee(event, address)
+		if c.isOutdatedReply(msg, reply, newObject, event, guest) {
 			continue
 		}
-		if c.isResource(a) && e.Get("DTSTART") != nil && c.start(m, e) != c.start(o, x) {
-			continue // the date was moved and then reset, which also resets its SEQUENCE
-		}
-		comment := CommentOf(e)
-		if comment == CommentOf(x) { // the attendee's app has echoed the organizer's comment
+		comment := CommentOf(reply)
+		if comment == CommentOf(event) { // the attendee's app has echoed the organizer's comment
 			comment = ""
 		}
-		isException := now[d] == nil && answers[""] != nil // the answer to the series is about to change
-		if !isException && a.Param(replied) != "" && partstat(a) == partstat(answer) && a.Param("SCHEDULE-STATUS") == "2.0" &&
-			a.Param(commented) == comment {
+		hasReplied := guest.Param(replied) != "" && guest.Param("SCHEDULE-STATUS") == "2.0"
+		isRepeated := hasReplied && partstat(guest) == partstat(sender) && guest.Param(commented) == comment
+		isException := isNewOverride && replies.series() != nil // the answer to the series is about to change
+		if isRepeated && !isException {
 			continue
 		}
-		a.SetParam("PARTSTAT", partstat(answer))
-		a.SetParam("SCHEDULE-STATUS", "2.0")
-		a.SetParam("RSVP", "")
-		a.SetParam(replied, stamped(e))
-		a.SetParam(commented, comment)
-		setSentBy(a, SentBy(answer))
+		setResponse(guest, partstat(sender))
+		guest.SetParam("SCHEDULE-STATUS", "2.0")
+		guest.SetParam(replied, stamped(reply))
+		guest.SetParam(commented, comment)
+		setSentBy(guest, SentBy(sender))
 		if c.room(address) != "" {
-			c.place(x)
+			c.place(event)
 		}
-		if now[d] == nil {
-			o.Sub = append(o.Sub, x)
+		if isNewOverride {
+			newObject.Sub = append(newObject.Sub, event)
 		}
-		who = address
+		respondent = address
 	}
-	if who == "" {
-		return Received{Applied: known}
+	if respondent == "" {
+		return Received{Applied: isFromGuest}
 	}
-	return Received{Applied: true, Object: o, Inbox: true, Answer: who}
+	return Received{Applied: true, Object: newObject, Inbox: true, Answer: respondent}
+}
+
+// isOutdatedReply reports whether a reply in msg is about an earlier time of the organizer's event, or is not later than
+// the guest's last reply.
+func (c *Calendar) isOutdatedReply(msg, reply, object, event *ical.Component, guest *ical.Property) bool {
+	if sequence(reply) < sequence(event) && !c.answersMigratedCopy(msg, reply, object, event) {
+		return true
+	}
+	if stamped(reply) <= guest.Param(replied) {
+		return true
+	}
+	// A date that was moved and then reset has its former SEQUENCE again.
+	return c.isResource(guest) && reply.Get("DTSTART") != nil && c.start(msg, reply) != c.start(object, event)
 }
 
 // AnswerOf returns the part of a REPLY that concerns its sender, for forwarding, or nil if there is none.
-func AnswerOf(m *ical.Component, from func(address string) bool) *ical.Component {
-	m = m.Clone()
-	others := func(p *ical.Property) bool { return p.Name == "ATTENDEE" && !from(ical.Address(p)) }
-	m.Sub = slices.DeleteFunc(m.Sub, func(e *ical.Component) bool {
-		e.Props = slices.DeleteFunc(e.Props, others)
-		return e.Name != "VTIMEZONE" && e.Get("ATTENDEE") == nil
-	})
-	if len(m.Events()) == 0 {
+func AnswerOf(msg *ical.Component, from func(address string) bool) *ical.Component {
+	msg = msg.Clone()
+	isOtherAttendee := func(p *ical.Property) bool { return p.Name == "ATTENDEE" && !from(ical.Address(p)) }
+	for _, sub := range msg.Sub {
+		sub.Props = slices.DeleteFunc(sub.Props, isOtherAttendee)
+	}
+	msg.Sub = slices.DeleteFunc(msg.Sub, func(sub *ical.Component) bool { return sub.Name != "VTIMEZONE" && sub.Get("ATTENDEE") == nil })
+	if len(msg.Events()) == 0 {
 		return nil
 	}
-	return m
+	return msg
 }
 
 // MaxSharing is the largest number of attendees who receive each other's responses. Each gets the whole list every
 // time, and nobody reads a longer one. Larger meetings share only a room's response, because it sets the location.
 const MaxSharing = 50
 
-// ShareAnswers returns quiet messages that update the colleagues' copies of the organizer's object o after some
+// ShareAnswers returns quiet messages that update the colleagues' copies of the organizer's object after some
 // attendees have replied, or nil if none are needed. The caller batches replies: one call serves any number of them.
-// If there are messages, o gets their newer DTSTAMP.
-func (c *Calendar) ShareAnswers(o *ical.Component, answered []string) (out []Message) {
-	all := c.attendees(o)
-	if len(all) > MaxSharing && !slices.ContainsFunc(answered, func(a string) bool { return c.room(a) != "" }) {
+// If there are messages, the object gets their newer DTSTAMP.
+func (c *Calendar) ShareAnswers(object *ical.Component, answered []string) (out []Message) {
+	recipients := c.attendees(object)
+	isRoom := func(address string) bool { return c.room(address) != "" }
+	if len(recipients) > MaxSharing && !slices.ContainsFunc(answered, isRoom) {
 		return nil
 	}
-	main := func(a string) string {
-		if c.Main == nil {
-			return a
-		}
-		return c.Main(a)
+	respondents := map[string]bool{}
+	for _, address := range answered {
+		respondents[c.primaryAddress(address)] = true
 	}
-	by := map[string]bool{}
-	for _, a := range answered {
-		by[main(a)] = true
-	}
-	isSeries := IsRecurring(o)
-	all = slices.DeleteFunc(all, func(to string) bool {
+	isSeries := IsRecurring(object)
+	recipients = slices.DeleteFunc(recipients, func(to string) bool {
 		if isSeries && c.isBookable(to) {
 			return true // an older release would decide again, and decline a series that exceeds its horizon
 		}
-		return !c.Ours(to) || len(by) == 1 && by[main(to)] // the only respondent needs no update
+		isOnlyRespondent := len(respondents) == 1 && respondents[c.primaryAddress(to)]
+		return !c.Ours(to) || isOnlyRespondent
 	})
-	if len(all) == 0 {
+	if len(recipients) == 0 {
 		return nil
 	}
-	stamp := c.nextStamp(o)
-	for _, e := range o.Events() {
-		e.Set("DTSTAMP", stamp)
+	stamp := c.nextStamp(object)
+	for _, event := range object.Events() {
+		event.Set("DTSTAMP", stamp)
 	}
-	now := c.dates(o)
-	told := map[string]Message{} // by the dates to which an attendee is invited
-	for _, to := range all {
-		key := fmt.Sprintf("%q", c.invitedTo(to, now))
-		m, known := told[key]
-		if !known {
-			var events []*ical.Component
-			v := c.view(to, o)
-			for _, d := range v.keys() {
-				events = append(events, v[d])
-			}
-			m = message("REQUEST", to, o, events...)
-			m.Quiet, m.Answers = true, true
-			told[key] = m
+	all := c.dates(object)
+	built := map[string]Message{} // by the dates to which an attendee is invited
+	for _, to := range recipients {
+		key := fmt.Sprintf("%q", c.invitedTo(to, all))
+		update, isBuilt := built[key]
+		if !isBuilt {
+			update = message("REQUEST", to, object, c.view(to, object).events()...)
+			update.Quiet = true
+			update.Answers = true
+			built[key] = update
 		}
-		m.To = to
-		out = append(out, m)
+		update.To = to
+		out = append(out, update)
 	}
 	return out
 }

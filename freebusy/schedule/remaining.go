@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"slices"
-	"strconv"
 
 	"posthouse/freebusy/ical"
 )
@@ -12,51 +11,52 @@ import (
 
 // renumberRemainingDates raises the SEQUENCE of the dates that keep an attendee who leaves the series, so that
 // the request for them supersedes the cancellation of the series. It returns those dates.
-func (c *Calendar) renumberRemainingDates(was, now dates) dates {
-	if was[""] == nil || !slices.ContainsFunc(now.keys(), func(date string) bool { return date != "" }) {
+func (c *Calendar) renumberRemainingDates(oldDates, newDates dates) dates {
+	hasOverrides := slices.ContainsFunc(newDates.keys(), func(date string) bool { return date != seriesKey })
+	if oldDates.series() == nil || !hasOverrides {
 		return nil
 	}
-	highest, renumbered := 0, dates{}
-	for _, e := range was {
-		highest = max(highest, sequence(e))
+	highest := 0
+	for _, event := range oldDates {
+		highest = max(highest, sequence(event))
 	}
-	for _, a := range was[""].All("ATTENDEE") {
-		address := ical.Address(a)
-		if !isServerScheduled(a) || c.Mine(address) || c.attendee(now[""], address) != nil {
+	renumbered := dates{}
+	for _, guest := range oldDates.series().All("ATTENDEE") {
+		address := ical.Address(guest)
+		if !c.isServerScheduledGuest(guest) || c.attendee(newDates.series(), address) != nil {
 			continue
 		}
-		for _, date := range c.invitedTo(address, now) {
-			now[date].Set("SEQUENCE", strconv.Itoa(max(sequence(now[date]), highest+1)))
-			renumbered[date] = now[date]
+		for _, date := range c.invitedTo(address, newDates) {
+			override := newDates[date]
+			setSequence(override, max(sequence(override), highest+1))
+			renumbered[date] = override
 		}
 	}
 	return renumbered
 }
 
-// tellRemainingDates returns the messages to an attendee whose view changes from the series in before to the single
-// dates in now.
-func (c *Calendar) tellRemainingDates(to string, old, o *ical.Component, before, now dates, stamp string) []Message {
+// tellRemainingDates returns the messages to an attendee who has the series in oldView, and only single dates in newView.
+func (c *Calendar) tellRemainingDates(to string, oldObject, newObject *ical.Component, oldView, newView dates, stamp string) []Message {
 	if !c.Ours(to) {
-		c.addRoomsToLocation(now)
+		c.addRoomsToLocation(newView)
 	}
-	var events []*ical.Component
-	for _, date := range now.keys() {
-		events = append(events, now[date])
-	}
-	cancellation, request := c.cancel(to, old, dates{"": before[""]}, stamp, false), message("REQUEST", to, o, events...)
+	events := newView.events()
+	cancellation := c.cancel(to, oldObject, dates{seriesKey: oldView.series()}, stamp, false)
+	request := message("REQUEST", to, newObject, events...)
 	request.Change = true
 	if !c.Ours(to) {
 		return []Message{cancellation, request}
 	}
 	// An office on an older release applies a cancellation that arrives last to the remaining dates too. This message has
 	// the final state, so its calendar ends up right in any order.
-	state := message("REQUEST", to, o, append(cancellation.Data.Events(), events...)...)
-	for _, z := range zones(old) {
-		if !slices.ContainsFunc(zones(o), func(other *ical.Component) bool { return other.Value("TZID") == z.Value("TZID") }) {
-			state.Data.Sub = slices.Insert(state.Data.Sub, 0, z)
+	state := message("REQUEST", to, newObject, append(cancellation.Data.Events(), events...)...)
+	for _, zone := range zones(oldObject) {
+		if !hasZone(newObject, zone) {
+			state.Data.Sub = slices.Insert(state.Data.Sub, 0, zone)
 		}
 	}
-	state.Quiet, state.Change = true, true
+	state.Quiet = true
+	state.Change = true
 	return []Message{cancellation, request, state}
 }
 

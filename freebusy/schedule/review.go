@@ -22,13 +22,52 @@ func (c *Calendar) ReviewByAge(r Room, bookings []Booking, limit int) map[int]An
 	return c.review(r, bookings, limit, func(b Booking) int64 { return min(c.rank(b), singleRank) })
 }
 
-func (c *Calendar) review(r Room, bookings []Booking, limit int, rankOf func(Booking) int64) map[int]Answer {
-	taken := c.newTimeline(bookings, freebusy.Interval{Start: c.Now, End: c.Now.Add(Checked + alternativesWithin)})
-	var order []int
-	ranks, confirmed := make([]int64, len(bookings)), make([]string, len(bookings))
-	for i, b := range bookings {
-		if ranks[i] = rankOf(b); ranks[i] == singleRank {
-			confirmed[i] = c.lastReply(b.Object)
+func (c *Calendar) review(room Room, bookings []Booking, limit int, rankOf func(Booking) int64) map[int]Answer {
+	period := freebusy.Interval{Start: c.Now, End: c.Now.Add(Checked + alternativesWithin)}
+	taken := c.newTimeline(bookings, period)
+	order := c.reviewOrder(bookings, rankOf)
+	for rank, i := range order { // no two are equal from here on
+		for _, own := range taken.byBooking[i] {
+			own.rank = int64(rank)
+		}
+	}
+	isOutranked := func(own *slot) bool {
+		ranksBefore := func(other *slot) bool { return other.rank < own.rank }
+		return own.Start.Before(c.Now.Add(Checked)) && slices.ContainsFunc(taken.overlapping(own.Interval), ranksBefore)
+	}
+	answers := map[int]Answer{}
+	for rank, i := range order {
+		if len(answers) == limit {
+			break
+		}
+		if !slices.ContainsFunc(taken.byBooking[i], isOutranked) {
+			continue
+		}
+		booking := bookings[i]
+		d := c.newDecision(room, booking, booking.Object.Clone(), booking.Ledger.clone())
+		d.taken = taken
+		d.rank = int64(rank)
+		d.decide(nil)
+		if len(d.replies) == 0 {
+			continue
+		}
+		answers[i] = d.answer()
+		kept := c.takenTimes(d.object, period)
+		for _, own := range taken.byBooking[i] {
+			own.isReleased = !slices.ContainsFunc(kept, func(at freebusy.Interval) bool { return keyOf(at) == keyOf(own.Interval) })
+		}
+	}
+	return answers
+}
+
+// reviewOrder returns the indexes of the bookings other than blocks, beginning with the one that keeps a contested time.
+func (c *Calendar) reviewOrder(bookings []Booking, rankOf func(Booking) int64) (order []int) {
+	ranks := make([]int64, len(bookings))
+	confirmed := make([]string, len(bookings))
+	for i, booking := range bookings {
+		ranks[i] = rankOf(booking)
+		if ranks[i] == singleRank {
+			confirmed[i] = c.lastReply(booking.Object)
 		}
 		if ranks[i] != blockRank {
 			order = append(order, i)
@@ -37,36 +76,7 @@ func (c *Calendar) review(r Room, bookings []Booking, limit int, rankOf func(Boo
 	slices.SortStableFunc(order, func(a, b int) int {
 		return cmp.Or(cmp.Compare(ranks[a], ranks[b]), cmp.Compare(confirmed[a], confirmed[b]))
 	})
-	for rank, i := range order { // no two are equal from here on
-		for _, s := range taken.byBooking[i] {
-			s.rank = int64(rank)
-		}
-	}
-	answers := map[int]Answer{}
-	for rank, i := range order {
-		if len(answers) == limit {
-			break
-		}
-		own := taken.byBooking[i]
-		if !slices.ContainsFunc(own, func(s *slot) bool {
-			return s.Start.Before(c.Now.Add(Checked)) &&
-				slices.ContainsFunc(taken.overlapping(s.Interval), func(other *slot) bool { return other.rank < s.rank })
-		}) {
-			continue
-		}
-		d := c.newDecision(r, bookings[i], bookings[i].Object.Clone(), bookings[i].Ledger.clone())
-		d.taken, d.rank = taken, int64(rank)
-		d.decide(nil)
-		if len(d.replies) == 0 {
-			continue
-		}
-		answers[i] = d.answer()
-		kept := c.takenTimes(d.object, freebusy.Interval{Start: c.Now, End: c.Now.Add(Checked + alternativesWithin)})
-		for _, s := range own {
-			s.isReleased = !slices.ContainsFunc(kept, func(i freebusy.Interval) bool { return keyOf(i) == keyOf(s.Interval) })
-		}
-	}
-	return answers
+	return order
 }
 
 // Ranks of the bookings that are not series. A series ranks by Ledger.Order.
@@ -76,30 +86,29 @@ const (
 )
 
 // rank orders bookings that overlap: the lowest keeps the time.
-func (c *Calendar) rank(b Booking) int64 {
-	events := b.Object.Events()
+func (c *Calendar) rank(booking Booking) int64 {
+	isUnrequested := func(event *ical.Component) bool { return event.Get("ORGANIZER") == nil || c.invited(event) == nil }
 	switch {
-	case slices.ContainsFunc(events, func(e *ical.Component) bool { return e.Get("ORGANIZER") == nil || c.invited(e) == nil }),
-		c.lastReply(b.Object) == "":
+	case slices.ContainsFunc(booking.Object.Events(), isUnrequested) || c.lastReply(booking.Object) == "":
 		return blockRank
-	case !IsRecurring(b.Object):
+	case !IsRecurring(booking.Object):
 		return singleRank
 	}
-	return b.Ledger.Order
+	return booking.Ledger.Order
 }
 
 // lastReply returns the DTSTAMP of the room's latest reply to an object, which may be nil, or "" if there is none.
-func (c *Calendar) lastReply(o *ical.Component) (stamp string) {
-	for _, e := range orEmpty(o).Events() {
-		stamp = max(stamp, c.invited(e).Param(replied))
+func (c *Calendar) lastReply(object *ical.Component) (stamp string) {
+	for _, event := range orEmpty(object).Events() {
+		stamp = max(stamp, c.invited(event).Param(replied))
 	}
 	return stamp
 }
 
 // IsRecurring reports whether an object is a series or has dates of one.
-func IsRecurring(o *ical.Component) bool {
-	return slices.ContainsFunc(o.Events(), func(e *ical.Component) bool {
-		return e.Get("RRULE") != nil || e.Get("RDATE") != nil || e.Get("RECURRENCE-ID") != nil
+func IsRecurring(object *ical.Component) bool {
+	return slices.ContainsFunc(object.Events(), func(event *ical.Component) bool {
+		return event.Get("RRULE") != nil || event.Get("RDATE") != nil || event.Get("RECURRENCE-ID") != nil
 	})
 }
 
@@ -138,16 +147,16 @@ func (c *Calendar) newTimeline(bookings []Booking, period freebusy.Interval) tim
 }
 
 // takenTimes returns the times in a period at which an object occupies the room.
-func (c *Calendar) takenTimes(o *ical.Component, period freebusy.Interval) (times []freebusy.Interval) {
-	list, _ := o.Occurrences(period.Start, period.End, c.Zone) // only a block can have a rule that is not expanded
+func (c *Calendar) takenTimes(object *ical.Component, period freebusy.Interval) (times []freebusy.Interval) {
+	occurrences, _ := object.Occurrences(period.Start, period.End, c.Zone) // only a block can have a rule that is not expanded
 	occupies := map[*ical.Component]bool{}
-	for _, e := range o.Events() {
-		occupies[e] = e.Name == "VEVENT" && !isCanceled(e) && !strings.EqualFold(e.Value("TRANSP"), "TRANSPARENT") &&
-			partstat(c.invited(e)) != "DECLINED"
+	for _, event := range object.Events() {
+		isOpaque := event.Name == "VEVENT" && !strings.EqualFold(event.Value("TRANSP"), "TRANSPARENT")
+		occupies[event] = isOpaque && !isCanceled(event) && partstat(c.invited(event)) != "DECLINED"
 	}
-	for _, x := range list {
-		if occupies[x.Event] && x.End.After(x.Start) {
-			times = append(times, x.Interval)
+	for _, occurrence := range occurrences {
+		if occupies[occurrence.Event] && occurrence.End.After(occurrence.Start) {
+			times = append(times, occurrence.Interval)
 		}
 	}
 	return times
@@ -160,11 +169,13 @@ func (t timeline) days(i freebusy.Interval) (first, last int64) {
 }
 
 // overlapping returns the slots that share time with an interval, by their start.
-func (t timeline) overlapping(i freebusy.Interval) (slots []*slot) {
-	first, last := t.days(i)
+func (t timeline) overlapping(interval freebusy.Interval) (slots []*slot) {
+	first, last := t.days(interval)
 	for day := first; day <= last; day++ {
 		for _, s := range t.byDay[day] {
-			if begins, _ := t.days(s.Interval); day == max(first, begins) && !s.isReleased && s.Overlaps(i) {
+			slotFirst, _ := t.days(s.Interval)
+			isFirstSharedDay := day == max(first, slotFirst)
+			if isFirstSharedDay && !s.isReleased && s.Overlaps(interval) {
 				slots = append(slots, s)
 			}
 		}

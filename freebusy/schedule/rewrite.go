@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,233 +10,280 @@ import (
 
 // An app that saves an event may rewrite it in an equivalent form. The functions here keep that from counting as a change.
 
-// spellID rewrites the RECURRENCE-ID of e, which is in the calendar in, if it takes the series to understand it.
+// spellID rewrites the RECURRENCE-ID of an event of object if it takes the series to understand it.
 // A message about one date does not contain the series.
-func (c *Calendar) spellID(series *ical.Series, in, e *ical.Component) {
-	p := e.Get("RECURRENCE-ID")
-	literal, ok := in.Stamp(p, c.Zone)
+func (c *Calendar) spellID(series *ical.Series, object, event *ical.Component) {
+	written := event.Get("RECURRENCE-ID")
+	literal, ok := object.Stamp(written, c.Zone)
 	if !ok {
 		return
 	}
-	id, _ := series.ID(in, e)
+	id, _ := series.ID(object, event)
 	if id.Equal(literal.Time) && id.Date == literal.Date {
 		return
 	}
-	next := e.Set("RECURRENCE-ID", ical.UTC(id.Time))
+	rewritten := event.Set("RECURRENCE-ID", ical.UTC(id.Time))
 	if id.Date {
 		days := ical.Days(c.Zone)
-		next = e.Set("RECURRENCE-ID", days.Write(id.Wall), days.Params...)
+		rewritten = event.Set("RECURRENCE-ID", days.Write(id.Wall), days.Params...)
 	}
-	next.SetParam("RANGE", p.Param("RANGE"))
+	rewritten.SetParam("RANGE", written.Param("RANGE"))
 }
 
-// aligned returns the message m with recurrence IDs that name the occurrences of the stored object old, which may be nil.
-// m is not changed.
-func (c *Calendar) aligned(old, m *ical.Component) *ical.Component {
-	events := m.Events()
-	hasSeries := slices.ContainsFunc(events, func(e *ical.Component) bool { return !isOverride(e) })
-	if old == nil || hasSeries && methodOf(m) != "REPLY" || !slices.ContainsFunc(events, isOverride) {
-		return m
+// aligned returns msg with recurrence IDs that name the occurrences of oldObject, which may be nil. msg is not changed.
+func (c *Calendar) aligned(oldObject, msg *ical.Component) *ical.Component {
+	events := msg.Events()
+	hasSeries := slices.ContainsFunc(events, func(event *ical.Component) bool { return !isOverride(event) })
+	hasOverrides := slices.ContainsFunc(events, isOverride)
+	replacesSeries := hasSeries && methodOf(msg) != "REPLY"
+	if oldObject == nil || replacesSeries || !hasOverrides {
+		return msg
 	}
-	m, series := m.Clone(), old.Series(c.Zone)
-	for _, e := range m.Events() {
-		c.spellID(series, m, e)
+	msg = msg.Clone()
+	series := oldObject.Series(c.Zone)
+	for _, event := range msg.Events() {
+		c.spellID(series, msg, event)
 	}
-	return m
+	return msg
 }
 
 // changesLaterDates reports whether an override claims to apply to the following occurrences too, which is not supported.
-func changesLaterDates(e *ical.Component) bool { return e.Get("RECURRENCE-ID").Param("RANGE") != "" }
+func changesLaterDates(event *ical.Component) bool {
+	return event.Get("RECURRENCE-ID").Param("RANGE") != ""
+}
 
 // dropCopiedRule removes what Android copies from a series into its overrides.
-func dropCopiedRule(e *ical.Component) {
-	if isOverride(e) && !changesLaterDates(e) {
-		e.Del("RRULE", "RDATE", "EXDATE")
+func dropCopiedRule(event *ical.Component) {
+	if isOverride(event) && !changesLaterDates(event) {
+		event.Del("RRULE", "RDATE", "EXDATE")
 	}
 }
 
 // hasUnsupportedRules reports whether an event from an untrusted source has rules that cannot be honored, or that would
 // each cost time to expand.
-func hasUnsupportedRules(e *ical.Component) bool {
-	return len(e.All("RRULE")) > 1 || e.Get("RRULE") != nil && changesLaterDates(e)
+func hasUnsupportedRules(event *ical.Component) bool {
+	return len(event.All("RRULE")) > 1 || event.Get("RRULE") != nil && changesLaterDates(event)
 }
 
-// keepTimes checks that an attendee's app has written the component e of o with the organizer's times, and restores the
+// keepTimes checks that an attendee's app has written newEvent with the organizer's times, and restores the
 // organizer's spelling of a rule. It returns ErrNotYours for other times.
-func (c *Calendar) keepTimes(old *ical.Component, was dates, o, e *ical.Component, date string) error {
-	w := was[date]
-	switch {
-	case w == nil && (date == "" || c.invited(was[""]) == nil), w != nil && c.invited(w) == nil:
-		return nil
-	case w == nil:
-		dropCopiedRule(e)
-		return c.checkNewOverride(old, was, o, e, date)
+func (c *Calendar) keepTimes(oldObject *ical.Component, oldDates dates, newObject, newEvent *ical.Component, date string) error {
+	if c.invited(oldDates.ownOrSeries(date)) == nil {
+		return nil // a private copy
 	}
-	dropCopiedRule(e)
-	before, now := c.timing(old, w), c.timing(o, e)
-	if d := c.difference(before, now); !d.isNone() && (!d.isUnknown || !before.start.Equal(now.start.Time)) {
+	dropCopiedRule(newEvent)
+	oldEvent := oldDates[date]
+	if oldEvent == nil {
+		return c.checkNewOverride(oldObject, oldDates, newObject, newEvent, date)
+	}
+	oldTiming := c.timing(oldObject, oldEvent)
+	newTiming := c.timing(newObject, newEvent)
+	change := c.difference(oldTiming, newTiming)
+	mayBeEquivalent := change.isUnknown && oldTiming.start.Equal(newTiming.start.Time)
+	if !change.isNone() && !mayBeEquivalent {
 		return ErrNotYours
 	}
-	if before.isSpelledLike(now, c.horizon(before, comparedYears)) {
+	if oldTiming.isSpelledLike(newTiming, c.horizon(oldTiming, comparedYears)) {
 		return nil
 	}
 	for _, name := range []string{"DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE"} {
-		copyProperty(e, w, name)
+		copyProperty(newEvent, oldEvent, name)
 	}
-	for _, z := range zones(old) {
-		if !slices.ContainsFunc(zones(o), func(other *ical.Component) bool { return other.Value("TZID") == z.Value("TZID") }) {
-			o.Sub = slices.Insert(o.Sub, 0, z.Clone())
+	for _, zone := range zones(oldObject) {
+		if !hasZone(newObject, zone) {
+			newObject.Sub = slices.Insert(newObject.Sub, 0, zone.Clone())
 		}
 	}
-	c.carryExclusions(o, e, before, now)
+	c.carryExclusions(newObject, newEvent, oldTiming, newTiming)
 	return nil
 }
 
-// carryExclusions makes the series e of o, which has been reset to the timing before, exclude what the timing now did not have.
-func (c *Calendar) carryExclusions(o, e *ical.Component, before, now timing) {
-	written, _, _ := now.expand(c.horizon(now, comparedYears), comparedDates)
+// carryExclusions makes a series, which has been reset to oldTiming, exclude the dates that newTiming did not have.
+func (c *Calendar) carryExclusions(object, series *ical.Component, oldTiming, newTiming timing) {
+	written, _, _ := newTiming.expand(c.horizon(newTiming, comparedYears), comparedDates)
 	excluded := map[string]time.Time{}
-	for date, s := range before.excluded {
-		if !written[s.Unix()] { // the app expressed the exclusion by its rule
-			excluded[date] = s.Time
+	for date, start := range oldTiming.excluded {
+		if !written[start.Unix()] { // the app expressed the exclusion by its rule
+			excluded[date] = start.Time
 		}
 	}
-	for date, s := range now.excluded {
-		excluded[date] = s.Time
+	for date, start := range newTiming.excluded {
+		excluded[date] = start.Time
 	}
-	e.Del("EXDATE")
-	clock, ok := o.ClockOf(e, c.Zone)
+	series.Del("EXDATE")
+	clock, ok := object.ClockOf(series, c.Zone)
 	if !ok || len(excluded) == 0 {
 		return
 	}
 	var values []string
-	for _, at := range excluded {
-		values = append(values, clock.Write(clock.Wall(at)))
+	for _, start := range excluded {
+		values = append(values, clock.Write(clock.Wall(start)))
 	}
 	slices.Sort(values)
-	e.Set("EXDATE", strings.Join(values, ","), clock.Params...)
+	series.Set("EXDATE", strings.Join(values, ","), clock.Params...)
 }
 
 // checkNewOverride returns ErrNotYours if an attendee's new override moves an occurrence or adds one.
-func (c *Calendar) checkNewOverride(old *ical.Component, was dates, o, e *ical.Component, date string) error {
-	series := was[""]
+func (c *Calendar) checkNewOverride(oldObject *ical.Component, oldDates dates, newObject, override *ical.Component, date string) error {
+	series := oldDates.series()
 	// The app may be applying an external organizer's update that could not be verified when it arrived.
-	isUpdate := !c.Ours(ical.Address(series.Get("ORGANIZER"))) && sequence(e) > sequence(series)
-	if isUpdate || e.Get("DTSTART") == nil {
+	isUpdate := !c.Ours(organizerOf(series)) && sequence(override) > sequence(series)
+	if isUpdate || override.Get("DTSTART") == nil {
 		return nil
 	}
-	if _, isExcluded := c.excluded(old, series)[date]; !c.same(old, was, o, e, date) || !isExcluded && c.isAbsent(old, date) {
+	_, isExcluded := c.excluded(oldObject, series)[date]
+	if !c.keepsTime(oldObject, oldDates, newObject, override, date) {
+		return ErrNotYours
+	}
+	if !isExcluded && c.isAbsent(oldObject, date) {
 		return ErrNotYours
 	}
 	return nil
 }
 
-// isAbsent reports whether o is known to have no occurrence with a recurrence ID.
-func (c *Calendar) isAbsent(o *ical.Component, date string) bool {
-	if c.hasOccurrence(o, date) {
+// isAbsent reports whether an object is known to have no occurrence with a recurrence ID.
+func (c *Calendar) isAbsent(object *ical.Component, date string) bool {
+	if c.hasOccurrence(object, date) {
 		return false
 	}
-	_, err := o.Occurrences(time.Time{}, time.Time{}, c.Zone)
+	_, err := object.Occurrences(time.Time{}, time.Time{}, c.Zone)
 	return err == nil
 }
 
 // repeatsSeries reports whether the override for a date differs from its series at most in responses and alarms.
-func (c *Calendar) repeatsSeries(o *ical.Component, all dates, date string) bool {
-	series := all[""]
-	return date != "" && series != nil && notableDetails(all[date], true) == notableDetails(series, true) &&
-		c.same(o, dates{"": series}, o, all[date], date)
+func (c *Calendar) repeatsSeries(object *ical.Component, all dates, date string) bool {
+	if date == seriesKey || all.series() == nil {
+		return false
+	}
+	return notableDetails(all[date], allDetails) == notableDetails(all.series(), allDetails) && c.hasSeriesTime(object, all, date)
 }
 
-// keepAnsweredDates restores the overrides that the organizer's app has dropped from o although they held responses to
+// hasSeriesTime reports whether the override for a date takes place when its series would.
+func (c *Calendar) hasSeriesTime(object *ical.Component, all dates, date string) bool {
+	return c.keepsTime(object, dates{seriesKey: all.series()}, object, all[date], date)
+}
+
+// keepAnsweredDates restores the overrides that the organizer's app has dropped from newObject although they held responses to
 // single dates. prepare fills the responses in.
-func (c *Calendar) keepAnsweredDates(old, o *ical.Component) {
-	was, now := c.dates(old), c.dates(o)
-	for _, date := range was.keys() {
-		isAnsweredApart := func(a *ical.Property) bool {
-			return isServerScheduled(a) && !c.Mine(ical.Address(a)) && partstat(a) != partstat(c.attendee(was[""], ical.Address(a)))
-		}
-		if now[date] != nil || now[""] == nil || !c.repeatsSeries(old, was, date) ||
-			!slices.ContainsFunc(was[date].All("ATTENDEE"), isAnsweredApart) {
+func (c *Calendar) keepAnsweredDates(oldObject, newObject *ical.Component) {
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(newObject)
+	if newDates.series() == nil {
+		return
+	}
+	isAnsweredApart := func(guest *ical.Property) bool {
+		inSeries := c.attendee(oldDates.series(), ical.Address(guest))
+		return c.isServerScheduledGuest(guest) && partstat(guest) != partstat(inSeries)
+	}
+	for _, date := range oldDates.keys() {
+		if newDates[date] != nil || !c.repeatsSeries(oldObject, oldDates, date) {
 			continue
 		}
-		if e := c.seriesDate(o, now[""], date); e != nil && c.start(o, e) == c.start(old, was[date]) {
-			o.Sub = append(o.Sub, e)
+		dropped := oldDates[date]
+		if !slices.ContainsFunc(dropped.All("ATTENDEE"), isAnsweredApart) {
+			continue
+		}
+		restored := c.seriesDate(newObject, newDates.series(), date)
+		if restored != nil && c.start(newObject, restored) == c.start(oldObject, dropped) {
+			newObject.Sub = append(newObject.Sub, restored)
 		}
 	}
 }
 
-// keepSequence undoes an app's increase of SEQUENCE in each component of o whose change does not notify all its
-// guests, because their later replies would look outdated. Where the increase must stay, it adds the component to
+// keepSequence undoes an app's increase of SEQUENCE in each event of newObject whose change does not notify all its
+// guests, because their later replies would look outdated. Where the increase must stay, it adds the event to
 // renumbered instead, so that the guests get it.
-func (c *Calendar) keepSequence(old, o *ical.Component, renumbered dates) {
-	if c.Renamed || len(c.attendees(o)) == 0 {
+func (c *Calendar) keepSequence(oldObject, newObject *ical.Component, renumbered dates) {
+	if c.Renamed || len(c.attendees(newObject)) == 0 {
 		return
 	}
-	was, now := c.dates(old), c.dates(o)
-	c.supersedeDroppedDates(o, was, now, renumbered)
-	isToldByApp := func(a *ical.Property) bool { return !isServerScheduled(a) && !c.Mine(ical.Address(a)) }
-	for date, e := range now {
-		before := was[date]
-		if before == nil && was[""] != nil {
-			before = c.seriesDate(old, was[""], date)
+	oldDates := c.dates(oldObject)
+	newDates := c.dates(newObject)
+	c.supersedeDroppedDates(newObject, oldDates, newDates, renumbered)
+	isNotifiedByApp := func(guest *ical.Property) bool { return !isServerScheduled(guest) && !c.Mine(ical.Address(guest)) }
+	for date, newEvent := range newDates {
+		oldEvent := c.ownOrSeriesDate(oldObject, oldDates, date)
+		if oldEvent == nil || sequence(newEvent) == sequence(oldEvent) || renumbered[date] != nil {
+			continue
+		}
+		if c.eventDiffers(oldObject, oldEvent, newObject, newEvent, notifyingDetails) {
+			continue // every guest is notified
 		}
 		switch {
-		case before == nil || sequence(e) == sequence(before) || renumbered[date] != nil:
-		case notableDetails(before, false) != notableDetails(e, false), c.newRoom(before, e) != "",
-			!c.sameDates(old, before, o, e): // every guest is notified
-		case slices.ContainsFunc(e.All("ATTENDEE"), isToldByApp), // the app sends the new number itself
-			date == "" && c.hasRestoredDate(old, o, was, now):
-			renumbered[date] = e
+		case slices.ContainsFunc(newEvent.All("ATTENDEE"), isNotifiedByApp): // the app sends the new number itself
+			renumbered[date] = newEvent
+		case date == seriesKey && c.hasRestoredDate(oldObject, newObject, oldDates, newDates):
+			renumbered[date] = newEvent
 		default:
-			e.Set("SEQUENCE", strconv.Itoa(sequence(before)))
+			setSequence(newEvent, sequence(oldEvent))
 		}
 	}
 }
 
-// supersedeDroppedDates raises the SEQUENCE of the series of o to that of the overrides that it has lost, and adds it to
+// ownOrSeriesDate returns the event for a date if object has one, and otherwise that date of its series, or nil.
+func (c *Calendar) ownOrSeriesDate(object *ical.Component, all dates, date string) *ical.Component {
+	if all[date] != nil || all.series() == nil {
+		return all[date]
+	}
+	return c.seriesDate(object, all.series(), date)
+}
+
+// supersedeDroppedDates raises the SEQUENCE of the new series to that of the overrides that it has lost, and adds it to
 // renumbered. A guest would otherwise keep such an override as newer. A date that is excluded is canceled instead.
-func (c *Calendar) supersedeDroppedDates(o *ical.Component, was, now, renumbered dates) {
-	series := now[""]
-	if series == nil || was[""] == nil {
+func (c *Calendar) supersedeDroppedDates(newObject *ical.Component, oldDates, newDates, renumbered dates) {
+	oldSeries := oldDates.series()
+	newSeries := newDates.series()
+	if oldSeries == nil || newSeries == nil {
 		return
 	}
-	excluded := c.excluded(o, series)
-	for date, e := range was {
-		if _, isExcluded := excluded[date]; now[date] == nil && !isExcluded && sequence(e) > sequence(was[""]) {
-			series.Set("SEQUENCE", strconv.Itoa(max(sequence(series), sequence(e))))
-			renumbered[""] = series
+	excluded := c.excluded(newObject, newSeries)
+	for date, oldEvent := range oldDates {
+		_, isExcluded := excluded[date]
+		isDropped := newDates[date] == nil && !isExcluded
+		if isDropped && sequence(oldEvent) > sequence(oldSeries) {
+			setSequence(newSeries, max(sequence(newSeries), sequence(oldEvent)))
+			renumbered[seriesKey] = newSeries
 		}
 	}
 }
 
-// differs reports whether the components now of o differ from the components before of old in their times, their
-// room or notableDetails. An override that repeats its series equals none. Exclusions are left to hasRestoredDate and newlyExcluded.
-func (c *Calendar) differs(old *ical.Component, before dates, o *ical.Component, now dates, all bool) bool {
-	for _, date := range slices.Compact(slices.Sorted(slices.Values(append(before.keys(), now.keys()...)))) {
-		w, e := before[date], now[date]
-		if w == nil && before[""] != nil {
-			w = c.seriesDate(old, before[""], date)
+// differs reports whether eventDiffers for any date. An override that repeats its series equals none.
+// Exclusions are left to hasRestoredDate and newlyExcluded.
+func (c *Calendar) differs(oldObject, newObject *ical.Component, oldDates, newDates dates, scope detailScope) bool {
+	keys := append(oldDates.keys(), newDates.keys()...)
+	slices.Sort(keys)
+	for _, date := range slices.Compact(keys) {
+		oldEvent := c.ownOrSeriesDate(oldObject, oldDates, date)
+		newEvent := c.ownOrSeriesDate(newObject, newDates, date)
+		if oldEvent == nil || newEvent == nil {
+			return true
 		}
-		if e == nil && now[""] != nil {
-			e = c.seriesDate(o, now[""], date)
-		}
-		if w == nil || e == nil || notableDetails(w, all) != notableDetails(e, all) || c.newRoom(w, e) != "" || !c.sameDates(old, w, o, e) {
+		if c.eventDiffers(oldObject, oldEvent, newObject, newEvent, scope) {
 			return true
 		}
 	}
 	return false
 }
 
-// newlyExcluded returns the occurrences of old that the series in now excludes, and that have no override there.
-func (c *Calendar) newlyExcluded(old *ical.Component, before dates, o *ical.Component, now dates) map[string]ical.Stamp {
-	if before[""] == nil {
+// eventDiffers reports whether two versions of an event differ in their notableDetails, their room or their times.
+func (c *Calendar) eventDiffers(oldObject, oldEvent, newObject, newEvent *ical.Component, scope detailScope) bool {
+	return notableDetails(oldEvent, scope) != notableDetails(newEvent, scope) ||
+		c.newRoom(oldEvent, newEvent) != "" ||
+		!c.sameDates(oldObject, oldEvent, newObject, newEvent)
+}
+
+// newlyExcluded returns the occurrences of oldObject that the series in newDates excludes, and that have no override there.
+func (c *Calendar) newlyExcluded(oldObject, newObject *ical.Component, oldDates, newDates dates) map[string]ical.Stamp {
+	if oldDates.series() == nil {
 		return nil
 	}
-	had, gone := c.excluded(old, before[""]), c.excluded(o, now[""])
-	for date := range gone {
-		if _, wasExcluded := had[date]; wasExcluded || now[date] != nil || !c.hasOccurrence(old, date) {
-			delete(gone, date)
+	oldExclusions := c.excluded(oldObject, oldDates.series())
+	newExclusions := c.excluded(newObject, newDates.series())
+	for date := range newExclusions {
+		_, wasExcluded := oldExclusions[date]
+		if wasExcluded || newDates[date] != nil || !c.hasOccurrence(oldObject, date) {
+			delete(newExclusions, date)
 		}
 	}
-	return gone
+	return newExclusions
 }

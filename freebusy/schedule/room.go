@@ -107,38 +107,38 @@ type Conflict struct {
 //
 // Dates of a series that conflict are declined and the others booked, unless there are too many. A
 // request never takes a time from another booking.
-func (c *Calendar) Book(r Room, b Booking, request Request, others func(freebusy.Interval) []Booking) Answer {
-	m := request.Message
-	if !c.isRoomRequest(b.Object, request) {
+func (c *Calendar) Book(room Room, booking Booking, request Request, others func(freebusy.Interval) []Booking) Answer {
+	msg := request.Message
+	if !c.isRoomRequest(booking.Object, request) {
 		return Answer{}
 	}
-	c = c.asOf(m)
-	ledger := b.Ledger.clone()
-	o, asked := c.merge(b.Object, m, &ledger)
-	if o == nil {
+	c = c.asOf(msg)
+	ledger := booking.Ledger.clone()
+	object, asked := c.merge(booking.Object, msg, &ledger)
+	if object == nil {
 		return Answer{Received: Received{Applied: true}}
 	}
-	d := c.newDecision(r, b, o, ledger)
-	if methodOf(m) == "CANCEL" {
+	d := c.newDecision(room, booking, object, ledger)
+	if methodOf(msg) == "CANCEL" {
 		return d.answer()
 	}
-	d.hasRange = slices.ContainsFunc(m.Events(), mentionsRange) || slices.ContainsFunc(o.Events(), mentionsRange)
-	var all []Booking
+	d.hasRange = slices.ContainsFunc(msg.Events(), mentionsRange) || slices.ContainsFunc(object.Events(), mentionsRange)
+	var otherBookings []Booking
 	if len(d.upcoming) > 0 && !request.IsForbidden {
 		period := d.period()
-		all = others(period)
-		d.taken = c.newTimeline(all, period)
+		otherBookings = others(period)
+		d.taken = c.newTimeline(otherBookings, period)
 	}
 	switch {
 	case request.IsForbidden:
 		d.refusal = NotAllowed
-	case !d.isWithinHorizon(all):
+	case !d.isWithinHorizon(otherBookings):
 		d.refusal = TooFarAhead
 	}
 	d.decide(asked)
 	if d.claimsUncheckedTimes() { // it queues behind every series that has claimed such times before
 		d.ledger.Order++
-		for _, other := range all {
+		for _, other := range otherBookings {
 			d.ledger.Order = max(d.ledger.Order, other.Ledger.Order+1)
 		}
 	}
@@ -147,24 +147,31 @@ func (c *Calendar) Book(r Room, b Booking, request Request, others func(freebusy
 
 // MissedStart returns when the meeting of a request begins if it is over by Now but was still ahead when the organizer
 // sent the request. Either the request was delayed, or this office's clock is ahead.
-func (c *Calendar) MissedStart(m *ical.Component) (start time.Time, ok bool) {
-	if then := c.asOf(m); then != c {
-		if list, _ := m.Occurrences(then.Now, c.Now, c.Zone); len(list) > 0 {
-			return list[0].Start, true
-		}
+func (c *Calendar) MissedStart(msg *ical.Component) (start time.Time, ok bool) {
+	then := c.asOf(msg)
+	if then == c {
+		return start, false
 	}
-	return start, false
+	missed, _ := msg.Occurrences(then.Now, c.Now, c.Zone)
+	if len(missed) == 0 {
+		return start, false
+	}
+	return missed[0].Start, true
 }
 
 // asOf returns the calendar at the time of a request whose meeting has ended since, and otherwise c. A room does not check
 // past dates, so with a clock that is ahead it would accept everything.
-func (c *Calendar) asOf(m *ical.Component) *Calendar {
-	if methodOf(m) != "REQUEST" || len(m.Events()) == 0 || !c.isPast(m) {
+func (c *Calendar) asOf(msg *ical.Component) *Calendar {
+	if methodOf(msg) != "REQUEST" || len(msg.Events()) == 0 || !c.isPast(msg) {
 		return c
 	}
-	sent, ok := m.Stamp(m.Events()[0].Get("DTSTAMP"), time.UTC)
+	sent, ok := msg.Stamp(msg.Events()[0].Get("DTSTAMP"), time.UTC)
+	if !ok {
+		return c
+	}
 	then := *c
-	if then.Now = sent.Time; !ok || then.isPast(m) {
+	then.Now = sent.Time
+	if then.isPast(msg) {
 		return c
 	}
 	return &then
@@ -172,24 +179,26 @@ func (c *Calendar) asOf(m *ical.Component) *Calendar {
 
 // mentionsRange reports whether a component overrides all later dates, or is a series that excludes such an override
 // because the room is not invited to it.
-func mentionsRange(e *ical.Component) bool {
-	return changesLaterDates(e) || slices.ContainsFunc(e.All("EXDATE"), func(p *ical.Property) bool { return p.Param("RANGE") != "" })
+func mentionsRange(event *ical.Component) bool {
+	hasRange := func(p *ical.Property) bool { return p.Param("RANGE") != "" }
+	return changesLaterDates(event) || slices.ContainsFunc(event.All("EXDATE"), hasRange)
 }
 
 // isRoomRequest reports whether a message is the organizer's invitation to the room or cancellation.
-func (c *Calendar) isRoomRequest(old *ical.Component, r Request) bool {
-	events := r.Message.Events()
-	if len(events) == 0 || len(events) > 500 || !r.IsKnown {
+func (c *Calendar) isRoomRequest(oldObject *ical.Component, request Request) bool {
+	msg := request.Message
+	if !request.IsKnown || !isAboutOneMeeting(msg) {
 		return false
 	}
-	uid, organizer := events[0].Value("UID"), ical.Address(events[0].Get("ORGANIZER"))
-	if uid == "" || !r.From(organizer) || c.Mine(organizer) ||
-		slices.ContainsFunc(events, func(e *ical.Component) bool { return e.Value("UID") != uid || e.Name != "VEVENT" && e.Name != "VTODO" }) ||
-		old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer) {
+	organizer := organizerOf(msg.Events()[0])
+	if !request.From(organizer) || c.Mine(organizer) {
 		return false
 	}
-	return methodOf(r.Message) == "CANCEL" ||
-		methodOf(r.Message) == "REQUEST" && slices.ContainsFunc(events, func(e *ical.Component) bool { return c.invited(e) != nil })
+	if oldObject != nil && !c.isOrganizedBy(oldObject, organizer) {
+		return false
+	}
+	isInvitation := methodOf(msg) == "REQUEST" && c.invitesOwner(msg)
+	return isInvitation || methodOf(msg) == "CANCEL"
 }
 
 // decision is the state of one call of Book, or of one booking in Review.
@@ -212,16 +221,17 @@ type decision struct {
 	news    Refusal
 }
 
-func (c *Calendar) newDecision(r Room, b Booking, o *ical.Component, ledger Ledger) *decision {
-	d := &decision{Calendar: c, room: r, old: b.Object, object: o, ledger: ledger, held: map[timeKey]bool{}, replies: dates{}}
-	var err error
-	d.upcoming, err = o.Occurrences(c.Now, c.Now.Add(compared), c.Zone)
-	d.isUnclear = errors.Is(err, freebusy.ErrRule) || len(d.upcoming) >= maxExpanded && d.isChecked(d.upcoming[len(d.upcoming)-1].Interval)
-	if b.Object != nil {
-		d.rank = c.rank(b)
-		before, _ := b.Object.Occurrences(c.Now, c.Now.Add(compared), c.Zone)
-		for _, x := range before {
-			d.held[keyOf(x.Interval)] = true
+func (c *Calendar) newDecision(room Room, booking Booking, object *ical.Component, ledger Ledger) *decision {
+	d := &decision{Calendar: c, room: room, old: booking.Object, object: object, ledger: ledger, held: map[timeKey]bool{}, replies: dates{}}
+	upcoming, err := object.Occurrences(c.Now, c.Now.Add(compared), c.Zone)
+	d.upcoming = upcoming
+	isTruncated := len(upcoming) >= maxExpanded && d.isChecked(upcoming[len(upcoming)-1].Interval)
+	d.isUnclear = isTruncated || errors.Is(err, freebusy.ErrRule)
+	if booking.Object != nil {
+		d.rank = c.rank(booking)
+		held, _ := booking.Object.Occurrences(c.Now, c.Now.Add(compared), c.Zone)
+		for _, occurrence := range held {
+			d.held[keyOf(occurrence.Interval)] = true
 		}
 	}
 	return d
@@ -258,13 +268,17 @@ func (d *decision) period() freebusy.Interval {
 func (d *decision) isWithinHorizon(others []Booking) bool {
 	events := d.object.Events()
 	if len(d.upcoming) == 0 {
-		return len(events) == 0 || events[0].Name != "VEVENT" || events[0].Get("DTSTART") == nil || d.isUnclear || d.isPast(d.object)
+		hasTime := len(events) > 0 && events[0].Name == "VEVENT" && events[0].Get("DTSTART") != nil
+		return !hasTime || d.isUnclear || d.isPast(d.object)
 	}
-	organizerOf := func(o *ical.Component) string { return ical.Address(o.Events()[0].Get("ORGANIZER")) }
-	return !d.upcoming[0].End.After(d.Now.Add(d.room.Horizon)) || slices.ContainsFunc(d.upcoming, d.isHeld) ||
-		slices.ContainsFunc(others, func(b Booking) bool {
-			return related(b.Object, "NEXT") == events[0].Value("UID") && d.isSameUser(organizerOf(b.Object), organizerOf(d.object))
-		})
+	horizon := d.Now.Add(d.room.Horizon)
+	if !d.upcoming[0].End.After(horizon) || slices.ContainsFunc(d.upcoming, d.isHeld) {
+		return true
+	}
+	isFirstPart := func(other Booking) bool {
+		return related(other.Object, "NEXT") == events[0].Value("UID") && d.isOrganizedBy(other.Object, organizerOf(events[0]))
+	}
+	return slices.ContainsFunc(others, isFirstPart)
 }
 
 // conflict returns the bookings that keep an occurrence from the room. A time that the booking holds
@@ -283,30 +297,33 @@ func (d *decision) conflict(x ical.Occurrence) (c Conflict, ok bool) {
 
 // decide answers each component. The reply has those that were asked about and those that are declined.
 func (d *decision) decide(asked dates) {
-	times := map[*ical.Component][]ical.Occurrence{}
-	for _, x := range d.upcoming {
-		times[x.Event] = append(times[x.Event], x)
+	occurrences := map[*ical.Component][]ical.Occurrence{}
+	for _, occurrence := range d.upcoming {
+		occurrences[occurrence.Event] = append(occurrences[occurrence.Event], occurrence)
 	}
 	all := d.dates(d.object)
 	for _, date := range all.keys() {
-		e := all[date]
-		me := d.invited(e)
+		event := all[date]
+		times := occurrences[event]
+		me := d.invited(event)
 		wasDeclined := partstat(me) == "DECLINED" // in the organizer's calendar
+		isSeries := date == seriesKey
+		isUnclearSeries := isSeries && (d.isUnclear || d.hasRange)
 		var reason Reason
 		var conflicts []Conflict
 		isDeclined := false
 		switch {
-		case date == "" && (d.isUnclear || d.hasRange), changesLaterDates(e):
+		case isUnclearSeries || changesLaterDates(event):
 			reason = UnclearSeries
-		case d.refusal != "" && (len(times[e]) > 0 || len(d.upcoming) == 0 && !d.isPast(d.object)):
+		case d.refusal != "" && (len(times) > 0 || d.isBeyondComparison()):
 			reason = d.refusal
-		case len(times[e]) == 0: // a past date keeps its answer
+		case len(times) == 0: // a past date keeps its answer
 			isDeclined = wasDeclined
-		case date == "" && !times[e][0].ID.IsZero():
-			reason, conflicts = d.decideSeries(e, times[e])
+		case isSeries && !times[0].ID.IsZero():
+			reason, conflicts = d.decideSeries(event, times)
 		default:
-			isDeclined, conflicts = d.decideDate(e, date, times[e][0])
-			if date == "" && isDeclined {
+			isDeclined, conflicts = d.decideDate(event, date, times[0])
+			if isSeries && isDeclined {
 				reason = Occupied
 			}
 		}
@@ -317,48 +334,52 @@ func (d *decision) decide(asked dates) {
 			}
 			d.news.Dates = append(d.news.Dates, conflicts...)
 		}
-		me.SetParam("RSVP", "")
-		if me.SetParam("PARTSTAT", "ACCEPTED"); isDeclined {
-			me.SetParam("PARTSTAT", "DECLINED")
+		setResponse(me, "ACCEPTED")
+		if isDeclined {
+			setResponse(me, "DECLINED")
 		}
 		if isDeclined || asked[date] != nil {
-			d.replies[date] = e
+			d.replies[date] = event
 		}
 	}
 }
 
+// isBeyondComparison reports whether the meeting is not over, but has no date within the compared period.
+func (d *decision) isBeyondComparison() bool { return len(d.upcoming) == 0 && !d.isPast(d.object) }
+
 // decideDate decides a single event, or a date of a series that has a component of its own.
-func (d *decision) decideDate(e *ical.Component, date string, x ical.Occurrence) (isDeclined bool, news []Conflict) {
-	entry := declinedDate(date, e, x)
+func (d *decision) decideDate(event *ical.Component, date string, occurrence ical.Occurrence) (isDeclined bool, news []Conflict) {
+	entry := declinedDate(date, event, occurrence)
 	// The refusal has not reached the organizer yet, and might arrive after a different answer.
-	if partstat(d.invited(e)) == "ACCEPTED" && slices.Contains(d.ledger.Declined, entry) {
+	if partstat(d.invited(event)) == "ACCEPTED" && slices.Contains(d.ledger.Declined, entry) {
 		return true, nil
 	}
 	d.ledger.Declined = slices.DeleteFunc(d.ledger.Declined, func(other DeclinedDate) bool { return other.Date == date })
-	c, isDeclined := d.conflict(x)
-	if !isDeclined {
+	conflict, hasConflict := d.conflict(occurrence)
+	if !hasConflict {
 		return false, nil
 	}
-	if date != "" {
+	if date != seriesKey {
 		d.ledger.Declined = append(d.ledger.Declined, entry)
 	}
-	return true, []Conflict{c}
+	return true, []Conflict{conflict}
 }
 
 // decideSeries declines the conflicting dates of a series, or returns why it declines all of them.
 func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence) (reason Reason, news []Conflict) {
 	var declined []ical.Occurrence
-	checked, unheld := 0, 0
-	for _, x := range times {
-		if !d.isChecked(x.Interval) {
+	var checked, unheld int
+	for _, occurrence := range times {
+		if !d.isChecked(occurrence.Interval) {
 			break
 		}
 		checked++
-		if slices.Contains(d.ledger.Declined, declinedDate(ical.UTC(x.ID), series, x)) {
-			declined = append(declined, x) // as in decideDate
-		} else if c, ok := d.conflict(x); ok {
-			declined, news = append(declined, x), append(news, c)
-			if !d.isHeld(x) {
+		if slices.Contains(d.ledger.Declined, declinedDate(ical.UTC(occurrence.ID), series, occurrence)) {
+			declined = append(declined, occurrence) // as in decideDate
+		} else if conflict, ok := d.conflict(occurrence); ok {
+			declined = append(declined, occurrence)
+			news = append(news, conflict)
+			if !d.isHeld(occurrence) {
 				unheld++
 			}
 		}
@@ -366,24 +387,26 @@ func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence)
 	if len(declined) == 0 {
 		return "", nil
 	}
-	single := func(x ical.Occurrence) *ical.Component {
-		return d.object.Single(series, ical.Stamp{Time: x.ID, Zone: d.Zone})
+	overrideFor := func(occurrence ical.Occurrence) *ical.Component {
+		return d.object.Single(series, ical.Stamp{Time: occurrence.ID, Zone: d.Zone})
 	}
-	components := max(1, d.ledger.Components) + len(declined)
-	switch {
-	case len(news) == len(times):
+	if len(news) == len(times) {
 		return Occupied, news
-	case HasTooManyConflicts(unheld, checked, slices.ContainsFunc(d.upcoming, d.isHeld)),
-		components > maxSeriesComponents, components*len(single(declined[0]).Bytes()) > maxSeriesBytes:
+	}
+	isBooked := slices.ContainsFunc(d.upcoming, d.isHeld)
+	components := max(1, d.ledger.Components) + len(declined)
+	overrideBytes := len(overrideFor(declined[0]).Bytes())
+	isTooLarge := components > maxSeriesComponents || components*overrideBytes > maxSeriesBytes
+	if isTooLarge || HasTooManyConflicts(unheld, checked, isBooked) {
 		return TooManyConflicts, news
 	}
 	d.ledger.Components = components
-	for _, x := range declined {
-		date, e := ical.UTC(x.ID), single(x)
-		d.invited(e).SetParam("PARTSTAT", "DECLINED")
-		d.invited(e).SetParam("RSVP", "")
-		d.replies[date] = e
-		if entry := declinedDate(date, series, x); !slices.Contains(d.ledger.Declined, entry) {
+	for _, occurrence := range declined {
+		date := ical.UTC(occurrence.ID)
+		override := overrideFor(occurrence)
+		setResponse(d.invited(override), "DECLINED")
+		d.replies[date] = override
+		if entry := declinedDate(date, series, occurrence); !slices.Contains(d.ledger.Declined, entry) {
 			d.ledger.Declined = append(d.ledger.Declined, entry)
 		}
 	}
@@ -392,26 +415,27 @@ func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence)
 
 // answer builds the reply and removes what was declined from the object.
 func (d *decision) answer() Answer {
-	a := Answer{Received: Received{Applied: true}, Ledger: &d.ledger}
+	answer := Answer{Received: Received{Applied: true}, Ledger: &d.ledger}
 	// Organizers ignore a reply that is not later than the previous one.
 	d.ledger.Replied = max(d.ledger.Replied, d.lastReply(d.old))
-	for _, e := range d.replies {
-		d.invited(e).SetParam(replied, d.ledger.Replied)
+	for _, event := range d.replies {
+		d.invited(event).SetParam(replied, d.ledger.Replied)
 	}
 	// Releases before 1.1 may apply the answer to the series first, copy it to a date, and then ignore
 	// an answer to that date that is not later.
-	if series := d.replies[""]; series != nil {
+	if series := d.replies.series(); series != nil {
 		stamp := d.answerStamp(d.invited(series))
-		for date, e := range d.replies {
-			if date != "" {
-				d.invited(e).SetParam(replied, stamp)
+		for date, event := range d.replies {
+			if date != seriesKey {
+				d.invited(event).SetParam(replied, stamp)
 			}
 		}
 	}
-	a.Tell = d.Calendar.answer(d.object, d.replies)
+	answer.Tell = d.Calendar.answer(d.object, d.replies)
 	if d.news.Reason != "" || len(d.news.Dates) > 0 {
-		d.news.Object, a.Refusal = d.object.Clone(), &d.news
+		d.news.Object = d.object.Clone()
 		slices.SortFunc(d.news.Dates, func(a, b Conflict) int { return a.Start.Compare(b.Start) })
+		answer.Refusal = &d.news
 	}
 	all := d.dates(d.object)
 	for _, date := range d.replies.keys() {
@@ -421,26 +445,26 @@ func (d *decision) answer() Answer {
 			leaveOut(d.object, all, date, d.replies[date].Get("RECURRENCE-ID"))
 		}
 	}
-	d.ledger.Declined = slices.DeleteFunc(d.ledger.Declined, func(x DeclinedDate) bool { return x.End < d.Now.Unix() })
+	d.ledger.Declined = slices.DeleteFunc(d.ledger.Declined, func(declined DeclinedDate) bool { return declined.End < d.Now.Unix() })
 	if len(all) == 0 {
-		a.Remove = d.old != nil
+		answer.Remove = d.old != nil
 	} else {
-		a.Object = d.object
+		answer.Object = d.object
 	}
-	if d.news.Reason == "" || d.news.Reason == Occupied && len(d.news.Dates) == 1 {
-		for i := range d.news.Dates[:min(len(d.news.Dates), MaxDeclinedDates)] {
+	isSingleConflict := d.news.Reason == Occupied && len(d.news.Dates) == 1
+	if d.news.Reason == "" || isSingleConflict {
+		for i := range min(len(d.news.Dates), MaxDeclinedDates) {
 			d.news.Dates[i].Free = d.alternatives(d.news.Dates[i].Interval)
 		}
 	}
-	return a
+	return answer
 }
 
 // leaveOut removes a date from an object, whose components are all. The series then excludes it.
-func leaveOut(o *ical.Component, all dates, date string, id *ical.Property) {
-	e := all[date]
+func leaveOut(object *ical.Component, all dates, date string, id *ical.Property) {
+	removeEvent(object, all[date])
 	delete(all, date)
-	o.Sub = slices.DeleteFunc(o.Sub, func(s *ical.Component) bool { return s == e })
-	if series := all[""]; series != nil && id != nil {
+	if series := all.series(); series != nil && id != nil {
 		exclusion := id.Clone()
 		exclusion.SetParam("RANGE", "")
 		series.Add(&ical.Property{Name: "EXDATE", Params: exclusion.Params, Value: id.Value})
@@ -476,17 +500,18 @@ func (d *decision) alternatives(declined freebusy.Interval) []freebusy.Interval 
 // nearestTimes returns free times within a period, in order. It prefers earlier days, and on each day the times of day
 // that are nearest to the wanted one.
 func nearestTimes(busy []freebusy.Busy, period, wanted freebusy.Interval, hours freebusy.Hours) (out []freebusy.Interval) {
-	const day = 24 * time.Hour
 	wall := func(i freebusy.Interval) time.Time { return freebusy.Wall(i.Start, hours.Zone) }
-	timeOfDay := func(i freebusy.Interval) time.Duration { return wall(i).Sub(wall(i).Truncate(day)) }
+	day := func(i freebusy.Interval) time.Time { return wall(i).Truncate(24 * time.Hour) }
+	timeOfDay := func(i freebusy.Interval) time.Duration { return wall(i).Sub(day(i)) }
 	distance := func(i freebusy.Interval) time.Duration { return (timeOfDay(i) - timeOfDay(wanted)).Abs() }
 	next := func() []freebusy.Interval {
 		return freebusy.Suggest([][]freebusy.Busy{busy}, period, wanted.End.Sub(wanted.Start), hours, 1)
 	}
 	for first := next(); len(first) > 0 && len(out) < maxAlternatives; first = next() {
 		var sameDay []freebusy.Interval
-		for free := first; len(free) > 0 && wall(free[0]).Truncate(day).Equal(wall(first[0]).Truncate(day)); free = next() {
-			sameDay, period.Start = append(sameDay, free[0]), free[0].Start.Add(time.Minute)
+		for free := first; len(free) > 0 && day(free[0]).Equal(day(first[0])); free = next() {
+			sameDay = append(sameDay, free[0])
+			period.Start = free[0].Start.Add(time.Minute)
 		}
 		slices.SortStableFunc(sameDay, func(a, b freebusy.Interval) int { return cmp.Compare(distance(a), distance(b)) })
 		for _, free := range sameDay {
@@ -499,4 +524,6 @@ func nearestTimes(busy []freebusy.Busy, period, wanted freebusy.Interval, hours 
 	return out
 }
 
-func isCanceled(e *ical.Component) bool { return strings.EqualFold(e.Value("STATUS"), "CANCELLED") }
+func isCanceled(event *ical.Component) bool {
+	return strings.EqualFold(event.Value("STATUS"), "CANCELLED")
+}

@@ -6,9 +6,14 @@
 // the updated calendar and the outgoing messages. These are ordinary email messages with a calendar
 // part, which the caller sends. Every message carries UID, RECURRENCE-ID, SEQUENCE and DTSTAMP, so
 // an outdated or duplicate message has no effect, regardless of how it arrives.
+//
+// An object is a VCALENDAR with the events of one UID: the series and the overrides of its single dates.
+// Where two versions are compared, oldObject, oldDates and oldEvent belong to the stored one, and
+// newObject, newDates and newEvent to the one that replaces it. msg is the calendar part of a message.
 package schedule
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -47,11 +52,11 @@ func (m *Message) Key() string {
 	for _, s := range []string{m.Method, m.To, strconv.FormatBool(m.Quiet)} {
 		h.Write([]byte(s + "\x00"))
 	}
-	for _, e := range m.Data.Events() {
+	for _, event := range m.Data.Events() {
 		for _, n := range []string{"UID", "RECURRENCE-ID", "SEQUENCE", "DTSTAMP"} {
-			h.Write([]byte(e.Value(n) + "\x00"))
+			h.Write([]byte(event.Value(n) + "\x00"))
 		}
-		for _, a := range e.All("ATTENDEE") {
+		for _, a := range event.All("ATTENDEE") {
 			h.Write([]byte(ical.Address(a) + "\x00" + a.Param("PARTSTAT") + "\x00"))
 		}
 	}
@@ -93,9 +98,9 @@ type Calendar struct {
 }
 
 // IsOrganizer reports whether the owner is the organizer of an object.
-func (c *Calendar) IsOrganizer(o *ical.Component) bool {
-	for _, e := range o.Events() {
-		if p := e.Get("ORGANIZER"); p != nil {
+func (c *Calendar) IsOrganizer(object *ical.Component) bool {
+	for _, event := range object.Events() {
+		if p := event.Get("ORGANIZER"); p != nil {
 			return c.Mine(ical.Address(p))
 		}
 	}
@@ -103,11 +108,11 @@ func (c *Calendar) IsOrganizer(o *ical.Component) bool {
 }
 
 // invited returns the owner's ATTENDEE property in an event, or nil.
-func (c *Calendar) invited(e *ical.Component) *ical.Property {
-	if e == nil {
+func (c *Calendar) invited(event *ical.Component) *ical.Property {
+	if event == nil {
 		return nil
 	}
-	for _, a := range e.All("ATTENDEE") {
+	for _, a := range event.All("ATTENDEE") {
 		if c.Mine(ical.Address(a)) {
 			return a
 		}
@@ -125,7 +130,7 @@ const commented = "X-POSTHOUSE-COMMENT"
 const maxComment = 200
 
 // CommentOf returns the comment of a reply or cancellation, as one line.
-func CommentOf(e *ical.Component) string { return Comment(e.Text("COMMENT")) }
+func CommentOf(event *ical.Component) string { return Comment(event.Text("COMMENT")) }
 
 // CommentBy returns the comment of an attendee's reply, as recorded in the organizer's event.
 func CommentBy(attendee *ical.Property) string { return attendee.Param(commented) }
@@ -140,22 +145,25 @@ func Comment(text string) string {
 }
 
 // comment writes the owner's Comment into an outgoing event. If that is empty, the comment from the owner's app stays.
-func (c *Calendar) comment(e *ical.Component) {
+func (c *Calendar) comment(event *ical.Component) {
 	if text := Comment(c.Comment); text != "" {
-		e.Del("COMMENT")
-		e.SetText("COMMENT", text)
+		event.Del("COMMENT")
+		event.SetText("COMMENT", text)
 	}
 }
 
-// dates maps recurrence IDs, as UTC times, to the components of an object. "" is the series, or the event that does not recur.
+// dates maps recurrence IDs, as UTC times, to the events of an object. The series has seriesKey.
 type dates map[string]*ical.Component
 
-func (c *Calendar) dates(o *ical.Component) dates {
+// seriesKey is the key in dates of the series, or of an event that does not recur. It sorts before all other keys.
+const seriesKey = ""
+
+func (c *Calendar) dates(object *ical.Component) dates {
 	d := dates{}
-	if o != nil {
-		series := o.Series(c.Zone)
-		for _, e := range o.Events() {
-			d[dateKey(series.ID(o, e))] = e
+	if object != nil {
+		series := object.Series(c.Zone)
+		for _, event := range object.Events() {
+			d[dateKey(series.ID(object, event))] = event
 		}
 	}
 	return d
@@ -163,105 +171,141 @@ func (c *Calendar) dates(o *ical.Component) dates {
 
 func (d dates) keys() []string { return slices.Sorted(maps.Keys(d)) }
 
-// date returns the key in dates of a component of o.
-func (c *Calendar) date(o, e *ical.Component) string { return dateKey(o.RecurrenceID(e, c.Zone)) }
+// events returns the series, followed by the overrides in the order of their dates.
+func (d dates) events() (events []*ical.Component) {
+	for _, date := range d.keys() {
+		events = append(events, d[date])
+	}
+	return events
+}
+
+// series returns the series or the event that does not recur, or nil if there are only overrides.
+func (d dates) series() *ical.Component { return d[seriesKey] }
+
+// ownOrSeries returns the event for a date, or else the series, or nil.
+func (d dates) ownOrSeries(date string) *ical.Component { return cmp.Or(d[date], d.series()) }
+
+// hasDateMissingFrom reports whether d has an event for a date for which other has none.
+func (d dates) hasDateMissingFrom(other dates) bool {
+	return slices.ContainsFunc(d.keys(), func(date string) bool { return other[date] == nil })
+}
+
+// date returns the key in dates of an event of object.
+func (c *Calendar) date(object, event *ical.Component) string {
+	return dateKey(object.RecurrenceID(event, c.Zone))
+}
 
 func dateKey(id ical.Stamp, isOverride bool) string {
 	if !isOverride {
-		return ""
+		return seriesKey
 	}
 	return ical.UTC(id.Time)
 }
 
-// excluded returns the times that the series e of o excludes, by their keys in dates. e may be nil.
-func (c *Calendar) excluded(o, e *ical.Component) map[string]ical.Stamp {
-	out := map[string]ical.Stamp{}
-	if e != nil {
-		series := o.Series(c.Zone)
-		for _, p := range e.All("EXDATE") {
-			for _, s := range series.Stamps(o, p) {
-				out[ical.UTC(s.Time)] = s
-			}
+// excluded returns the times that the series event of object excludes, by their keys in dates. event may be nil.
+func (c *Calendar) excluded(object, event *ical.Component) map[string]ical.Stamp {
+	excluded := map[string]ical.Stamp{}
+	if event == nil {
+		return excluded
+	}
+	series := object.Series(c.Zone)
+	for _, p := range event.All("EXDATE") {
+		for _, start := range series.Stamps(object, p) {
+			excluded[ical.UTC(start.Time)] = start
 		}
 	}
-	return out
+	return excluded
 }
 
 // isPast reports whether an object, which may be nil, has no future occurrence. Tasks and series whose dates are
 // unknown are never over.
-func (c *Calendar) isPast(o *ical.Component) bool {
-	if o == nil {
+func (c *Calendar) isPast(object *ical.Component) bool {
+	if object == nil {
 		return true
 	}
-	for _, e := range o.Events() {
-		if e.Name != "VEVENT" || e.Get("DTSTART") == nil {
+	for _, event := range object.Events() {
+		if event.Name != "VEVENT" || event.Get("DTSTART") == nil {
 			return false
 		}
 	}
 	for _, years := range []int{1, 100} { // most running series have a date within a year
-		if l, err := o.Occurrences(c.Now, c.Now.AddDate(years, 0, 0), c.Zone); err != nil || len(l) > 0 {
+		upcoming, err := object.Occurrences(c.Now, c.Now.AddDate(years, 0, 0), c.Zone)
+		if err != nil || len(upcoming) > 0 {
 			return false
 		}
 	}
 	return true
 }
 
-func sequence(e *ical.Component) int {
-	n, _ := strconv.Atoi(strings.TrimSpace(e.Value("SEQUENCE")))
+func sequence(event *ical.Component) int {
+	n, _ := strconv.Atoi(strings.TrimSpace(event.Value("SEQUENCE")))
 	return max(0, n)
 }
 
+func setSequence(event *ical.Component, n int) { event.Set("SEQUENCE", strconv.Itoa(n)) }
+
 // Version orders the versions of an object by SEQUENCE, then DTSTAMP. A caller that deletes an object stores the
 // greatest Version of it and of the messages about it (Calendar.Seen).
-func Version(o *ical.Component) (v string) {
-	if o != nil {
-		for _, e := range o.Events() {
-			v = max(v, versionOf(e))
+func Version(object *ical.Component) (v string) {
+	if object != nil {
+		for _, event := range object.Events() {
+			v = max(v, versionOf(event))
 		}
 	}
 	return v
 }
 
 // stamped returns the DTSTAMP of a component.
-func stamped(e *ical.Component) string { return strings.TrimSpace(e.Value("DTSTAMP")) }
+func stamped(event *ical.Component) string { return strings.TrimSpace(event.Value("DTSTAMP")) }
 
-// newer reports whether e was made after w: by SEQUENCE, then by DTSTAMP
-// (RFC 5546 section 2.1.5).
-func newer(e, w *ical.Component) bool {
-	if isMigrated(e) || isMigrated(w) {
-		return !isMigrated(e)
+// newer reports whether event was made after other: by SEQUENCE, then by DTSTAMP (RFC 5546 section 2.1.5).
+func newer(event, other *ical.Component) bool {
+	if isMigrated(event) || isMigrated(other) {
+		return !isMigrated(event)
 	}
-	if a, b := sequence(e), sequence(w); a != b {
-		return a > b
+	if sequence(event) != sequence(other) {
+		return sequence(event) > sequence(other)
 	}
-	return stamped(e) > stamped(w)
+	return stamped(event) > stamped(other)
 }
 
 // nextStamp returns the DTSTAMP for a change. It is later than any in the objects, so that two changes within a second differ.
-func (c *Calendar) nextStamp(os ...*ical.Component) string {
-	t := c.Now.UTC().Truncate(time.Second)
-	if _, s, _ := strings.Cut(c.Seen, " "); s != "" {
-		os = append(os, &ical.Component{Sub: []*ical.Component{{Name: "VEVENT", Props: []*ical.Property{{Name: "DTSTAMP", Value: s}}}}})
+func (c *Calendar) nextStamp(objects ...*ical.Component) string {
+	next := c.Now.UTC().Truncate(time.Second)
+	if _, seenStamp, _ := strings.Cut(c.Seen, " "); seenStamp != "" {
+		deleted := &ical.Component{Name: "VEVENT"}
+		deleted.Set("DTSTAMP", seenStamp)
+		objects = append(objects, ical.New("", deleted))
 	}
-	for _, o := range os {
-		if o == nil {
-			continue
-		}
-		for _, e := range o.Events() {
-			if s, ok := o.Stamp(e.Get("DTSTAMP"), time.UTC); ok && !s.Time.Before(t) && s.Time.Before(t.Add(24*time.Hour)) {
-				t = s.Time.Add(time.Second)
+	for _, object := range objects {
+		for _, event := range orEmpty(object).Events() {
+			stamp, ok := object.Stamp(event.Get("DTSTAMP"), time.UTC)
+			isWithinADay := !stamp.Before(next) && stamp.Before(next.Add(24*time.Hour))
+			if ok && isWithinADay {
+				next = stamp.Add(time.Second)
 			}
 		}
 	}
-	return ical.UTC(t)
+	return ical.UTC(next)
+}
+
+// organizerOf returns the address of an event's organizer, or "".
+func organizerOf(event *ical.Component) string { return ical.Address(event.Get("ORGANIZER")) }
+
+// isOrganizedBy reports whether the organizer of an object's first event is the user with an address or alias.
+func (c *Calendar) isOrganizedBy(object *ical.Component, address string) bool {
+	return c.isSameUser(organizerOf(object.Events()[0]), address)
 }
 
 // attendee returns the ATTENDEE property of the user with an address or alias, or nil.
-func (c *Calendar) attendee(e *ical.Component, address string) *ical.Property {
-	if a := attendee(e, address); a != nil || e == nil || c.Main == nil {
-		return a
+func (c *Calendar) attendee(event *ical.Component, address string) *ical.Property {
+	if exact := attendee(event, address); exact != nil {
+		return exact
 	}
-	for _, a := range e.All("ATTENDEE") {
+	if event == nil || c.Main == nil {
+		return nil
+	}
+	for _, a := range event.All("ATTENDEE") {
 		if c.Main(ical.Address(a)) == c.Main(address) {
 			return a
 		}
@@ -270,9 +314,9 @@ func (c *Calendar) attendee(e *ical.Component, address string) *ical.Property {
 }
 
 // attendee returns the ATTENDEE property with exactly this address, or nil.
-func attendee(e *ical.Component, address string) *ical.Property {
-	if e != nil {
-		for _, a := range e.All("ATTENDEE") {
+func attendee(event *ical.Component, address string) *ical.Property {
+	if event != nil {
+		for _, a := range event.All("ATTENDEE") {
 			if ical.Address(a) == address {
 				return a
 			}
@@ -291,34 +335,51 @@ func isServerScheduled(p *ical.Property) bool {
 	return true
 }
 
-func partstat(p *ical.Property) string {
-	if s := strings.ToUpper(p.Param("PARTSTAT")); s != "" {
-		return s
-	}
-	return "NEEDS-ACTION"
+// isServerScheduledGuest reports whether an attendee is not the owner, and is notified by the server.
+func (c *Calendar) isServerScheduledGuest(attendee *ical.Property) bool {
+	return isServerScheduled(attendee) && !c.Mine(ical.Address(attendee))
 }
 
-// forOthers returns a copy of e without the alarms and bookkeeping that concern only its owner.
-func forOthers(e *ical.Component) *ical.Component {
-	e = e.Clone()
-	dropCopiedRule(e)
-	e.Sub = slices.DeleteFunc(e.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
-	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
+// partstat returns an attendee's response, which is NEEDS-ACTION for nil.
+func partstat(attendee *ical.Property) string {
+	return cmp.Or(strings.ToUpper(attendee.Param("PARTSTAT")), "NEEDS-ACTION")
+}
+
+// setResponse sets an attendee's PARTSTAT and removes the request for it.
+func setResponse(attendee *ical.Property, response string) {
+	attendee.SetParam("PARTSTAT", response)
+	attendee.SetParam("RSVP", "")
+}
+
+func removeProperty(event *ical.Component, p *ical.Property) {
+	event.Props = slices.DeleteFunc(event.Props, func(other *ical.Property) bool { return other == p })
+}
+
+func removeEvent(object, event *ical.Component) {
+	object.Sub = slices.DeleteFunc(object.Sub, func(other *ical.Component) bool { return other == event })
+}
+
+// forOthers returns a copy of an event without the alarms and bookkeeping that concern only its owner.
+func forOthers(event *ical.Component) *ical.Component {
+	event = event.Clone()
+	dropCopiedRule(event)
+	event.Sub = slices.DeleteFunc(event.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
+	event.Props = slices.DeleteFunc(event.Props, func(p *ical.Property) bool {
 		return strings.HasPrefix(p.Name, "X-MOZ-") || p.Name == earlierTimeProperty
 	})
-	for _, p := range e.Props {
+	for _, p := range event.Props {
 		if p.Name == "ATTENDEE" || p.Name == "ORGANIZER" {
 			for _, n := range []string{"SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", replied, commented} {
 				p.SetParam(n, "")
 			}
 		}
 	}
-	return e
+	return event
 }
 
 // zones returns the VTIMEZONEs of an object, which Outlook needs in every message.
-func zones(o *ical.Component) (out []*ical.Component) {
-	for _, s := range o.Sub {
+func zones(object *ical.Component) (out []*ical.Component) {
+	for _, s := range object.Sub {
 		if s.Name == "VTIMEZONE" {
 			out = append(out, s)
 		}
@@ -326,23 +387,44 @@ func zones(o *ical.Component) (out []*ical.Component) {
 	return out
 }
 
-// message builds a message and takes ownership of the events.
-func message(method, to string, o *ical.Component, events ...*ical.Component) Message {
-	for _, e := range events {
-		if l := e.Get("LOCATION"); l != nil {
-			l.SetParam(placedParam, "")
+// hasZone reports whether an object has a VTIMEZONE with the TZID of zone.
+func hasZone(object, zone *ical.Component) bool {
+	return slices.ContainsFunc(zones(object), func(other *ical.Component) bool { return other.Value("TZID") == zone.Value("TZID") })
+}
+
+// newObjectWithZones returns an object without events that has the VTIMEZONEs of msg, and those that only oldObject has.
+// oldObject may be nil.
+func newObjectWithZones(msg, oldObject *ical.Component) *ical.Component {
+	object := ical.New("")
+	for _, zone := range append(zones(msg), zones(orEmpty(oldObject))...) {
+		if !hasZone(object, zone) {
+			object.Sub = append(object.Sub, zone)
 		}
 	}
-	return Message{To: to, Method: method, Data: ical.New(method, append(zones(o), events...)...)}
+	return object
+}
+
+// message builds a message with the time zones of object, and takes ownership of the events.
+func message(method, to string, object *ical.Component, events ...*ical.Component) Message {
+	for _, event := range events {
+		if location := event.Get("LOCATION"); location != nil {
+			location.SetParam(placedParam, "")
+		}
+	}
+	return Message{To: to, Method: method, Data: ical.New(method, append(zones(object), events...)...)}
 }
 
 // Status records the delivery status of the message to an attendee (RFC 6638 section 3.2.9): 1.1 sent to an external
 // address, 1.2 delivered, 5.1 undeliverable. It reports whether the status changed.
-func Status(o *ical.Component, address, status string) (changed bool) {
-	for _, e := range o.Events() {
-		if a := attendee(e, address); a != nil && isServerScheduled(a) && strings.HasPrefix(a.Param("SCHEDULE-STATUS"), "1.") &&
-			a.Param("SCHEDULE-STATUS") < status {
-			a.SetParam("SCHEDULE-STATUS", status)
+func Status(object *ical.Component, address, status string) (changed bool) {
+	for _, event := range object.Events() {
+		guest := attendee(event, address)
+		if guest == nil || !isServerScheduled(guest) {
+			continue
+		}
+		current := guest.Param("SCHEDULE-STATUS")
+		if strings.HasPrefix(current, "1.") && current < status {
+			guest.SetParam("SCHEDULE-STATUS", status)
 			changed = true
 		}
 	}

@@ -28,10 +28,10 @@ func setSentBy(p *ical.Property, address string) {
 	p.SetParam(sentByParam, address)
 }
 
-// RemoveSentBy removes the senders whose address matches from all participants of o.
-func RemoveSentBy(o *ical.Component, matches func(address string) bool) {
-	for _, e := range o.Events() {
-		for _, p := range e.Props {
+// RemoveSentBy removes the senders whose address matches from all participants of an object.
+func RemoveSentBy(object *ical.Component, matches func(address string) bool) {
+	for _, event := range object.Events() {
+		for _, p := range event.Props {
 			if address := SentBy(p); address != "" && matches(address) {
 				setSentBy(p, "")
 			}
@@ -40,17 +40,17 @@ func RemoveSentBy(o *ical.Component, matches func(address string) bool) {
 }
 
 // ownRole returns the owner's ORGANIZER property in an event, or else the owner's ATTENDEE property, or nil.
-func (c *Calendar) ownRole(e *ical.Component) *ical.Property {
-	if p := e.Get("ORGANIZER"); p != nil && c.Mine(ical.Address(p)) {
+func (c *Calendar) ownRole(event *ical.Component) *ical.Property {
+	if p := event.Get("ORGANIZER"); p != nil && c.Mine(ical.Address(p)) {
 		return p
 	}
-	return c.invited(e)
+	return c.invited(event)
 }
 
-// ActingUser returns the address of the user who last acted for the owner in o, or "". o may be nil.
-func (c *Calendar) ActingUser(o *ical.Component) string {
-	for _, e := range orEmpty(o).Events() {
-		if p := c.ownRole(e); p != nil {
+// ActingUser returns the address of the user who last acted for the owner in an object, which may be nil, or "".
+func (c *Calendar) ActingUser(object *ical.Component) string {
+	for _, event := range orEmpty(object).Events() {
+		if p := c.ownRole(event); p != nil {
 			return SentBy(p)
 		}
 	}
@@ -59,10 +59,10 @@ func (c *Calendar) ActingUser(o *ical.Component) string {
 
 // SetActingUser records in an object or message who acts for the owner. The address is "" if the owner acts. It replaces
 // whatever a client has claimed.
-func (c *Calendar) SetActingUser(o *ical.Component, address string) {
-	for _, e := range o.Events() {
-		own := c.ownRole(e)
-		if a := c.invited(e); a != nil && a != own {
+func (c *Calendar) SetActingUser(object *ical.Component, address string) {
+	for _, event := range object.Events() {
+		own := c.ownRole(event)
+		if a := c.invited(event); a != nil && a != own {
 			setSentBy(a, "")
 		}
 		if own != nil {

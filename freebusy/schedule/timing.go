@@ -36,51 +36,53 @@ type timing struct {
 	overrides dates
 }
 
-// timing returns the timing of a component of o. An override is one occurrence, even if it has a copy of the series' rule.
-func (c *Calendar) timing(o, e *ical.Component) timing {
-	t := timing{length: c.length(o, e), isRange: changesLaterDates(e)}
-	t.start, t.hasStart = o.Stamp(e.Get("DTSTART"), c.Zone)
-	if !isRecurring(e) {
+// timing returns the timing of an event of object. An override is one occurrence, even if it has a copy of the series' rule.
+func (c *Calendar) timing(object, event *ical.Component) timing {
+	t := timing{length: c.length(object, event), isRange: changesLaterDates(event)}
+	t.start, t.hasStart = object.Stamp(event.Get("DTSTART"), c.Zone)
+	if !isRecurring(event) {
 		return t
 	}
-	for _, p := range e.All("RRULE") {
+	for _, p := range event.All("RRULE") {
 		t.rules = append(t.rules, p.Value)
 	}
 	t.rules = t.rules[:min(len(t.rules), maxRules)]
-	series := o.Series(c.Zone)
-	for _, p := range e.All("RDATE") {
-		for _, s := range series.Stamps(o, p) {
-			t.rdates = append(t.rdates, s.Unix())
+	series := object.Series(c.Zone)
+	for _, p := range event.All("RDATE") {
+		for _, start := range series.Stamps(object, p) {
+			t.rdates = append(t.rdates, start.Unix())
 		}
 	}
 	slices.Sort(t.rdates)
 	t.periods = series.PeriodLengths()
-	maps.DeleteFunc(t.periods, func(_ int64, length time.Duration) bool { return length == o.Length(e, c.Zone) })
-	t.excluded, t.overrides = c.excluded(o, e), c.dates(o)
+	maps.DeleteFunc(t.periods, func(_ int64, length time.Duration) bool { return length == object.Length(event, c.Zone) })
+	t.excluded = c.excluded(object, event)
+	t.overrides = c.dates(object)
 	return t
 }
 
-func isOverride(e *ical.Component) bool { return e.Get("RECURRENCE-ID") != nil }
+func isOverride(event *ical.Component) bool { return event.Get("RECURRENCE-ID") != nil }
 
-func isRecurring(e *ical.Component) bool {
-	return !isOverride(e) && (e.Get("RRULE") != nil || e.Get("RDATE") != nil)
+func isRecurring(event *ical.Component) bool {
+	return !isOverride(event) && (event.Get("RRULE") != nil || event.Get("RDATE") != nil)
 }
 
 // ruleOf returns the RRULE of a series, and "" for any other component.
-func ruleOf(e *ical.Component) string {
-	if isOverride(e) {
+func ruleOf(event *ical.Component) string {
+	if isOverride(event) {
 		return ""
 	}
-	return e.Value("RRULE")
+	return event.Value("RRULE")
 }
 
 // withoutEnd returns the timing that the series would have if its rules had no COUNT or UNTIL.
 func (t timing) withoutEnd() timing {
 	t.rules = slices.Clone(t.rules)
 	for i, text := range t.rules {
-		if r, err := recurrence.Parse(text); err == nil {
-			r.Count, r.Until = 0, ""
-			t.rules[i] = r.String()
+		if rule, err := recurrence.Parse(text); err == nil {
+			rule.Count = 0
+			rule.Until = ""
+			t.rules[i] = rule.String()
 		}
 	}
 	return t
@@ -89,16 +91,18 @@ func (t timing) withoutEnd() timing {
 // expand returns the Unix times that DTSTART, RRULE and RDATE produce, including excluded ones. They are complete up
 // to end, which is at most limit. ok is false if a rule is not expanded.
 func (t timing) expand(limit time.Time, maxDates int) (times map[int64]bool, end int64, ok bool) {
-	times, end = map[int64]bool{t.start.Unix(): true}, limit.Unix()
+	times = map[int64]bool{t.start.Unix(): true}
+	end = limit.Unix()
 	for _, at := range t.rdates {
 		times[at] = true
 	}
 	for _, rule := range t.rules {
-		n := 0
+		count := 0
 		err := freebusy.Repeat(rule, t.start.Wall, t.start.Zone, func(wall time.Time) bool {
 			at := freebusy.At(wall, t.start.Zone).Unix()
 			times[at] = true
-			if n++; n == maxDates {
+			count++
+			if count == maxDates {
 				end = min(end, at)
 			}
 			return at < end
@@ -113,14 +117,20 @@ func (t timing) expand(limit time.Time, maxDates int) (times map[int64]bool, end
 // isSpelledLike reports whether two timings can be seen to be equal without expanding them.
 func (t timing) isSpelledLike(other timing, limit time.Time) bool {
 	normalize := func(text string) string {
-		if r, err := recurrence.Parse(text); err == nil {
-			return r.Normalize(t.start.Wall).String()
+		if rule, err := recurrence.Parse(text); err == nil {
+			return rule.Normalize(t.start.Wall).String()
 		}
 		return text
 	}
-	return t.start.Equal(other.start.Time) && slices.Equal(t.rdates, other.rdates) && t.hasSameExtents(other) &&
-		slices.EqualFunc(t.rules, other.rules, func(a, b string) bool { return a == b || normalize(a) == normalize(b) }) &&
-		(len(t.rules) == 0 || t.start.Wall.Equal(other.start.Wall) && haveSameOffsets(t.start.Zone, other.start.Zone, t.start.Time, limit))
+	isSameRule := func(a, b string) bool { return a == b || normalize(a) == normalize(b) }
+	hasSameListedDates := t.start.Equal(other.start.Time) && slices.Equal(t.rdates, other.rdates)
+	if !hasSameListedDates || !t.hasSameExtents(other) || !slices.EqualFunc(t.rules, other.rules, isSameRule) {
+		return false
+	}
+	if len(t.rules) == 0 {
+		return true
+	}
+	return t.start.Wall.Equal(other.start.Wall) && haveSameOffsets(t.start.Zone, other.start.Zone, t.start.Time, limit)
 }
 
 // hasSameExtents compares what expand does not show.
@@ -167,24 +177,26 @@ func (c *Calendar) horizon(t timing, years int) time.Time {
 	return c.Now.AddDate(years, 0, 0)
 }
 
-func (c *Calendar) difference(was, now timing) (d difference) {
+func (c *Calendar) difference(oldTiming, newTiming timing) (d difference) {
+	unknown := difference{hasAdded: true, hasRemoved: true, isUnknown: true}
 	switch {
-	case was.length != now.length || was.hasStart != now.hasStart:
+	case oldTiming.length != newTiming.length || oldTiming.hasStart != newTiming.hasStart:
 		return difference{hasAdded: true, hasRemoved: true}
-	case !was.hasSameExtents(now):
-		return difference{true, true, true}
-	case !was.hasStart || was.isSpelledLike(now, c.horizon(was, comparedYears)):
+	case !oldTiming.hasSameExtents(newTiming):
+		return unknown
+	case !oldTiming.hasStart || oldTiming.isSpelledLike(newTiming, c.horizon(oldTiming, comparedYears)):
 		return d
 	}
 	for _, years := range []int{1, comparedYears} { // a moved series shows it at once
-		limit := c.horizon(was, years)
-		before, endBefore, ok1 := was.expand(limit, comparedDates)
-		after, endAfter, ok2 := now.expand(limit, comparedDates)
-		if !ok1 || !ok2 {
-			return difference{true, true, true}
+		limit := c.horizon(oldTiming, years)
+		oldTimes, oldEnd, isOldKnown := oldTiming.expand(limit, comparedDates)
+		newTimes, newEnd, isNewKnown := newTiming.expand(limit, comparedDates)
+		if !isOldKnown || !isNewKnown {
+			return unknown
 		}
-		end := min(endBefore, endAfter)
-		d = difference{hasAdded: now.hasDateBeyond(after, was, before, end), hasRemoved: was.hasDateBeyond(before, now, after, end)}
+		end := min(oldEnd, newEnd)
+		d.hasAdded = newTiming.hasDateBeyond(newTimes, oldTiming, oldTimes, end)
+		d.hasRemoved = oldTiming.hasDateBeyond(oldTimes, newTiming, newTimes, end)
 		if d.hasAdded && d.hasRemoved {
 			break
 		}
@@ -195,36 +207,39 @@ func (c *Calendar) difference(was, now timing) (d difference) {
 // hasDateBeyond reports whether t, whose expansion is times, has a date up to end that the other timing does not account for.
 func (t timing) hasDateBeyond(times map[int64]bool, other timing, otherTimes map[int64]bool, end int64) bool {
 	for at := range times {
-		if otherTimes[at] || at > end && at != t.start.Unix() {
+		isCompared := at <= end || at == t.start.Unix()
+		if otherTimes[at] || !isCompared {
 			continue
 		}
 		date := ical.UTC(time.Unix(at, 0))
 		_, isExcluded := t.excluded[date]
 		_, isExcludedByOther := other.excluded[date]
-		if !isExcluded && !isExcludedByOther && (t.overrides[date] == nil || other.overrides[date] == nil) {
+		isOverriddenInBoth := t.overrides[date] != nil && other.overrides[date] != nil
+		if !isExcluded && !isExcludedByOther && !isOverriddenInBoth {
 			return true
 		}
 	}
 	return false
 }
 
-// sameDates reports whether the component was of old and the component e of o have the same dates and length, apart
-// from excluded dates.
-func (c *Calendar) sameDates(old, was, o, e *ical.Component) bool {
-	return c.difference(c.timing(old, was), c.timing(o, e)).isNone()
+// sameDates reports whether two versions of an event have the same dates and length, apart from excluded dates.
+func (c *Calendar) sameDates(oldObject, oldEvent, newObject, newEvent *ical.Component) bool {
+	return c.difference(c.timing(oldObject, oldEvent), c.timing(newObject, newEvent)).isNone()
 }
 
 // differsOnlyInEnd reports whether two components have the same dates if their rules had no end.
-func (c *Calendar) differsOnlyInEnd(old, was, o, e *ical.Component) bool {
-	return c.difference(c.timing(old, was).withoutEnd(), c.timing(o, e).withoutEnd()).isNone()
+func (c *Calendar) differsOnlyInEnd(oldObject, oldEvent, newObject, newEvent *ical.Component) bool {
+	oldTiming := c.timing(oldObject, oldEvent).withoutEnd()
+	newTiming := c.timing(newObject, newEvent).withoutEnd()
+	return c.difference(oldTiming, newTiming).isNone()
 }
 
 // maxListed is the number of dates of a rule that repeats returns.
 const maxListed = 500
 
 // repeats returns the first dates of a series, sorted; known is false for a rule that is not expanded.
-func (c *Calendar) repeats(o, e *ical.Component) (out []string, known bool) {
-	t := c.timing(o, e)
+func (c *Calendar) repeats(object, event *ical.Component) (out []string, known bool) {
+	t := c.timing(object, event)
 	times, _, known := t.expand(t.start.AddDate(maxListed, 0, 0), maxListed)
 	for _, at := range slices.Sorted(maps.Keys(times)) {
 		out = append(out, ical.UTC(time.Unix(at, 0)))
@@ -233,53 +248,60 @@ func (c *Calendar) repeats(o, e *ical.Component) (out []string, known bool) {
 }
 
 // start returns the start and length of a component, without its repetitions, for comparison.
-func (c *Calendar) start(o, e *ical.Component) string {
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
+func (c *Calendar) start(object, event *ical.Component) string {
+	s, ok := object.Stamp(event.Get("DTSTART"), c.Zone)
 	if !ok {
 		return ""
 	}
-	return c.length(o, e) + " " + ical.UTC(s.Time)
+	return c.length(object, event) + " " + ical.UTC(s.Time)
 }
 
 // length returns the length of a component, and whether it takes whole days, for comparison.
-func (c *Calendar) length(o, e *ical.Component) string {
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
+func (c *Calendar) length(object, event *ical.Component) string {
+	s, ok := object.Stamp(event.Get("DTSTART"), c.Zone)
 	if !ok {
 		return ""
 	}
-	return o.Length(e, c.Zone).String() + strconv.FormatBool(s.Date)
+	return object.Length(event, c.Zone).String() + strconv.FormatBool(s.Date)
 }
 
-// same reports whether the component e of o takes place as it did in old, whose components are was: as its own
-// component had it, or else as the series did.
-func (c *Calendar) same(old *ical.Component, was dates, o, e *ical.Component, date string) bool {
-	if w := was[date]; w != nil {
-		return c.sameDates(old, w, o, e)
+// keepsTime reports whether newEvent takes place as its date did in oldObject: as the event for that date had it,
+// or else as the series did.
+func (c *Calendar) keepsTime(oldObject *ical.Component, oldDates dates, newObject, newEvent *ical.Component, date string) bool {
+	if oldEvent := oldDates[date]; oldEvent != nil {
+		return c.sameDates(oldObject, oldEvent, newObject, newEvent)
 	}
-	series := was[""]
-	if date == "" || series == nil {
+	series := oldDates.series()
+	if series == nil {
 		return false
 	}
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
-	if !ok || ical.UTC(s.Time) != date || changesLaterDates(e) {
+	start, ok := newObject.Stamp(newEvent.Get("DTSTART"), c.Zone)
+	if !ok || ical.UTC(start.Time) != date || changesLaterDates(newEvent) {
 		return false
 	}
-	// The second length differs from the first if a DURATION in days spans a change of the clocks.
-	length := c.length(o, e)
-	_, isPeriod := old.Series(c.Zone).PeriodLengths()[s.Unix()]
-	return !isPeriod && length == c.length(old, series) || length == c.length(old, old.Single(series, ical.Stamp{Time: s.Time, Zone: c.Zone}))
+	length := c.length(newObject, newEvent)
+	_, isPeriod := oldObject.Series(c.Zone).PeriodLengths()[start.Unix()]
+	if !isPeriod && length == c.length(oldObject, series) {
+		return true
+	}
+	// An occurrence also differs from its series in length if a DURATION in days spans a change of the clocks.
+	occurrence := oldObject.Single(series, ical.Stamp{Time: start.Time, Zone: c.Zone})
+	return length == c.length(oldObject, occurrence)
 }
 
-// keepsResponses reports whether the responses to a component of old remain valid for e: it takes place as it did, or is a
-// series that was only extended or shortened. more reports whether it has new dates.
-func (c *Calendar) keepsResponses(old *ical.Component, was dates, o, e *ical.Component, date string) (yes, more bool) {
-	w := was[date]
-	if w == nil {
-		yes = c.same(old, was, o, e, date)
-		return yes, !yes
+// keepsResponses reports whether the responses to a date of oldObject remain valid for newEvent: it takes place as it did, or is a
+// series that was only extended or shortened.
+func (c *Calendar) keepsResponses(
+	oldObject *ical.Component, oldDates dates, newObject, newEvent *ical.Component, date string,
+) (areValid, hasNewDates bool) {
+	oldEvent := oldDates[date]
+	if oldEvent == nil {
+		areValid = c.keepsTime(oldObject, oldDates, newObject, newEvent, date)
+		return areValid, !areValid
 	}
-	if d := c.difference(c.timing(old, w), c.timing(o, e)); d.isNone() || c.differsOnlyInEnd(old, w, o, e) {
-		return true, d.hasAdded
+	change := c.difference(c.timing(oldObject, oldEvent), c.timing(newObject, newEvent))
+	if change.isNone() || c.differsOnlyInEnd(oldObject, oldEvent, newObject, newEvent) {
+		return true, change.hasAdded
 	}
 	return false, true
 }
