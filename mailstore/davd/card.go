@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/emersion/go-vcard"
-
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 )
@@ -16,20 +14,27 @@ import (
 // contactUID validates a contact and returns its UID. A contact without a name is valid if it has any other data, because phones
 // store bare numbers.
 func contactUID(data []byte) (string, error) {
-	c, err := vcard.NewDecoder(bytes.NewReader(ical.Clean(data))).Decode()
+	props, err := ical.CardProperties(data)
 	if err != nil {
 		return "", err
 	}
-	for name, fields := range c {
-		if slices.Contains([]string{vcard.FieldVersion, vcard.FieldUID, vcard.FieldProductID, vcard.FieldRevision}, name) {
-			continue
-		}
-		if slices.ContainsFunc(fields, func(f *vcard.Field) bool { return strings.Trim(f.Value, "; ") != "" }) {
-			return c.Value(vcard.FieldUID), nil
-		}
+	hasData := func(p *ical.Property) bool {
+		isMetadata := slices.Contains([]string{"VERSION", "UID", "PRODID", "REV"}, p.Name)
+		return !isMetadata && strings.Trim(p.Value, "; ") != ""
 	}
-	return "", errors.New("a contact that says nothing")
+	if !slices.ContainsFunc(props, hasData) {
+		return "", errors.New("the contact has no data")
+	}
+	card := ical.Component{Props: props}
+	return unescapeCardValue.Replace(card.Value("UID")), nil
 }
+
+// The escapes in the value of a contact's property (RFC 6350 section 3.4). Semicolons stay as they are, because they also
+// separate the parts of a structured value.
+var (
+	escapeCardValue   = strings.NewReplacer(`\`, `\\`, "\n", `\n`, ",", `\,`)
+	unescapeCardValue = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\,`, ",")
+)
 
 // asksForCard4 reports whether the version of an address-data element, or an Accept field, asks for vCard 4.0 (RFC 6350).
 func asksForCard4(version string) bool {

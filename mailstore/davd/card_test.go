@@ -170,3 +170,91 @@ DTEND;TZID="Magadan, Solomon Islands":20270608T100000
 END:VEVENT
 END:VCALENDAR
 `
+
+// searchContacts returns the response to an addressbook-query with one prop-filter.
+func (s *server) searchContacts(property, conditions string) string {
+	s.Helper()
+	_, body, _ := s.do(eva, "REPORT", book+"contacts/", "<a:addressbook-query"+ns+"><d:prop><d:getetag/></d:prop>"+
+		`<a:filter><a:prop-filter name="`+property+`">`+conditions+"</a:prop-filter></a:filter></a:addressbook-query>")
+	return body
+}
+
+// Contacts are stored as clients send them, so CardDAV must read more than ical.ParseCard does.
+func TestIrregularContactsAreAcceptedAndFound(t *testing.T) {
+	card := func(lines string) string { return "BEGIN:VCARD\nVERSION:3.0\n" + lines + "\nEND:VCARD\n" }
+	text := func(s string) string { return `<a:text-match match-type="equals">` + s + "</a:text-match>" }
+	withParam := func(name, condition string) string {
+		return `<a:param-filter name="` + name + `">` + condition + "</a:param-filter>"
+	}
+	s := newServer(t)
+	for name, x := range map[string]struct{ data, property, condition string }{
+		"a group":                  {card("item1.EMAIL:a@y"), "EMAIL", text("a@y")},
+		"lower case":               {"begin:vcard\nfn:A\nend:vcard", "FN", text("A")},
+		"Windows-1250":             {card("FN:Mal\xfd\nTEL:112"), "TEL", text("112")},
+		"a title":                  {"My contacts\n\n" + card("FN:A"), "FN", text("A")},
+		"text after the end":       {card("FN:A") + "Total: 1\n\x1a", "FN", text("A")},
+		"trailing spaces":          {"BEGIN:VCARD \nFN:A\nEND:VCARD \n", "FN", text("A")},
+		"a second contact":         {card("FN:A") + card("FN:B"), "FN", text("A")},
+		"a line break in a value":  {card("NOTE:one\ntwo\nFN:A"), "FN", text("A")},
+		"quoted-printable":         {card("NOTE;ENCODING=QUOTED-PRINTABLE:one=\n=C3=BD\nFN:A"), "FN", text("A")},
+		"an agent":                 {card("FN:A\nAGENT:\n" + card("FN:B") + "TEL:112"), "FN", text("A")},
+		"a space in a name":        {card("X-SHOE SIZE:42"), "X-SHOE SIZE", text("42")},
+		"very many properties":     {card(strings.Repeat("A:1\n", 50_001) + "FN:A"), "FN", text("A")},
+		"escapes":                  {card(`ORG:A\, B\\C;D\;E`), "ORG", text(`A, B\C;D\;E`)},
+		"a repeated parameter":     {card("TEL;TYPE=cell;type=work:112"), "TEL", withParam("TYPE", text("cell,work"))},
+		"a list of values":         {card("TEL;TYPE=cell,work:112"), "TEL", withParam("TYPE", text("cell,work"))},
+		"a list in quotes":         {card(`TEL;TYPE="cell,work":112`), "TEL", withParam("TYPE", text("cell,work"))},
+		"an escape in a parameter": {card(`ADR;LABEL="A\nB":;;A`), "ADR", withParam("LABEL", text("A&#10;B"))},
+		"a bare parameter":         {card("FN:A\nTEL;CELL:112"), "TEL", withParam("CELL", "")},
+		"a value after that":       {card("TEL;CELL:112"), "TEL", text("112")},
+	} {
+		if code, body, _ := s.do(eva, "PUT", book+"contacts/odd.vcf", x.data); code/100 != 2 {
+			t.Errorf("%s: %d %s", name, code, body)
+			continue
+		}
+		if !strings.Contains(s.searchContacts(x.property, x.condition), "odd.vcf") {
+			t.Errorf("%s: the contact is not found", name)
+		}
+		if strings.Contains(s.searchContacts(x.property, text("other")), "odd.vcf") {
+			t.Errorf("%s: the contact matches any text", name)
+		}
+	}
+}
+
+func TestContactUID(t *testing.T) {
+	if uid, err := contactUID([]byte("BEGIN:VCARD\nFN:A\nitem1.uid:a\\,b\\;c\nUID:d\nEND:VCARD\n")); err != nil || uid != `a,b\;c` {
+		t.Errorf("got %q, %v", uid, err)
+	}
+	for _, invalid := range []string{"", "BEGIN:VCARD\nFN:A\n", "FN:A\nBEGIN:VCARD\nFN:A\nEND:VCARD\n", "BEGIN:VCARD\nFN:A\nEND:VEVENT\n",
+		"BEGIN:VCALENDAR\nFN:A\nEND:VCALENDAR\n", "BEGIN:VCARD\nUID:1\nREV:2\nEND:VCARD\n"} {
+		if _, err := contactUID([]byte(invalid)); err == nil {
+			t.Errorf("%q is accepted", invalid)
+		}
+	}
+}
+
+func TestColleagueCardKeepsItsBytes(t *testing.T) {
+	s := &Server{d: Deps{SplitName: func(string) (given, family string) { return "Eva", "Nová" }}}
+	p := eva
+	p.Company = "A; B"
+	p.Office = "Brno"
+	p.Title = `Sales, R\D`
+	p.Phone = "1"
+	p.Mobile = "2"
+	const want = `BEGIN:VCARD
+VERSION:3.0
+EMAIL;TYPE=WORK:eva@x
+EMAIL;TYPE=WORK:nova@x
+FN:Eva Nová
+N:Nová;Eva;;;
+ORG:A\, B;Brno
+TEL;TYPE=WORK:1
+TEL;TYPE=CELL:2
+TITLE:Sales\, R\\D
+UID:posthouse-eva@x
+END:VCARD
+`
+	if diff := cmp.Diff(strings.ReplaceAll(want, "\n", "\r\n"), string(s.card(p))); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -1,11 +1,11 @@
 package davd
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
-
-	"github.com/emersion/go-vcard"
 
 	"posthouse/mailstore/calendars"
 )
@@ -22,49 +22,47 @@ func (s *Server) listed() (out []Principal) {
 	return out
 }
 
-// card encodes a colleague, a group or a room as vCard 3.0, which all clients read.
+// card encodes a colleague, a group or a room as vCard 3.0, which all clients read. The ETag derives from these bytes, so
+// another order or folding of the lines would make every client download the address book again.
 func (s *Server) card(p Principal) []byte {
-	c := vcard.Card{}
-	c.SetValue(vcard.FieldVersion, "3.0")
-	c.SetValue(vcard.FieldUID, "posthouse-"+p.Address)
-	name := p.Name
-	if name == "" {
-		name = p.Address
+	var b bytes.Buffer
+	add := func(property, value string) {
+		if value != "" {
+			b.WriteString(property + ":" + escapeCardValue.Replace(value) + "\r\n")
+		}
 	}
-	c.SetValue(vcard.FieldFormattedName, name)
-	given, family := name, ""
+	name := cmp.Or(p.Name, p.Address)
+	given := name
+	family := ""
 	if p.Type == "INDIVIDUAL" && strings.Contains(name, " ") && s.d.SplitName != nil {
 		given, family = s.d.SplitName(name)
 	}
-	c.SetName(&vcard.Name{GivenName: given, FamilyName: family})
-	for _, a := range append([]string{p.Address}, p.Emails...) {
-		c.Add(vcard.FieldEmail, &vcard.Field{Value: a, Params: vcard.Params{"TYPE": {"WORK"}}})
+	isBookable := p.Type == "ROOM" || p.Type == "RESOURCE"
+
+	add("BEGIN", "VCARD")
+	add("VERSION", "3.0")
+	if isBookable {
+		add("CATEGORIES", "Room")
+	} else if p.Type == "GROUP" {
+		add("CATEGORIES", "Group")
 	}
-	for kind, number := range map[string]string{"WORK": p.Phone, "CELL": p.Mobile} {
-		if number != "" {
-			c.Add(vcard.FieldTelephone, &vcard.Field{Value: number, Params: vcard.Params{"TYPE": {kind}}})
-		}
+	for _, address := range append([]string{p.Address}, p.Emails...) {
+		add("EMAIL;TYPE=WORK", address)
 	}
-	if p.Title != "" {
-		c.SetValue(vcard.FieldTitle, p.Title)
+	add("FN", name)
+	add("N", family+";"+given+";;;")
+	if isBookable {
+		add("NOTE", p.Location)
 	}
 	if p.Office != "" { // as a department, which clients display
-		c.SetValue(vcard.FieldOrganization, semicolons.Replace(p.Company)+";"+semicolons.Replace(p.Office))
+		add("ORG", semicolons.Replace(p.Company)+";"+semicolons.Replace(p.Office))
 	}
-	switch p.Type {
-	case "GROUP":
-		c.SetValue(vcard.FieldCategories, "Group")
-	case "ROOM", "RESOURCE":
-		c.SetValue(vcard.FieldCategories, "Room")
-		if p.Location != "" {
-			c.SetValue(vcard.FieldNote, p.Location)
-		}
-	}
-	var b strings.Builder
-	if err := vcard.NewEncoder(&b).Encode(c); err != nil {
-		return nil // unreachable: the encoder only requires a version
-	}
-	return []byte(b.String())
+	add("TEL;TYPE=WORK", p.Phone)
+	add("TEL;TYPE=CELL", p.Mobile)
+	add("TITLE", p.Title)
+	add("UID", "posthouse-"+p.Address)
+	add("END", "VCARD")
+	return b.Bytes()
 }
 
 // semicolons replaces semicolons, which separate the parts of a structured value.

@@ -1,11 +1,9 @@
 package davd
 
 import (
-	"bytes"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/emersion/go-vcard"
 
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
@@ -39,8 +37,8 @@ func newFilter(body *element, zone *time.Location) (*filter, error) {
 // match reports whether an object passes the filter. An object that cannot be parsed or expanded always passes.
 func (f *filter) match(o *calendars.Object) bool {
 	if f.contact != nil {
-		c, err := vcard.NewDecoder(bytes.NewReader(o.Data)).Decode()
-		return err != nil || matchCard(f.contact, c)
+		props, err := ical.CardProperties(o.Data)
+		return err != nil || matchCard(f.contact, &ical.Component{Props: props})
 	}
 	if len(f.calendar) == 0 {
 		return true
@@ -156,27 +154,48 @@ func matchText(m *element, v string) bool {
 	return ok != (m.attrs["negate-condition"] == "yes")
 }
 
-func matchCard(f *element, c vcard.Card) bool {
-	all, n, hits := f.attrs["test"] == "allof", 0, 0
-	for _, p := range f.all(nsCardDAV, "prop-filter") {
-		n++
-		fields, none, one := c[strings.ToUpper(p.attrs["name"])], p.kid(nsCardDAV, "is-not-defined") != nil, false
-		for _, v := range fields {
-			texts, k := p.all(nsCardDAV, "text-match"), 0
-			for _, m := range texts {
-				if matchText(m, v.Value) {
-					k++
-				}
-			}
-			ok := k == len(texts) || k > 0 && p.attrs["test"] != "allof"
-			for _, x := range p.all(nsCardDAV, "param-filter") {
-				ok = ok && param(x, strings.Join(v.Params[strings.ToUpper(x.attrs["name"])], ","))
-			}
-			one = one || ok
+// matchCard evaluates the filter of an addressbook-query (RFC 6352 section 10.5).
+func matchCard(f *element, card *ical.Component) bool {
+	return passesTest(f, f.all(nsCardDAV, "prop-filter"), func(propFilter *element) bool {
+		props := card.All(strings.ToUpper(propFilter.attrs["name"]))
+		if propFilter.kid(nsCardDAV, "is-not-defined") != nil {
+			return len(props) == 0
 		}
-		if none && len(fields) == 0 || !none && one {
-			hits++
+		return slices.ContainsFunc(props, func(p *ical.Property) bool { return matchCardProperty(propFilter, p) })
+	})
+}
+
+func matchCardProperty(f *element, p *ical.Property) bool {
+	for _, paramFilter := range f.all(nsCardDAV, "param-filter") {
+		if !param(paramFilter, cardParam(p, strings.ToUpper(paramFilter.attrs["name"]))) {
+			return false
 		}
 	}
-	return n == 0 || hits == n || !all && hits > 0
+	text := unescapeCardValue.Replace(p.Value)
+	return passesTest(f, f.all(nsCardDAV, "text-match"), func(m *element) bool { return matchText(m, text) })
+}
+
+// cardParam returns all values of a parameter, separated by commas. A parameter without a value, as in vCard 2.1's
+// TEL;CELL, has its name as the value.
+func cardParam(p *ical.Property, name string) string {
+	var values []string
+	for _, x := range p.Params {
+		if x.Name != name {
+			continue
+		}
+		if len(x.Values) == 0 {
+			values = append(values, name)
+		}
+		values = append(values, x.Values...)
+	}
+	return unescapeCardValue.Replace(strings.Join(values, ","))
+}
+
+// passesTest reports whether any of the conditions of f holds, or all of them if its test attribute is "allof".
+// It is true if there are none.
+func passesTest(f *element, conditions []*element, holds func(*element) bool) bool {
+	if f.attrs["test"] == "allof" {
+		return !slices.ContainsFunc(conditions, func(condition *element) bool { return !holds(condition) })
+	}
+	return len(conditions) == 0 || slices.ContainsFunc(conditions, holds)
 }
