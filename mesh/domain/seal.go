@@ -262,7 +262,7 @@ func (s *state) planReseal(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, 
 	key := s.candidateKey()
 	r := &Reseal{Key: key.Number}
 	if leads {
-		next, err := s.mendKey(o, r, fresh)
+		next, err := s.planKeyReseal(o, r, fresh)
 		if err != nil {
 			return nil, err
 		}
@@ -283,13 +283,13 @@ func (s *state) planReseal(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, 
 			}
 		}
 	}
-	if err := s.mendAdmins(o, r, key); err != nil {
+	if err := s.planAdminReseal(o, r, key); err != nil {
 		return nil, err
 	}
-	if err := s.mendSecrets(o, r, key); err != nil {
+	if err := s.planSecretReseal(o, r, key); err != nil {
 		return nil, err
 	}
-	if err := s.mendUsers(o, r, key, master); err != nil {
+	if err := s.planUserReseal(o, r, key, master); err != nil {
 		return nil, err
 	}
 	if r.New == nil && len(r.Wraps)+len(r.Links)+len(r.Users)+len(r.Admins)+len(r.Secrets)+len(r.Authority) == 0 {
@@ -298,8 +298,8 @@ func (s *state) planReseal(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, 
 	return r, nil
 }
 
-// mendKey makes exactly the candidates hold the candidates' key, and returns the key that will be current.
-func (s *state) mendKey(o *opener, r *Reseal, fresh bool) (*CandidateKey, error) {
+// planKeyReseal makes exactly the candidates hold the candidates' key, and returns the key that will be current.
+func (s *state) planKeyReseal(o *opener, r *Reseal, fresh bool) (*CandidateKey, error) {
 	key, cands := s.candidateKey(), s.candidates()
 	private := o.privateKey(key.Number)
 	if private == nil && !fresh || len(cands) == 0 {
@@ -347,8 +347,8 @@ func (r *Reseal) link(o *opener, number uint64, to mesh.SealKey) error {
 	return err
 }
 
-// mendAdmins seals the administrators' verifiers to the current key.
-func (s *state) mendAdmins(o *opener, r *Reseal, key *CandidateKey) error {
+// planAdminReseal seals the administrators' verifiers to the current key.
+func (s *state) planAdminReseal(o *opener, r *Reseal, key *CandidateKey) error {
 	for _, a := range slices.SortedFunc(maps.Values(s.admins), func(a, b *Admin) int { return compareID(a.ID, b.ID) }) {
 		if a.Verifier.Key == key.Number {
 			continue
@@ -366,7 +366,7 @@ func (s *state) mendAdmins(o *opener, r *Reseal, key *CandidateKey) error {
 	return nil
 }
 
-func (s *state) mendUsers(o *opener, r *Reseal, key *CandidateKey, master mesh.NodeID) error {
+func (s *state) planUserReseal(o *opener, r *Reseal, key *CandidateKey, master mesh.NodeID) error {
 	var wrong []*User
 	for _, u := range s.users {
 		if v := u.Verifier; v != nil && (v.Key != key.Number || v.To != u.Home) &&

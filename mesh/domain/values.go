@@ -188,8 +188,8 @@ func (m *Machine) Secret(name string) ([]byte, error) {
 	return m.opener().secret(&v.Box, aboutSecret(name))
 }
 
-// mendSecrets seals the secrets in the settings to the current key.
-func (s *state) mendSecrets(o *opener, r *Reseal, key *CandidateKey) error {
+// planSecretReseal seals the secrets in the settings to the current key.
+func (s *state) planSecretReseal(o *opener, r *Reseal, key *CandidateKey) error {
 	for _, name := range slices.Sorted(maps.Keys(s.settings.Secrets)) {
 		v := s.settings.Secrets[name]
 		if v.Box.Key == key.Number {

@@ -413,7 +413,8 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, hasResults bo
 		}
 		// Recovering here keeps the results of the leg's earlier parts, which a retry must not send again.
 		err := panics.Catch(r.c.deps.Logger, "mail delivery", func() error {
-			if t.prepare(ctx, cn); t.done() {
+			t.prepare(ctx, cn)
+			if t.done() {
 				return nil
 			}
 			return cn.transact(t)

@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var rooms = things[apitypes.Room]{"room", "rooms", api.Rooms.Call, "ADDRESS NAME HOME CAPACITY DAYS-AHEAD GROUP",
+var rooms = resourceKind[apitypes.Room]{"room", "rooms", api.Rooms.Call, "ADDRESS NAME HOME CAPACITY DAYS-AHEAD GROUP",
 	func(r apitypes.Room) []any {
 		seats := "-"
 		if r.Capacity > 0 {

@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/users/references/binding"
 )
 
-var devices = things[apitypes.Device]{"device", "devices", api.Devices.Call, "NAME NETWORK SENDER",
+var devices = resourceKind[apitypes.Device]{"device", "devices", api.Devices.Call, "NAME NETWORK SENDER",
 	func(d apitypes.Device) []any { return []any{d.Name, d.Network, readableAddress(d.Sender)} }}
 
 // showDevice is devices.show, followed by the device's TLS setting and failures unless the output is JSON.

@@ -13,7 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var directories = things[apitypes.Directory]{"directory", "directories", api.Directories.Call,
+var directories = resourceKind[apitypes.Directory]{"directory", "directories", api.Directories.Call,
 	"NAME SERVER BASE-DN BIND-ACCOUNT USERS GROUPS NEW-MAILBOXES FILTER OFFICES STATE", func(d apitypes.Directory) []any {
 		var offices list
 		for office, url := range d.Offices {

@@ -13,7 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var domains = things[apitypes.Domain]{"domain", "the company's mail domains, main domain first", api.Domains.Call,
+var domains = resourceKind[apitypes.Domain]{"domain", "the company's mail domains, main domain first", api.Domains.Call,
 	"NAME ALIASES CATCH-ALL UNKNOWN-TO OUTGOING-LIMIT", func(d apitypes.Domain) []any {
 		return []any{d.Name, list(d.Aliases), dash(d.CatchAll), dash(d.UnknownTo), dash((*outgoingLimit)(&d.OutgoingLimit).String())}
 	}}
@@ -329,7 +329,7 @@ func (a *app) checkedGroup(records []apitypes.DNSRecord) (bad int) {
 	return bad
 }
 
-var signingKeys = things[apitypes.DKIMKey]{"key", "DKIM keys", api.DKIMKeys.Call,
+var signingKeys = resourceKind[apitypes.DKIMKey]{"key", "DKIM keys", api.DKIMKeys.Call,
 	"KEY STATE CREATED RECORDS-NEEDED-UNTIL",
 	func(k apitypes.DKIMKey) []any {
 		until := "-"

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var groups = things[apitypes.Group]{"group", "groups", api.Groups.Call, "ADDRESS NAME OWNER EXTERNAL-SENDERS AUTO-MEMBERS MEMBERS",
+var groups = resourceKind[apitypes.Group]{"group", "groups", api.Groups.Call, "ADDRESS NAME OWNER EXTERNAL-SENDERS AUTO-MEMBERS MEMBERS",
 	func(g apitypes.Group) []any {
 		members := list(g.Members)
 		if len(members) == 0 {
@@ -21,7 +21,7 @@ var groups = things[apitypes.Group]{"group", "groups", api.Groups.Call, "ADDRESS
 		return []any{g.Address, dash(g.Name), dash(g.Owner), mark(g.AllowsExternal), dash(g.DynamicScope), members}
 	}}
 
-var aliases = things[apitypes.Alias]{"alias", "aliases", api.Aliases.Call, "ADDRESS TARGET",
+var aliases = resourceKind[apitypes.Alias]{"alias", "aliases", api.Aliases.Call, "ADDRESS TARGET",
 	func(x apitypes.Alias) []any { return []any{x.Address, x.Target} }}
 
 func (a *app) group() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// things describes one noun of the command line, such as users.
-type things[T any] struct {
+// resourceKind describes one noun of the command line, such as users.
+type resourceKind[T any] struct {
 	noun, nouns string
 	read        func(context.Context, *api.Client) ([]T, error)
 	head        string // titles of the columns, the name's first
@@ -20,7 +20,7 @@ type things[T any] struct {
 }
 
 // list is the command that prints all of them, one a line.
-func (t things[T]) list(a *app) *cobra.Command {
+func (t resourceKind[T]) list(a *app) *cobra.Command {
 	return a.listing(&cobra.Command{Use: "list", Short: "List " + t.nouns, Args: usage(cobra.NoArgs),
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			all, err := t.read(c.Context(), n)
@@ -31,7 +31,7 @@ func (t things[T]) list(a *app) *cobra.Command {
 		})})
 }
 
-func (t things[T]) print(a *app, all []T) error {
+func (t resourceKind[T]) print(a *app, all []T) error {
 	return a.print(all, t.head, func(add func(...any)) {
 		for _, x := range all {
 			row := t.row(x)
@@ -58,7 +58,7 @@ func brief(cell any) any {
 }
 
 // show is the command that prints one of them, a line for each column of the list.
-func (t things[T]) show(a *app) *cobra.Command {
+func (t resourceKind[T]) show(a *app) *cobra.Command {
 	return a.listing(&cobra.Command{Use: "show " + strings.Fields(t.head)[0], Short: "Show " + t.noun + " details",
 		Args: usage(cobra.ExactArgs(1)),
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -75,12 +75,12 @@ func (t things[T]) show(a *app) *cobra.Command {
 }
 
 // remove returns the command that permanently deletes one of them after confirmation.
-func (t things[T]) remove(a *app, f byName) *cobra.Command {
+func (t resourceKind[T]) remove(a *app, f byName) *cobra.Command {
 	return a.asksAlways(a.one("remove "+strings.Fields(t.head)[0], "Permanently delete the specified "+t.noun, "Deleted %s.\n", f))
 }
 
 // find returns the one of that name, which for an address may lack the domain.
-func (t things[T]) find(ctx context.Context, n *api.Client, name string) (x T, row []any, err error) {
+func (t resourceKind[T]) find(ctx context.Context, n *api.Client, name string) (x T, row []any, err error) {
 	all, err := t.read(ctx, n)
 	if err != nil {
 		return x, nil, err

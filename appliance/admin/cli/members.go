@@ -11,7 +11,7 @@ import (
 
 // membership describes the members of a group or a shared mailbox. Its commands match those of mailing lists.
 type membership[T any] struct {
-	things[T]
+	resourceKind[T]
 	kind, example string // such as "group" and "sales"
 	// addHelp and removeHelp are the long descriptions of the two commands.
 	addHelp, removeHelp string
@@ -75,7 +75,7 @@ func (m membership[T]) command(a *app) *cobra.Command {
 }
 
 func (a *app) groupMembers() *cobra.Command {
-	return membership[apitypes.Group]{things: groups, kind: "group", example: "sales", describe: a.showGroup,
+	return membership[apitypes.Group]{resourceKind: groups, kind: "group", example: "sales", describe: a.showGroup,
 		addHelp:    "Adds members to a group and prints the resulting member list.",
 		removeHelp: "Removes members from a group and prints the remaining members. Mail to an empty group is\nrejected.",
 		members:    func(g apitypes.Group) []member { return withRole("member", g.Members) },
@@ -85,7 +85,7 @@ func (a *app) groupMembers() *cobra.Command {
 }
 
 func (a *app) sharedMembers() *cobra.Command {
-	return membership[apitypes.SharedMailbox]{things: sharedMailboxes, kind: "shared mailbox", example: "info", describe: a.showShared,
+	return membership[apitypes.SharedMailbox]{resourceKind: sharedMailboxes, kind: "shared mailbox", example: "info", describe: a.showShared,
 		addHelp: "Adds users or groups that can manage the mail and send from the shared address. For\n" +
 			"read-only access, use posthouse shared set --reader.",
 		removeHelp: "Removes members or readers. They lose access immediately, even in mail clients that are\nalready connected.",

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var merges = things[apitypes.Merge]{"merge", "servers that join with their own users", api.Merges.Call,
+var merges = resourceKind[apitypes.Merge]{"merge", "servers that join with their own users", api.Merges.Call,
 	"NAME HOST STAGE CODE FROM SINCE DOMAINS", func(m apitypes.Merge) []any {
 		return []any{m.Name, m.Host, m.Stage, dash(m.Code), dash(m.From), apitypes.FormatTime(m.Since, time.Now()), list(m.Domains)}
 	}}

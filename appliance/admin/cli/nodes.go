@@ -15,7 +15,7 @@ import (
 )
 
 // nodes are the members of the mesh.
-var nodes = things[apitypes.Member]{"office", "the offices as seen from this office",
+var nodes = resourceKind[apitypes.Member]{"office", "the offices as seen from this office",
 	func(ctx context.Context, n *api.Client) ([]apitypes.Member, error) {
 		s, err := api.Status.Call(ctx, n)
 		return s.Members, err
@@ -36,13 +36,13 @@ var nodes = things[apitypes.Member]{"office", "the offices as seen from this off
 	}}
 
 // waitingNodes are the nodes with a pending join request.
-var waitingNodes = things[apitypes.PendingJoin]{"office", "pending join requests", api.PendingNodes.Call,
+var waitingNodes = resourceKind[apitypes.PendingJoin]{"office", "pending join requests", api.PendingNodes.Call,
 	"ID NAME HOST FROM CODE SINCE STATE NOTE",
 	func(p apitypes.PendingJoin) []any {
 		return []any{p.ID, p.Name, p.Host, p.From, p.Code, apitypes.FormatTime(p.Since, time.Now()), p.State, dash(p.NameConflict)}
 	}}
 
-var tokens = things[apitypes.Token]{"token", "tokens", api.Tokens.Call,
+var tokens = resourceKind[apitypes.Token]{"token", "tokens", api.Tokens.Call,
 	"ID STATE NAME ROLE REUSABLE EXPIRES USED-BY",
 	func(t apitypes.Token) []any {
 		role := apitypes.Member{Candidate: t.Candidate, Relay: t.Relay}.RoleLabel()

@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var routes = things[apitypes.MailRoute]{"route", "routes", api.MailRoutes.Call, "DOMAIN HOST TLS USER TENANT CLIENT",
+var routes = resourceKind[apitypes.MailRoute]{"route", "routes", api.MailRoutes.Call, "DOMAIN HOST TLS USER TENANT CLIENT",
 	func(r apitypes.MailRoute) []any {
 		return []any{r.Domain, cmp.Or(r.Host, "(direct)"), cmp.Or(r.TLS, apitypes.RouteTLSAuto), dash(r.User), dash(r.TenantID), dash(r.ClientID)}
 	}}

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var sharedMailboxes = things[apitypes.SharedMailbox]{"shared", "shared mailboxes", api.SharedMailboxes.Call,
+var sharedMailboxes = resourceKind[apitypes.SharedMailbox]{"shared", "shared mailboxes", api.SharedMailboxes.Call,
 	"ADDRESS NAME HOME MEMBERS READERS", func(x apitypes.SharedMailbox) []any {
 		readers := list(x.Readers)
 		if x.ReadableByAll {

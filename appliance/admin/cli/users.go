@@ -15,7 +15,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-var users = things[apitypes.User]{"user", "users", api.Users.Call, "ADDRESS NAME HOME SIGN-IN MAILBOX SIZE ALIASES",
+var users = resourceKind[apitypes.User]{"user", "users", api.Users.Call, "ADDRESS NAME HOME SIGN-IN MAILBOX SIZE ALIASES",
 	func(u apitypes.User) []any {
 		login := "yes"
 		switch {
@@ -40,12 +40,12 @@ var users = things[apitypes.User]{"user", "users", api.Users.Call, "ADDRESS NAME
 		return []any{u.Address, u.Name, u.Home, login, mailbox, size, list(u.Aliases)}
 	}}
 
-var deletedUsers = things[apitypes.User]{"user", "deleted users", api.DeletedUsers.Call, "ADDRESS NAME HOME DELETED RESTORABLE-UNTIL",
+var deletedUsers = resourceKind[apitypes.User]{"user", "deleted users", api.DeletedUsers.Call, "ADDRESS NAME HOME DELETED RESTORABLE-UNTIL",
 	func(u apitypes.User) []any {
 		return []any{u.Address, u.Name, u.Home, u.DeletedAt.Local().Format(time.DateOnly), u.RestorableUntil.Local().Format(time.DateOnly)}
 	}}
 
-var administrators = things[apitypes.Administrator]{"admin", "administrators", api.Administrators.Call, "NAME ROLE OFFICE CREATED",
+var administrators = resourceKind[apitypes.Administrator]{"admin", "administrators", api.Administrators.Call, "NAME ROLE OFFICE CREATED",
 	func(x apitypes.Administrator) []any {
 		return []any{x.Name, x.Role, dash(x.Office), x.Created.Local().Format(time.DateOnly)}
 	}}

@@ -78,9 +78,10 @@ func patterns(texts map[string]string) (out []pattern) {
 var (
 	end    = regexp.MustCompile(`[.?!] +`)
 	clause = regexp.MustCompile(`[.:?!] |, and( |$)`)
-	// name is one of a list: an address, an office, or a person. More words begin with a capital letter.
+	// name matches an item of a list: one word, such as an address or an office, or a person's name of two or
+	// three words, the first of which is capitalized.
 	name = regexp.MustCompile(`^(?:[\pL\d@._+-]+|\p{Lu}[\pL\d.-]*(?: [\pL\d.-]+){1,2})$`)
-	// addresses are several, or names that people log in with.
+	// addresses matches a list of two or more addresses or user names.
 	addresses = regexp.MustCompile(`^[a-z0-9@._-]+(?:, [a-z0-9@._-]+)* and (?:[a-z0-9@._-]+|\d+ others)$`)
 	others    = regexp.MustCompile(`^(.+) and (\d+) others$`)
 )

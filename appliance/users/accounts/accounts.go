@@ -92,7 +92,7 @@ func (acc *Accounts) ops() []api.Route {
 		api.Users.Handle(acc.Users), api.DeletedUsers.Handle(acc.DeletedUsers), api.CreateUser.Handle(acc.CreateUser),
 		api.ChangeUser.HandleWithConfirmation(acc.changingUser, acc.ChangeUser),
 		api.DeleteUser.HandleWithConfirmation(acc.deletingUser, api.NoResult(acc.DeleteUser)), api.RestoreUser.Handle(acc.RestoreUser),
-		api.OffboardUser.HandleWithConfirmation(acc.askingToLeave, acc.OffboardUser), api.UndoOffboarding.Handle(acc.UndoOffboarding),
+		api.OffboardUser.HandleWithConfirmation(acc.confirmOffboarding, acc.OffboardUser), api.UndoOffboarding.Handle(acc.UndoOffboarding),
 		api.UserDefaults.Handle(acc.NewUserDefaults), api.ChangeUserDefaults.Handle(acc.ChangeNewUserDefaults),
 		api.FindUsers.Handle(acc.FindUsers), api.UserDetails.Handle(acc.UserDetails),
 		api.SharedMailboxes.Handle(acc.SharedMailboxes), api.CreateSharedMailbox.HandleWithConfirmation(acc.creatingShared,

@@ -180,7 +180,7 @@ func TestConfirmationsNameTheCredentials(t *testing.T) {
 	p := newProtectedUser(t)
 	reset, err := p.acc.changingUser(p.ctx, apitypes.UserChange{Address: evaAddress, Password: new("")})
 	p.check(err)
-	offboarding, err := p.acc.askingToLeave(p.ctx, apitypes.Offboarding{Address: evaAddress})
+	offboarding, err := p.acc.confirmOffboarding(p.ctx, apitypes.Offboarding{Address: evaAddress})
 	p.check(err)
 	for _, q := range []apitypes.Confirmation{reset, offboarding} {
 		text := strings.Join(q.Lines, " ")

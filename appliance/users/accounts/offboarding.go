@@ -201,8 +201,8 @@ func (acc *Accounts) asked(ctx context.Context, r *apitypes.Offboarding) (u *dom
 	return u, members, l, err
 }
 
-// askingToLeave builds the confirmation for api.OffboardUser.
-func (acc *Accounts) askingToLeave(ctx context.Context, r apitypes.Offboarding) (apitypes.Confirmation, error) {
+// confirmOffboarding builds the confirmation for api.OffboardUser.
+func (acc *Accounts) confirmOffboarding(ctx context.Context, r apitypes.Offboarding) (apitypes.Confirmation, error) {
 	u, _, l, err := acc.asked(ctx, &r)
 	if err != nil {
 		return apitypes.Confirmation{}, err
