@@ -183,7 +183,8 @@ func maintenancePart(n *Node) Part {
 }
 
 func updatesPart(n *Node) Part {
-	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status}).Part()
+	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status, Merges: n.merges.List,
+		IsDowngraded: n.cluster.Peers.IsDowngraded}).Part()
 }
 
 // Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.

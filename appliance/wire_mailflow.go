@@ -113,6 +113,7 @@ func listParts(n *Node) (operations, pages Part, err error) {
 func newRelaying(n *Node) *relaying.Service {
 	return relaying.New(n.host("relay"), relaying.Deps{Store: n.localDelivery, IsDiskFull: n.space.IsDiskFull,
 		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) }, // the history is opened during startup
+		IsDowngraded: n.cluster.Peers.IsDowngraded,
 		Disk:         n.diskWatch.Context,
 		Gateways: func() []mesh.NodeID {
 			if n.diskWatch.IsHung() {

@@ -28,6 +28,9 @@ func TestUpgrade(t *testing.T) {
 				t.Run("it restores a backup with the archive", func(t *testing.T) { restoreWithRelease(t, old) })
 				t.Run("repairs and comparisons work beside it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t), has) })
 			}
+			if r.number == lastUnfinalizable {
+				t.Run("finalizing shuts it out", func(t *testing.T) { finalizeBesideRelease(t, old, Binary(t)) })
+			}
 		})
 	}
 }

@@ -37,6 +37,9 @@ seconds while it restarts, and the other offices queue its mail.`,
 					apitypes.FormatTime(x.At, time.Now()),
 					printable(x.Text), printable(x.NextStep))
 			}
+			if s.Finalization != nil {
+				a.printFinalization(*s.Finalization)
+			}
 			if s.Hour != nil {
 				fmt.Fprintf(a.Out, "Offices are updated one at a time every night, starting at %d:00.\n", *s.Hour)
 			}
@@ -121,7 +124,7 @@ Specify off to turn off nightly updates.`,
 			}
 			return a.said(api.ChangeUpdates.Do(c.Context(), n, apitypes.UpdatesChange{Hour: &hour}), said)
 		})}
-	c.AddCommand(status, check, now, all, schedule, a.updateSource())
+	c.AddCommand(status, check, now, all, schedule, a.updateFinalize(), a.updateSource())
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/login"
@@ -143,11 +144,19 @@ func Postmaster(state *domain.Machine, users *accounts.Accounts) Contribution {
 }
 
 func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
-	if count := s.company.State().ValueCount(); count >= domain.AlertValues {
-		add(alerts.Warningf(alerts.SettingsNearlyFull, "", "The company settings contain %d values. No more can be added beyond %d.",
-			count, domain.MaxOrdinaryValues).
-			WithNext("Remove catch-all addresses, footers and mail domains that are no longer needed.").WithSince(now))
+	state := s.company.State()
+	count := state.ValueCount()
+	limits := state.Limits()
+	if count < limits.AlertValues {
+		return
 	}
+	c := alerts.Warningf(alerts.SettingsNearlyFull, "", "The company settings contain %d values. No more can be added beyond %d.",
+		count, limits.OrdinaryValues).
+		WithNext("Remove catch-all addresses, footers and mail domains that are no longer needed.").WithSince(now)
+	if !state.IsFinalized() {
+		c = c.WithNext("%v %v", c.NextPhrase(), officelevel.FinalizingAdvice())
+	}
+	add(c)
 }
 
 // CheckLanguage returns a user-facing error unless code is "" or the code of a supported language.

@@ -69,5 +69,8 @@ func (s *Server) routeUpdates(mux router) {
 		}
 		return done{Back: updatesPath, Message: "Saved."}, api.ChangeUpdates.Do(ctx, s.node, apitypes.UpdatesChange{Hour: &hour})
 	}
+	acts["updates-finalize"] = func(ctx context.Context, _ *http.Request) (done, error) {
+		return done{Back: updatesPath}, api.FinalizeUpdate.Do(ctx, s.node, api.None{})
+	}
 	s.routeActions(mux, acts)
 }

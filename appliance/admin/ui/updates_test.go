@@ -45,3 +45,18 @@ func TestAnOfficeIsUpdatedByOneClick(t *testing.T) {
 	ops.updates.Offices[0].LastChecked = time.Time{}
 	shows(true, "No office has checked for updates yet.")
 }
+
+func TestUpdatesPageOffersFinalizingOnce(t *testing.T) {
+	s, ops := newServer(t)
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	for _, finalization := range []*apitypes.Finalization{nil, {At: time.Now(), MaxValues: 4096, MaxAttributes: 256}} {
+		ops.updates.Finalization = finalization
+		body, _ := io.ReadAll(browser(h, "GET", updatesPath, "", cookie).Body)
+		hasButton := strings.Contains(string(body), "Finalize the update</button>")
+		hasLimits := strings.Contains(string(body), "The limits are 4")
+		if hasButton != (finalization == nil) || hasLimits == hasButton {
+			t.Errorf("with %+v, the button is shown: %v; the limits: %v", finalization, hasButton, hasLimits)
+		}
+	}
+}

@@ -125,6 +125,9 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 	if refusal := checkKeyOwner(ms.cl.state, key, q.Name); refusal != nil {
 		return *refusal
 	}
+	if refusal := ms.checkJoinLevel(ctx, key, q); refusal != nil {
+		return *refusal
+	}
 	addrs := q.Addresses
 	if len(addrs) == 0 {
 		addrs = []string{meshAddress(from)}

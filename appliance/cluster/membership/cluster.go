@@ -44,11 +44,12 @@ type Cluster struct {
 	Recovery  *Recovery
 	CatchUp   *CatchUp
 
-	d       Deps
-	state   *domain.Machine
-	version string
-	changes changeGate
-	renewal renewal
+	d          Deps
+	state      *domain.Machine
+	version    string
+	changes    changeGate
+	renewal    renewal
+	downgrades downgrades
 }
 
 // New returns a Cluster for a node that runs the given software version. h.Log must not name a feature, because the

@@ -132,14 +132,17 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 func (ms *Members) checkFounding(found *domain.Found) error {
 	c, m := domain.Command{ID: identity.NewID(), Body: found}, domain.NewMachine()
 	b, err := m.Prepare(c.Encode(), ms.cl.id(), ms.cl.Now())
+	if refusal, ok := errors.AsType[*domain.Refusal](err); ok {
+		return ms.cl.refused(refusal.Result)
+	}
 	if err != nil {
-		return refused(err)
+		return err
 	}
 	r, err := m.ApplyResult(1, 1, b)
 	if err != nil {
 		return err
 	}
-	return refused(r.Err())
+	return ms.cl.refused(r)
 }
 
 // BootstrapElection is the first step of Init that stores anything. It starts the election with this node as the only

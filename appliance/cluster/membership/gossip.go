@@ -9,12 +9,13 @@ import (
 
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/mesh/gossip"
 	"posthouse/transport/link"
 )
 
-// Gossip provides only hints. It affects how members are shown and which are dialed next, but no decision depends on
-// it.
+// Gossip provides only hints. It affects how members are shown and which are dialed next, and a downgraded office gets no
+// mail (see finalized.go), but no other decision depends on it.
 
 const (
 	serviceGossip = "gossip/1"
@@ -57,6 +58,9 @@ func (ps *Peers) buildGossip(heard func()) error {
 			}
 			cl.Recovery.ObserveGossip(e.Node, e.Tags.Boot, e.Tags.Digests[logDigest])
 			cl.observePublication(e)
+			if cl.observeLevel(e) {
+				cl.d.OnIndirectRoute(e.Node) // its mail has waited
+			}
 			if e.Status == gossip.Alive {
 				if port, ok := e.Tags.Digests[digestHTTPS]; ok {
 					cl.saveHTTPSPort(e.Node, uint16(port))
@@ -73,7 +77,7 @@ func (ps *Peers) tags() gossip.Tags {
 	cl := ps.cl
 	epoch, published := cl.Store.Publisher().Position()
 	digests := map[string]uint64{logDigest: cl.Store.Journal().Applied(), digestEpoch: epoch, digestNumber: published,
-		digestHTTPS: uint64(cl.httpsPort(cl.id()))}
+		digestHTTPS: uint64(cl.httpsPort(cl.id())), digestLevel: uint64(domain.Level)}
 	if cl.isOffline() {
 		digests[digestOffline] = 1
 	}

@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh/domain"
 )
 
@@ -57,7 +58,10 @@ func (ms *Members) Part() part.Part {
 		Conditions: func(now time.Time, add func(alerts.Condition)) {
 			ms.joinRequestConditions(now, add)
 			ms.twinConditions(now, add)
+			cl.Peers.downgradeConditions(now, add)
 		},
+		OnChange: cl.downgrades.onChange,
+		Tasks:    []task.Task{{Name: "snapshot after finalizing", Wake: &cl.downgrades.wake, Step: cl.prepareForDowngrade}},
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
@@ -81,7 +82,7 @@ func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domai
 		b, err = e.Propose(ctx, c.Encode())
 	}
 	if r, ok := errors.AsType[*domain.Refusal](err); ok {
-		return r.Result, refused(err)
+		return r.Result, cl.refused(r.Result)
 	} else if err != nil {
 		return domain.Result{}, cl.masterError(ctx, err)
 	}
@@ -89,7 +90,7 @@ func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domai
 	if err != nil {
 		return r, err
 	}
-	return r, refused(r.Err())
+	return r, cl.refused(r)
 }
 
 // masterError converts the failure of a request to the master into an API error.
@@ -110,15 +111,13 @@ func (cl *Cluster) masterError(ctx context.Context, err error) error {
 	return cl.Elections.noMasterError(none)
 }
 
-// refused converts a rejection by the domain state into an API error. The original text is
+// refused converts a rejection by the domain state into an API error, and returns nil for OK. The original text is
 // replicated state and cannot change, so it is reworded here.
-func refused(err error) error {
-	var r *domain.Refusal
-	if !errors.As(err, &r) {
-		return err
-	}
-	kind, code := apitypes.Usage, "domain."+strings.ReplaceAll(r.Result.Code.String(), " ", "-")
-	switch r.Result.Code {
+func (cl *Cluster) refused(r domain.Result) error {
+	kind, code := apitypes.Usage, "domain."+strings.ReplaceAll(r.Code.String(), " ", "-")
+	switch r.Code {
+	case domain.OK:
+		return nil
 	case domain.Forbidden:
 		kind = apitypes.Denied
 	case domain.NotFound, domain.TokenUnknown:
@@ -128,5 +127,9 @@ func refused(err error) error {
 	case domain.Limit:
 		kind = apitypes.Unavailable
 	}
-	return &apitypes.Error{Kind: kind, Code: code, Text: i18n.CLIEnglish.Translate(apitypes.FormatSentence(r.Result.Text))}
+	e := &apitypes.Error{Kind: kind, Code: code, Text: i18n.CLIEnglish.Translate(apitypes.FormatSentence(r.Text))}
+	if r.IsOutOfRoom() {
+		return officelevel.SuggestFinalizing(cl.state, e)
+	}
+	return e
 }

@@ -47,7 +47,8 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 		break
 	}
 	r, err := cl.ProposeAs(ctx, cl.actor(), &domain.AskAdmission{ID: identity.NewID(), Node: q.Node, Key: key, Name: q.Name,
-		Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String()})
+		Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String(),
+		Level: ms.requestLevel(q)})
 	if err != nil {
 		return verdict(r, err)
 	}
@@ -115,8 +116,12 @@ func (ms *Members) Approve(ctx context.Context, r apitypes.JoinApproval) error {
 		return apitypes.Errorf(apitypes.Conflict, "pending.old", "This join request does not identify its office. Send a new request from %s.",
 			p.Name)
 	}
+	level, err := ms.approvedLevel(ctx, p)
+	if err != nil {
+		return err
+	}
 	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: p.Host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate ||
-		!p.Plain && ms.NeedsCandidates(), Level: 1, Pending: p.ID, Seal: p.Seal}
+		!p.Plain && ms.NeedsCandidates(), Level: level, Pending: p.ID, Seal: p.Seal}
 	ms.preferRelay(admission)
 	_, err = ms.cl.Propose(ctx, admission)
 	return err

@@ -122,7 +122,7 @@ func (t *Target) preview(p *domain.Pending, offer waitingOffer) (apitypes.MergeP
 	if err != nil {
 		return apitypes.MergePreview{}, err
 	}
-	conflicts := append([]string{}, t.conflictsFor(m, offer.server, true)...)
+	conflicts := append([]string{}, t.conflictsFor(m, offer.server, offer.level, true)...)
 	if other, ok := findRecord(t.state, func(r record) bool { return r.Stage != Done }); ok {
 		conflicts = append(conflicts, busyText(other))
 	}

@@ -96,12 +96,6 @@ func officeConflicts(state *domain.Machine, m *Manifest, server record) (conflic
 		conflicts = append(conflicts, "The server has users, mailboxes or groups with the same IDs as the company's. "+
 			"Import the server's mail instead.")
 	}
-	dynamicGroups := 0
-	for _, g := range m.Groups {
-		if g.IsDynamic {
-			dynamicGroups++
-		}
-	}
 	users, _ := state.UserCount(0)
 	for _, limit := range []struct {
 		total, max int
@@ -113,15 +107,13 @@ func officeConflicts(state *domain.Machine, m *Manifest, server record) (conflic
 		{len(state.LocalDomains()) + len(m.Domains), domain.MaxDomains, "The company would exceed the limit of %d domains."},
 		{len(devices) + len(m.Devices), domain.MaxDevices, "The company would exceed the limit of %d devices."},
 		{len(state.Nodes()) + 1, domain.MaxNodes, "The company would exceed the limit of %d offices."},
-		// The record, the office's display name, and for each domain its DKIM keys and its routing of unknown addresses.
-		{max(len(state.Settings().Values), len(state.Settings().Secrets)) + 2 + 2*len(m.Domains) + dynamicGroups, domain.MaxValues,
-			"The company would exceed the limit of %d settings."},
+		{len(state.Settings().Secrets) + len(m.Domains), domain.MaxSecrets, "The company would exceed the limit of %d settings."},
 	} {
 		if limit.total > limit.max {
 			conflicts = append(conflicts, fmt.Sprintf(limit.format, limit.max))
 		}
 	}
-	return conflicts
+	return append(conflicts, roomConflicts(state, m)...)
 }
 
 // knownIDs returns every ID that the company uses or still refers to. A new record with such an ID

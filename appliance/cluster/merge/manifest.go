@@ -151,7 +151,7 @@ func (u User) addresses() []string { return append([]string{u.Address}, u.Aliase
 func (g Group) addresses() []string { return append([]string{g.Group.Address}, g.Group.Aliases...) }
 
 var decoder = func() cbor.DecMode {
-	mode, err := cbor.DecOptions{MaxNestedLevels: 10, MaxArrayElements: maxItems, MaxMapPairs: domain.MaxAttributes}.DecMode()
+	mode, err := cbor.DecOptions{MaxNestedLevels: 10, MaxArrayElements: maxItems, MaxMapPairs: domain.FinalLimits().Attributes}.DecMode()
 	if err != nil {
 		panic(err) // the options are constants
 	}

@@ -36,6 +36,7 @@ type waitingOffer struct {
 	server   record // without a stage
 	manifest []byte
 	token    mesh.ID
+	level    uint32 // the server's domain.Level
 }
 
 // approvalDigest covers the list, and the identity and the role of the server that offers it.
@@ -142,7 +143,7 @@ func (t *Target) answer(ctx context.Context, caller join.Caller, message []byte)
 			return Answer{}, err
 		}
 	}
-	conflicts := t.conflictsFor(m, server, isApproved || token != nil || caller.Admin != "")
+	conflicts := t.conflictsFor(m, server, q.CommandLevel, isApproved || token != nil || caller.Admin != "")
 	if isSame && len(conflicts) == 0 {
 		return t.commit(ctx, approved, m, offer.Commit)
 	}
@@ -154,7 +155,7 @@ func (t *Target) answer(ctx context.Context, caller join.Caller, message []byte)
 	} else if application == nil {
 		return Answer{Stage: Conflicting, Conflicts: conflicts}, nil
 	}
-	waiting := waitingOffer{key: caller.Key, server: server, manifest: offer.Manifest}
+	waiting := waitingOffer{key: caller.Key, server: server, manifest: offer.Manifest, level: q.CommandLevel}
 	if token != nil {
 		waiting.token = token.ID
 	}
@@ -167,13 +168,13 @@ func (t *Target) answer(ctx context.Context, caller join.Caller, message []byte)
 
 // conflictsFor hides the addresses from a caller that anyone could be, because the list would let it
 // test thousands of addresses at once.
-func (t *Target) conflictsFor(m *Manifest, server record, isAuthorized bool) []string {
+func (t *Target) conflictsFor(m *Manifest, server record, level uint32, isAuthorized bool) []string {
 	addresses := addressConflicts(t.state, m, t.h.Company.Now())
 	if len(addresses) > 0 && !isAuthorized {
 		addresses = []string{"Some addresses are in use in both companies. " +
 			"To see these addresses, join with a token or an administrator's password."}
 	}
-	return truncate(append(officeConflicts(t.state, m, server), addresses...))
+	return truncate(slices.Concat(levelConflicts(t.state, server.Name, level), officeConflicts(t.state, m, server), addresses))
 }
 
 func (t *Target) commit(ctx context.Context, approved record, m *Manifest, isFinal bool) (Answer, error) {

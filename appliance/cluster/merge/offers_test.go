@@ -233,7 +233,7 @@ func FuzzManifest(f *testing.F) {
 			return
 		}
 		hq, server := newCompany(t, 1, "hq", "anna@company.test"), record{Node: 2, Name: "plzen"}
-		if len(hq.target.conflictsFor(m, server, true)) > 0 {
+		if len(hq.target.conflictsFor(m, server, domain.Level, true)) > 0 {
 			return
 		}
 		m.items()

@@ -1,5 +1,5 @@
 // Package updates coordinates Posthouse updates, either at one office on request or as a rolling
-// update of all offices, which can also run nightly.
+// update of all offices, which can also run nightly. It also finalizes an update.
 //
 // A node lacks the privileges to install anything. It writes a request file, and
 // posthouse-update.service, running as root, installs the package from the company's signed
@@ -40,6 +40,10 @@ type Deps struct {
 	Version string // the running version
 	// Status implements api.Status.
 	Status func(context.Context) (apitypes.Status, error)
+	// Merges implements api.Merges.
+	Merges func(context.Context) ([]apitypes.Merge, error)
+	// IsDowngraded reports whether an office is running a version that cannot read the finalized company's data.
+	IsDowngraded func(mesh.NodeID) bool
 }
 
 // Manager requests updates, reports their status and runs rolling updates. It is safe for
@@ -68,7 +72,7 @@ func New(h part.Host, d Deps) *Manager {
 func (u *Manager) Part() part.Part {
 	return part.Part{Name: "updates", Ops: []api.Route{api.Updates.Handle(u.list), api.OfficeUpdate.Handle(u.officeUpdate),
 		api.StartUpdate.Handle(api.NoResult(u.start)), api.CheckForUpdates.Handle(api.NoResult(u.checkForUpdates)),
-		api.ChangeUpdates.Handle(u.change)},
+		api.ChangeUpdates.Handle(u.change), api.FinalizeUpdate.HandleWithConfirmation(u.confirmFinalize, u.finalize)},
 		Conditions: u.conditions, Tasks: []task.Task{
 			{Name: "update audit", Step: task.Every(30*time.Second, u.recordResult)},
 			{Name: "update of all offices", Delay: time.Minute, Step: u.rollOut},
@@ -83,6 +87,7 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	}
 	out.Since, _ = time.Parse(time.RFC3339, values[sinceKey])
 	out.Stopped = lastFailure(values)
+	out.Finalization = u.finalization()
 	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) (apitypes.OfficeUpdate, error) {
 			o, err := api.OfficeUpdate.Call(ctx, c)
@@ -97,6 +102,7 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	if err != nil {
 		return out, err
 	}
+	u.listDowngraded(&out)
 	view := u.h.Offices.View()
 	order := map[string]int{}
 	newest := ""

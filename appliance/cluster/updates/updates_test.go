@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/mesh"
 )
 
 var night = time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)
@@ -26,7 +27,8 @@ func newOffice(t *testing.T, files map[string]string) (*office, *Manager) {
 	for name, text := range files {
 		o.write(t, name, text)
 	}
-	return o, New(o.Host(), Deps{Version: "0.1",
+	return o, New(o.Host(), Deps{Version: "0.1", IsDowngraded: func(mesh.NodeID) bool { return false },
+		Merges: func(context.Context) ([]apitypes.Merge, error) { return nil, nil },
 		Status: func(context.Context) (apitypes.Status, error) { return apitypes.Status{State: "serving"}, nil }})
 }
 

@@ -151,6 +151,9 @@ const (
 	// MeshUnreadable reports that this office cannot read the copy because a newer version of
 	// Posthouse wrote it.
 	MeshUnreadable = "mesh.unreadable"
+	// OfficeDowngraded reports that another office was rolled back to a version that cannot read its
+	// copy, because the update was finalized.
+	OfficeDowngraded = "node.downgraded"
 )
 
 // Effects of a manual promotion, in which an administrator makes an office the master without an

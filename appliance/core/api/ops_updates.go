@@ -17,4 +17,8 @@ var (
 	// ChangeUpdates sets the hour of nightly automatic updates, or starts updating now. Offices are
 	// updated one at a time.
 	ChangeUpdates = newOp[apitypes.UpdatesChange, apitypes.Updates]("updates/change", companyAdmin, harmless)
+	// FinalizeUpdate raises the limits on the company's settings and on each account's attributes. It
+	// requires version 1.4 or later at every office, and permanently ends rollbacks to 1.3 or earlier.
+	// Repeating it changes nothing.
+	FinalizeUpdate = newOp[None, apitypes.Finalization]("updates/finalize", companyAdmin, destructive)
 )

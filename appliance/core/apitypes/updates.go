@@ -16,6 +16,18 @@ type Updates struct {
 	// Stopped explains why the last rollout, an update of all offices in turn, ended early. It is
 	// omitted if the rollout was not interrupted.
 	Stopped *RolloutFailure `json:"stopped,omitempty"`
+	// Finalization is omitted until an administrator has finalized the update.
+	Finalization *Finalization `json:"finalization,omitempty"`
+}
+
+// Finalization describes a finalized update, after which no office can run version 1.3 or earlier.
+type Finalization struct {
+	// At is when the update was finalized.
+	At time.Time `json:"at"`
+	// MaxValues is how many values the company's settings can now contain.
+	MaxValues int `json:"max_values"`
+	// MaxAttributes is how many attributes each account can now have.
+	MaxAttributes int `json:"max_attributes"`
 }
 
 // RolloutFailure explains why a rollout, an update of all offices in turn, stopped early.

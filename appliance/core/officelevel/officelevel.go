@@ -1,5 +1,6 @@
 // Package officelevel keeps a feature from being turned on while an office would not enforce it.
-// Each feature names the domain.Level that it needs, and calls Require before it changes a setting.
+// Each feature names the domain.Level that it needs, and calls Require before it changes a setting. A feature that runs
+// out of room in the settings or an account calls SuggestFinalizing.
 package officelevel
 
 import (

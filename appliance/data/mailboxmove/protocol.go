@@ -171,7 +171,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 // setHome proposes b. An abandoned move raises the home version too, which must not change the office of a failed-over user.
 func (v *Mover) setHome(ctx context.Context, b *domain.SetHome) error {
 	if u, ok := v.Company.State().User(b.User); ok && u.Home == b.Home && u.HomeVersion == b.IfVersion && u.OwnNode() != u.Home {
-		if err := accounts.KeepOffice(ctx, u, v.Company.Propose); err != nil {
+		if err := accounts.KeepOffice(ctx, v.Company, u); err != nil {
 			return err
 		}
 	}

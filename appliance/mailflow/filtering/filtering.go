@@ -254,7 +254,7 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 			return apitypes.Filter{}, err
 		}
 	}
-	err := explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
+	err := f.explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
 		c := &domain.SetSettings{Values: maps.Clone(values)}
 		for _, o := range filter.Options {
 			if edited, isSet := values[o.Key()]; isSet && slices.Contains([]string{"allow", "block", "attachments"}, o.Name) {

@@ -75,7 +75,7 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (resul
 	// A proposed change takes effect even if the caller hangs up, so its details must still reach the audit log.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
 	defer cancel()
-	err = explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
+	err = f.explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
 		senders := filter.Parse(f.state.Settings().Values).Senders
 		result = applySenderChange(senders, wanted)
 		if len(result.Allowed)+len(result.Blocked) > 0 {
@@ -108,10 +108,10 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (resul
 }
 
 // explainLimit returns the error of a change of the settings, with advice if they are full.
-func explainLimit(result domain.Result, err error) error {
+func (f *Filter) explainLimit(result domain.Result, err error) error {
 	if result.Code == domain.Limit {
-		return apitypes.Errorf(apitypes.Conflict, "filter.full",
-			"There is not enough space in the company's settings for this change. Remove senders or other settings that you no longer need.")
+		return officelevel.SuggestFinalizing(f.state, apitypes.Errorf(apitypes.Conflict, "filter.full",
+			"There is not enough space in the company's settings for this change. Remove senders or other settings that you no longer need."))
 	}
 	return err
 }

@@ -183,6 +183,20 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+func TestFinalizingMakesRoomForFooters(t *testing.T) {
+	c := newCompany(t, domain.FinalLevel)
+	for i := range maxValues {
+		name := fmt.Sprintf("d%d.test", i)
+		c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{9, byte(i)}, Name: name}})
+		c.must(c.set(name, "Ltd"))
+	}
+	if err := c.set("company.test", "Ltd"); !strings.Contains(fmt.Sprint(err), "posthouse update finalize") {
+		t.Errorf("beyond the limit: %v", err)
+	}
+	c.Apply(&domain.Finalize{})
+	c.must(c.set("company.test", "Ltd"))
+}
+
 func TestAuditLogNamesTheDomainButNotTheText(t *testing.T) {
 	c, long := newCompany(t, requiredLevel), strings.Repeat("a", 9000)
 	var last domain.Change

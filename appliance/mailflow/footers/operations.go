@@ -84,7 +84,7 @@ func (s *Service) Set(ctx context.Context, c apitypes.FooterChange) (apitypes.Fo
 			changes[key] = ""
 		}
 	}
-	if err := cmp.Or(keyOf(d.ID).Put(changes, template), checkSpace(values, changes)); err != nil {
+	if err := cmp.Or(keyOf(d.ID).Put(changes, template), checkSpace(s.state, changes)); err != nil {
 		return apitypes.Footer{}, err
 	}
 	if _, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: changes}); err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -21,7 +22,7 @@ const (
 
 	maxTemplateBytes = 16000 // of the text and the HTML together; fits into valuesPerFooter values
 	valuesPerFooter  = 4
-	maxValues        = 48 // the share of all footers in domain.MaxValues
+	maxValues        = 48 // the share of all footers in domain.MaxValues; it grows with domain.Limits
 )
 
 // keyOf returns the key of a domain's footer. Its values end in the domain's ID, which survives a rename. A footer that
@@ -75,14 +76,15 @@ func countValues(values map[string]string) (n int) {
 }
 
 // checkSpace returns an error if the changes do not fit into the settings.
-func checkSpace(values, changes map[string]string) error {
+func checkSpace(state *domain.Machine, changes map[string]string) error {
 	after := map[string]string{}
-	maps.Copy(after, values)
+	maps.Copy(after, state.Settings().Values)
 	maps.Copy(after, changes)
 	maps.DeleteFunc(after, func(_, value string) bool { return value == "" })
-	if countValues(after) <= maxValues && len(after) <= domain.MaxValues {
+	limit := state.Limits().Values
+	if countValues(after) <= limit*maxValues/domain.MaxValues && len(after) <= limit {
 		return nil
 	}
-	return apitypes.Errorf(apitypes.Conflict, "footer.full",
-		"There is not enough space in the company's settings for this footer. Shorten it, or remove the footer of another domain.")
+	return officelevel.SuggestFinalizing(state, apitypes.Errorf(apitypes.Conflict, "footer.full",
+		"There is not enough space in the company's settings for this footer. Shorten it, or remove the footer of another domain."))
 }

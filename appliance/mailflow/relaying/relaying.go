@@ -24,6 +24,8 @@ type Deps struct {
 	Store delivery.Store
 	// IsRolledBack reports whether an office is running from an older copy of its disk.
 	IsRolledBack func(mesh.NodeID) bool
+	// IsDowngraded reports whether an office is running a version that cannot read the company's data.
+	IsDowngraded func(mesh.NodeID) bool
 	// IsDiskFull reports whether an office has announced that its disk is full.
 	IsDiskFull func(mesh.NodeID) bool
 	// Disk is documented in relay.Deps.
@@ -68,6 +70,9 @@ func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (rel
 	if s.d.IsRolledBack(to) {
 		return nil, errors.New("the office is running from an older copy of its disk; mail is queued until it has resynchronized")
 	}
+	if s.d.IsDowngraded(to) {
+		return nil, errors.New("the office was rolled back after the update was finalized; mail is queued until it is updated")
+	}
 	if s.d.IsDiskFull(to) {
 		return nil, errors.New("the office's disk is full; mail is queued until it reports free space")
 	}
@@ -80,7 +85,8 @@ func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (rel
 
 func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 	// A node that has just joined knows no offices yet. A closed stream is retried at once, whereas deferred mail waits.
-	if _, isKnown := s.h.Company.State().Node(s.h.Offices.Self()); !isKnown || s.d.IsRolledBack(c.Peer()) {
+	_, isKnown := s.h.Company.State().Node(s.h.Offices.Self())
+	if !isKnown || s.d.IsRolledBack(c.Peer()) || s.d.IsDowngraded(c.Peer()) {
 		return c.Close()
 	}
 	return s.relay.Serve(ctx, c.Peer(), c)

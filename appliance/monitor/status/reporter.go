@@ -24,6 +24,7 @@ var seenByAll = map[string]bool{
 	alerts.OfficeIsolated:       true,
 	alerts.DiskFull:             true,
 	alerts.DiskHung:             true,
+	alerts.OfficeDowngraded:     true,
 	alerts.OfficeRevoked:        true,
 	alerts.Twins:                true,
 	alerts.DirectConnectionLost: true,

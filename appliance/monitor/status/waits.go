@@ -117,7 +117,8 @@ func (o *Monitor) lateFor(ctx context.Context, r queue.DestRow, full map[mesh.Ma
 func (o *Monitor) waitConditions(w *waits, now time.Time, add func(alerts.Condition)) {
 	for _, m := range o.h.Offices.View().Members {
 		l, ok := w.late[m.ID]
-		if !ok || o.d.IsDiskFull(m.ID) || o.d.Cluster.Peers.IsDiskHung(m.ID) { // the disk has its own condition
+		hasOwnCondition := o.d.IsDiskFull(m.ID) || o.d.Cluster.Peers.IsDiskHung(m.ID) || o.d.Cluster.Peers.IsDowngraded(m.ID)
+		if !ok || hasOwnCondition {
 			continue
 		}
 		whom := m.Name

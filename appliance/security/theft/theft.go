@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -178,7 +179,7 @@ func (s *Service) ReportStolen(ctx context.Context, name string) (apitypes.Theft
 	if err != nil && !isUnrecorded {
 		return now, err
 	}
-	lacksKeys := t.WasCandidate && s.state.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
+	lacksKeys := t.WasCandidate && s.state.ValueCount() >= s.state.Limits().Values // new DKIM keys need a value too
 
 	if x.Member() { // otherwise the name may be a replacement's
 		if err := api.RevokeNode.Do(ctx, s.d.APIClient(), x.Name); err != nil {
@@ -186,7 +187,7 @@ func (s *Service) ReportStolen(ctx context.Context, name string) (apitypes.Theft
 		}
 	}
 	if isUnrecorded || lacksKeys {
-		return now, settingsFullError(x.Name, isUnrecorded, lacksKeys)
+		return now, officelevel.SuggestFinalizing(s.state, settingsFullError(x.Name, isUnrecorded, lacksKeys))
 	}
 	return s.TheftReport(ctx, x.ID.String())
 }
@@ -194,7 +195,7 @@ func (s *Service) ReportStolen(ctx context.Context, name string) (apitypes.Theft
 var errSettingsFull = errors.New("the settings have no room to record the theft")
 
 // settingsFullError tells the administrator which steps after a revocation have to wait for room in the settings.
-func settingsFullError(office string, isUnrecorded, lacksKeys bool) error {
+func settingsFullError(office string, isUnrecorded, lacksKeys bool) *apitypes.Error {
 	e := apitypes.Errorf(apitypes.Unavailable, "stolen.full", "Access for %s has been revoked, but the settings are full.", office).
 		WithNext("Remove two settings that are no longer needed, such as catch-all addresses or footers, before you restart this office. "+
 			"Posthouse then completes the remaining steps. To list the affected users: posthouse office report-stolen %s", office)
@@ -270,7 +271,7 @@ func (s *Service) markStolen(ctx context.Context, x *domain.Node, wasCandidate b
 		wg.Go(func() {
 			defer func() { <-turns }()
 			mark := map[string]string{accounts.StolenPasswordAttribute: strconv.FormatUint(u.CredVersion, 10)}
-			accounts.MakeRoom(u, mark)
+			accounts.MakeRoom(s.state, u, mark)
 			err := panics.Catch(s.h.Log, "theft follow-up", func() error {
 				_, err := s.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: mark})
 				return err

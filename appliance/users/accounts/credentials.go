@@ -157,7 +157,8 @@ const devicesRemoved = "To make room in the account's settings, notifications we
 // MakeRoom adds to changes the removal of as many notification devices as is needed for them to fit a user's
 // attributes. All other attributes together stay within the limit, so that is always enough, unless a newer
 // version has added more.
-func MakeRoom(u *domain.User, changes map[string]string) (removed int, fits bool) {
+func MakeRoom(state *domain.Machine, u *domain.User, changes map[string]string) (removed int, fits bool) {
+	limit := state.Limits().Attributes
 	count := len(u.Attributes)
 	for key, value := range changes {
 		if had := u.Attributes[key] != ""; had && value == "" {
@@ -167,10 +168,10 @@ func MakeRoom(u *domain.User, changes map[string]string) (removed int, fits bool
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(u.Attributes)) {
-		if count-removed > domain.MaxAttributes && strings.HasPrefix(key, pushDevicePrefix) {
+		if count-removed > limit && strings.HasPrefix(key, pushDevicePrefix) {
 			changes[key] = ""
 			removed++
 		}
 	}
-	return removed, count-removed <= domain.MaxAttributes
+	return removed, count-removed <= limit
 }

@@ -222,7 +222,7 @@ func (acc *Accounts) plan(ctx context.Context, r *apitypes.Offboarding) (l apity
 			return nil, err
 		}
 		attributes, err := acc.choice(r, members, acc.h.Company.ActorName(ctx))
-		if removedDevices, _ := MakeRoom(u, attributes); removedDevices > 0 {
+		if removedDevices, _ := MakeRoom(acc.state, u, attributes); removedDevices > 0 {
 			l.Warning = devicesRemoved
 		}
 		return &domain.UpdateUser{User: u.ID, Attributes: attributes}, err

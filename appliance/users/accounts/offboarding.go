@@ -293,7 +293,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apityp
 		}
 		maps.Copy(attributes, handover)
 		attributes[OffboardedAttribute], whole, err = was.text()
-		if removedDevices, fits = MakeRoom(current, attributes); !fits {
+		if removedDevices, fits = MakeRoom(acc.state, current, attributes); !fits {
 			attributes = noCredentials() // sign-in must end even so
 		}
 		return &domain.UpdateUser{User: u.ID, Disabled: new(true), Attributes: attributes}, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -26,13 +27,13 @@ func FailoverValue(office mesh.NodeID, homeVersion uint64) string {
 // KeepOffice makes a user stay with the current office through the next change of the home version. It must
 // succeed before a change that is not an administrator's choice of office, such as a failover.
 // If the user's attributes are full, the note replaces a notification device, as in an offboarding.
-func KeepOffice(ctx context.Context, u *domain.User, propose func(context.Context, domain.Body) (domain.Result, error)) error {
+func KeepOffice(ctx context.Context, company part.Company, u *domain.User) error {
 	note := map[string]string{FailoverAttribute: FailoverValue(u.OwnNode(), u.HomeVersion+1)}
 	if u.Attributes[FailoverAttribute] == note[FailoverAttribute] {
 		return nil
 	}
-	MakeRoom(u, note)
-	_, err := propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: note})
+	MakeRoom(company.State(), u, note)
+	_, err := company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: note})
 	return err
 }
 
@@ -48,7 +49,7 @@ func noteOffice(u *domain.User, value string) []domain.Body {
 // replica, but the attributes can no longer be changed.
 func (acc *Accounts) recordOffice(body domain.Body) []domain.Body {
 	if c, ok := body.(*domain.DeleteUser); ok && acc.d.HasReplicas(acc.state) {
-		if u, ok := acc.state.User(c.User); ok && len(u.Attributes) < domain.MaxAttributes-1 { // recordOwnedGroups needs one too
+		if u, ok := acc.state.User(c.User); ok && len(u.Attributes) < acc.state.Limits().Attributes-1 { // one is for recordOwnedGroups
 			return noteOffice(u, FailoverValue(u.OwnNode(), u.HomeVersion+1))
 		}
 	}
@@ -169,7 +170,7 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 	}
 	isFailover, err := acc.usesReplica(ctx, u, to)
 	if err == nil && isFailover {
-		err = KeepOffice(ctx, u, acc.h.Company.Propose)
+		err = KeepOffice(ctx, acc.h.Company, u)
 	} else if err == nil {
 		err = acc.d.AwaitRestore(ctx, acc.state, u.Home, acc.h.Company.Propose)
 	}

@@ -96,7 +96,7 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 func TestKeepOfficeReplacesADeviceIfAttributesAreFull(t *testing.T) {
 	p := newProtectedUser(t)
 	p.fill(pushDevicePrefix)
-	p.check(KeepOffice(p.ctx, p.user(), p.acc.h.Company.Propose))
+	p.check(KeepOffice(p.ctx, p.acc.h.Company, p.user()))
 	if u := p.user(); u.Attributes[FailoverAttribute] == "" || len(u.Attributes) != domain.MaxAttributes || !HasCredentials(u) {
 		t.Errorf("the attributes are %v", u.Attributes)
 	}

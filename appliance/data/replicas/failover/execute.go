@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -53,6 +54,9 @@ func (s *Service) failOver(ctx context.Context, r apitypes.FailoverRequest) (f a
 		if err := s.rehomeDeleted(ctx, p.home, v); errors.As(err, new(settingsFullError)) {
 			text := "The settings are full, so the mailboxes of deleted users were not failed over. " +
 				"Remove settings that are no longer needed, and repeat the failover."
+			if !s.Company.State().IsFinalized() {
+				text += " " + officelevel.FinalizingAdvice().String()
+			}
 			f.NextSteps = append(f.NextSteps, text)
 		} else if err != nil {
 			return f, err
@@ -187,10 +191,11 @@ func (s *Service) prepareHere(ctx context.Context, refs []apitypes.ReplicaRef) (
 // first notes the user's own office, so that the user never gets the groups and access rules of the new home.
 // hasLostDevice reports that the user's attributes were full, so that the note replaced a notification device.
 func (s *Service) setHome(ctx context.Context, u *domain.User, to mesh.NodeID) (hasLostDevice bool, err error) {
-	if err := accounts.KeepOffice(ctx, u, s.Company.Propose); err != nil {
+	if err := accounts.KeepOffice(ctx, s.Company, u); err != nil {
 		return false, err
 	}
-	hasLostDevice = len(u.Attributes) >= domain.MaxAttributes && u.Attributes[accounts.FailoverAttribute] == ""
+	isFull := len(u.Attributes) >= s.Company.State().Limits().Attributes
+	hasLostDevice = isFull && u.Attributes[accounts.FailoverAttribute] == ""
 	_, err = s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
 	if home, version, _ := s.Company.State().Home(u.Mailbox); home == to && version == u.HomeVersion+1 {
 		return hasLostDevice, nil // possibly by another administrator's failover

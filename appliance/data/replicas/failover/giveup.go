@@ -218,7 +218,7 @@ func (s *Service) PrepareReplacement(ctx context.Context, old *domain.Node, by m
 func (s *Service) HostTemporarily(ctx context.Context, old *domain.Node, at mesh.NodeID) error {
 	users := hostedAt(s.Company.State(), old.ID)
 	errs := make([]error, len(users))
-	forEach(len(users), func(i int) { errs[i] = accounts.KeepOffice(ctx, users[i], s.Company.Propose) })
+	forEach(len(users), func(i int) { errs[i] = accounts.KeepOffice(ctx, s.Company, users[i]) })
 	err := cmp.Or(errs...)
 	if err == nil {
 		err = accounts.KeepDeletedOffices(ctx, s.Company.State(), old.ID, s.Company.Propose)
