@@ -20,4 +20,5 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 	slices.Sort(lines)
 	reftest.CheckFile(t, "testdata/calls.txt", []byte(strings.Join(lines, "")))
+	checkSettingsReferences(t)
 }

@@ -20,7 +20,7 @@ import (
 // host returns the part.Host for the feature that appears in the log under the given name.
 func (n *Node) host(feature string) part.Host {
 	return part.Host{Company: n.company, Offices: &n.offices, Store: store{n}, Notify: notifier{n}, Alerts: n.alerts, Lifecycle: &n.life,
-		Config: n.cfg, Env: n.env, Clock: n.clock, Log: n.logger(feature)}
+		Declared: Declared, Config: n.cfg, Env: n.env, Clock: n.clock, Log: n.logger(feature)}
 }
 
 func (n *Node) logger(feature string) *slog.Logger { return n.log.With("part", feature) }

@@ -178,6 +178,7 @@ type Node struct {
 // through a closure, because a method value such as n.later.F would bind a nil pointer.
 func New(cfg *config.Config, env environment.Environment, version string) (_ *Node, err error) {
 	n := &Node{cfg: cfg, env: env.WithDefaults(), version: version, state: domain.NewMachine()}
+	n.state.Reserve(Declared.IsReserved)
 	n.life.Began, n.clock = time.Now(), clock.NewGuard(n.env.Now)
 	n.life.SetStage("this office is starting")
 	n.alerts = alerts.New(n.life.Changes.Send)

@@ -27,6 +27,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/backup/s3/s3test"
 	"posthouse/appliance/data/offline"
@@ -173,6 +174,7 @@ func TestReleasedDataIsReadable(t *testing.T) {
 				t.Run("restore points", r.restorePoints)
 			}
 			if slices.Contains(numbers, "1.3") {
+				t.Run("settings", r.settings)
 				t.Run("bucket and routes", r.bucketAndRoutes)
 				t.Run("audit log", r.auditLog)
 				t.Run("timeline", r.timeline)
@@ -488,6 +490,32 @@ func (r *released) state(t *testing.T) *domain.Machine {
 	return state
 }
 
+// settings checks that everything in the domain state is declared, and that each codec reproduces the release's bytes.
+func (r *released) settings(t *testing.T) {
+	state := r.state(t)
+	for kind, key := range setting.Stored(state) {
+		d, owner, isDeclared := Declared.Find(kind, key)
+		if !isDeclared {
+			t.Errorf("the %s %q is not declared", kind, key)
+		} else if kind == setting.KindValue {
+			if d.Owner == "" {
+				owner = "" // the number of a piece
+			}
+			stored := setting.Key[string]{Name: d.Name, Pieces: d.Pieces}.For(owner).Text(state)
+			if got, err := d.Recode(stored); err != nil || got != stored {
+				t.Errorf("%s: %q becomes %q, %v", key, stored, got, err)
+			}
+		}
+	}
+	for _, u := range state.Users() {
+		for key := range u.Attributes {
+			if _, _, isDeclared := Declared.Find(setting.KindAttribute, key); !isDeclared {
+				t.Errorf("the attribute %q is not declared", key)
+			}
+		}
+	}
+}
+
 func (r *released) bucketAndRoutes(t *testing.T) {
 	state := r.state(t)
 	if got := backup.BucketURL(state); got != "s3://offsite/mail" {
@@ -498,8 +526,8 @@ func (r *released) bucketAndRoutes(t *testing.T) {
 	if err != nil || json.Unmarshal(secret, &access) != nil || access.SecretKey != s3test.SecretKey {
 		t.Errorf("the bucket's credentials: %s, %v", secret, err)
 	}
-	if got := outbound.SignInHosts(state); !slices.Equal(got, []string{"relay.partner.test:587"}) {
-		t.Errorf("routes: %q", got)
+	if got := outbound.Declared.Exposed(state, 0); len(got) != 1 || got[0].Name != "relay.partner.test:587" {
+		t.Errorf("routes: %+v", got)
 	}
 }
 
@@ -508,6 +536,7 @@ func (r *released) auditLog(t *testing.T) {
 	o := parttest.NewOffice(t)
 	o.Rows = r.Rows
 	o.Publisher = r.publisher(t)
+	o.Declare(Declared)
 	o.Serve(audit.New(o.Host(), audit.Deps{Describe: func(*domain.Machine, domain.Entry) string { return "" }}).Part())
 	self, _ := o.State.Node(o.ID)
 	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})

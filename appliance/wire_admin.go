@@ -25,7 +25,6 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/metrics"
-	"posthouse/appliance/core/setting"
 	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/outbound"
@@ -56,25 +55,26 @@ func newSettings(n *Node) *companysettings.Service {
 		request = apitypes.SettingsChange
 		command = *domain.SetSettings
 	)
-	stored := func(key string) string { return n.state.Settings().Values[key] }
 	return companysettings.New(n.host("settings"), []companysettings.Contribution{{
-		Read:   func(s view) { s.SmarthostUser, s.MTASTS = stored(outbound.SmarthostUserKey), string(n.sending.Mode()) },
+		Read: func(s view) {
+			s.SmarthostUser, s.MTASTS = outbound.SmarthostUserKey.Get(n.state), string(n.sending.Mode())
+		},
 		Change: func(_ context.Context, r request, c command) error { return n.sending.Change(r, c) }, // first: it replaces c.Secrets
 	}, companysettings.Postmaster(n.state, n.accounts), {
-		Read: func(s view) { s.ACME = stored(manager.ACMESetting) },
+		Read: func(s view) { s.ACME = manager.ACMESetting.Get(n.state) },
 		Change: func(ctx context.Context, r request, c command) error {
 			if r.ACME != nil {
-				c.Values[manager.ACMESetting] = *r.ACME
+				c.Values[manager.ACMESetting.Name] = *r.ACME
 			}
-			return cmp.Or(manager.CheckACME(c.Values[manager.ACMESetting]), n.certs.CheckSharedName(ctx, r))
+			return cmp.Or(manager.CheckACME(c.Values[manager.ACMESetting.Name]), n.certs.CheckSharedName(ctx, r))
 		},
 	}, {
-		Read: func(s view) { s.Recall = stored(recall.SettingKey) != recall.SettingOff },
+		Read: func(s view) { s.Recall = !recall.IsOff.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
 			if r.Recall == nil {
 				return nil
 			}
-			return setting.Key[bool]{Name: recall.SettingKey, Codec: setting.Flag(recall.SettingOff)}.Put(c.Values, !*r.Recall)
+			return recall.IsOff.Put(c.Values, !*r.Recall)
 		},
 	}, {
 		Read: func(s view) { s.LDAPAddressBook = listeners.LDAP.Get(n.state) },
@@ -101,7 +101,7 @@ func newSettings(n *Node) *companysettings.Service {
 		Read: func(s view) { s.ExternalForwarding = n.forwardingPolicy().Setting() },
 		Change: func(ctx context.Context, r request, c command) (err error) {
 			if r.ExternalForwarding != nil {
-				c.Values[forwarding.SettingKey], err = n.forwardingPolicy().StoredValue(ctx, *r.ExternalForwarding)
+				c.Values[forwarding.SettingKey.Name], err = n.forwardingPolicy().StoredValue(ctx, *r.ExternalForwarding)
 			}
 			return err
 		},

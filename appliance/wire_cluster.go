@@ -87,7 +87,8 @@ func chooseIdentity(n *Node) error {
 // firstSettings implements membership.Deps.FirstSettings.
 func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
 	_, err := apitypes.ParseAdminNetworks(r.AdminsFrom)
-	return map[string]string{part.TimeZoneSetting: r.TimeZone, login.AdminNetworksSetting: r.AdminsFrom, part.LanguageSetting: r.Language},
+	return map[string]string{part.TimeZoneSetting.Name: r.TimeZone, login.AdminNetworksSetting.Name: r.AdminsFrom,
+			part.LanguageSetting.Name: r.Language},
 		cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language))
 }
 

@@ -221,7 +221,7 @@ func newSpace(n *Node) *freespace.Tracker {
 }
 
 func newDomains(n *Node) *maildomains.Domains {
-	return maildomains.New(n.host("domains"), maildomains.Deps{HasFooter: footers.IsSet, FooterRemoval: footers.Removal,
+	return maildomains.New(n.host("domains"), maildomains.Deps{HasFooter: footers.IsSet,
 		CurrentAddress: func(a string) string { return n.accounts.TargetAddress(n.accounts.ResolveTarget(a)) }})
 }
 

@@ -2,12 +2,66 @@ package appliance
 
 import (
 	"errors"
+	"slices"
 
+	"posthouse/appliance/admin/checklist"
+	"posthouse/appliance/certs/manager"
+	"posthouse/appliance/certs/sharedcert"
+	"posthouse/appliance/cluster/maintenance"
+	"posthouse/appliance/cluster/membership"
+	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/reachability"
+	"posthouse/appliance/cluster/twins"
+	"posthouse/appliance/cluster/updates"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/copyrate"
+	"posthouse/appliance/data/migration"
+	"posthouse/appliance/data/recovery"
+	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/data/replicas/failover"
+	"posthouse/appliance/data/retention"
+	"posthouse/appliance/mailflow/archiving"
+	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/footers"
+	"posthouse/appliance/mailflow/listeners"
+	"posthouse/appliance/mailflow/mailinglists"
+	"posthouse/appliance/mailflow/outbound"
+	"posthouse/appliance/mailflow/recall"
+	"posthouse/appliance/mailflow/reputation"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/monitor/webhook"
+	"posthouse/appliance/security/accessrules"
+	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/security/factors"
+	"posthouse/appliance/security/forwarding"
+	"posthouse/appliance/security/signin"
+	"posthouse/appliance/security/sso"
+	"posthouse/appliance/security/theft"
+	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/ldapsync"
+	"posthouse/appliance/users/login"
+	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/users/sizelimit"
+	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/manual"
+	"posthouse/appliance/webapp/push"
 	"posthouse/appliance/webapp/snooze"
+)
+
+// Declared lists the values, secrets and user attributes of all features. It does not depend on a node. The theft report has
+// the secrets in this order.
+var Declared = slices.Concat(
+	migration.Declared, ldapsync.Declared, sso.Declared, backup.Declared, outbound.Declared, webhook.Declared, reputation.Declared,
+	signing.Declared, checklist.Declared, manager.Declared, sharedcert.Declared, maintenance.Declared, membership.Declared,
+	merge.Declared, reachability.Declared, twins.Declared, updates.Declared, part.Declared, copyrate.Declared, recovery.Declared,
+	replicas.Declared, failover.Declared, retention.Declared, archiving.Declared, filtering.Declared, footers.Declared,
+	listeners.Declared, mailinglists.Declared, recall.Declared, routing.Declared, accessrules.Declared, credentials.Declared,
+	factors.Declared, forwarding.Declared, signin.Declared, theft.Declared, accounts.Declared, login.Declared, binding.Declared,
+	sharing.Declared, sizelimit.Declared, logo.Declared, push.Declared,
 )
 
 // makeParts lists the node's features. The order matters only for hooks: delivery hooks run from first to last, and

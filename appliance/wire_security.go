@@ -9,8 +9,6 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/mailflow/outbound"
-	"posthouse/appliance/monitor/webhook"
 	"posthouse/appliance/security/accessrules"
 	"posthouse/appliance/security/apitokens"
 	"posthouse/appliance/security/apppasswords"
@@ -45,7 +43,7 @@ type security struct {
 func newSecurity(n *Node) *security {
 	s := &security{credentials: editor.New(n.host("credentials"), editor.Deps{Master: n.cluster.Elections.Master})}
 	s.rules = accessrules.New(n.host("access"), accessrules.Deps{AdminNetworks: func() apitypes.AdminNetworks {
-		networks, _ := apitypes.ParseAdminNetworks(n.state.Settings().Values[login.AdminNetworksSetting]) // it was checked when it was set
+		networks, _ := apitypes.ParseAdminNetworks(login.AdminNetworksSetting.Get(n.state)) // it was checked when it was set
 		return networks
 	}})
 	s.history = signins.New(n.host("signins"), signins.Deps{Edit: s.credentials.Edit,
@@ -125,9 +123,7 @@ func ssoPart(n *Node) Part {
 func theftPart(n *Node) Part {
 	return theft.New(n.host("theft"), theft.Deps{Accounts: n.accounts, Archives: n.archives, Backups: n.backups, APIClient: n.API,
 		EditCredentials: n.security.credentials.EditOnBehalf, ReplaceCodeKey: n.security.factors.ReplaceKey,
-		ReplicasAt: replicas.StoredAt, IsLost: replicas.IsLost, MachineOf: backup.MachineOf,
-		RouteHosts: outbound.SignInHosts, RouteSecretVersion: outbound.OldestSecretVersion, BucketURL: backup.BucketURL,
-		WebhookHost: webhook.Host}).Part()
+		ReplicasAt: replicas.StoredAt, IsLost: replicas.IsLost, MachineOf: backup.MachineOf}).Part()
 }
 
 func newCertificates(n *Node) *manager.Manager {

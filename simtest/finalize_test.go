@@ -29,7 +29,7 @@ func (o *Office) finalize(t *testing.T) {
 func (o *Office) addValues(total int) error {
 	values := map[string]string{}
 	for i := o.state().ValueCount(); i < total; i++ {
-		values[fmt.Sprint("filler.", i)] = "x"
+		values[fmt.Sprint(testKeyPrefix, i)] = "x"
 	}
 	_, err := o.process().node.Company().Propose(Ctx(), &domain.SetSettings{Values: values})
 	return err

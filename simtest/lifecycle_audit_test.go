@@ -12,7 +12,7 @@ import (
 func (l *lifecycle) addAuditEntries() {
 	company := l.w.Office("plzen").process().node.Company()
 	l.must(company.RecordAuditAs(Ctx(), "inspector", "Inspected the fixture"))
-	_, err := company.ProposeAs(Ctx(), "inspector", &domain.SetSettings{Values: map[string]string{"inspection": "passed"}})
+	_, err := company.ProposeAs(Ctx(), "inspector", &domain.SetSettings{Values: map[string]string{"test.inspection": "passed"}})
 	l.must(err)
 }
 

@@ -205,6 +205,7 @@ func (o *Office) start() {
 	p.node = node
 	if err == nil {
 		p.api = node.API()
+		o.w.checkDeclarations(node.Company().State())
 	}
 	if o.again != nil {
 		node.Resume(o.again)

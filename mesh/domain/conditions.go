@@ -3,8 +3,6 @@ package domain
 import (
 	"bytes"
 	"crypto/sha256"
-	"slices"
-	"strings"
 )
 
 // The conditions in this file are checked before a command is proposed and never when it is applied, so nodes
@@ -110,17 +108,8 @@ const (
 	AlertValues       = 200                        // from this number of values on, administrators should be warned
 )
 
-// reservedPrefixes begin the keys of the settings that may use the ReservedValues.
-var reservedPrefixes = []string{
-	"backup.restored.",  // a new machine replaces a lost one
-	"dkim.",             // key rotation, also after a theft
-	"failover.deleted.", // failover: the offices of deleted users
-	"maintenance.",      // maintenance and drain
-	successorKey,        // a new machine replaces a lost one
-	"replica.",          // failover, and new places for the replicas that a lost office stored
-	"stolen.",           // theft of an office
-	"updates.",          // starting an update of all offices, and stopping one that failed
-}
+// Reserve tells CheckReserve which keys emergency operations write. Call it before the machine is in use.
+func (m *Machine) Reserve(isReserved func(key string) bool) { m.isReserved = isReserved }
 
 // ValueCount returns the number of values in the settings, which Limits bounds.
 func (m *Machine) ValueCount() int { return len(m.Settings().Values) }
@@ -143,7 +132,7 @@ func (m *Machine) CheckReserve(c *Command) error {
 	added := 0
 	for key, value := range b.Values {
 		switch {
-		case slices.ContainsFunc(reservedPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }):
+		case m.isReserved != nil && m.isReserved(key):
 		case value != "" && stored[key] == "":
 			added++
 		case value == "" && stored[key] != "":

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -99,6 +100,7 @@ func TestFingerprintsAreStable(t *testing.T) {
 
 func TestReservedValues(t *testing.T) {
 	r := founded(t)
+	r.m.Reserve(func(key string) bool { return strings.HasPrefix(key, "replica.") || strings.HasPrefix(key, "stolen.") })
 	for i := r.m.ValueCount(); i < MaxOrdinaryValues-1; i++ {
 		r.ok(setValue(fmt.Sprint("filler.", i), "x"))
 	}

@@ -57,10 +57,11 @@ type Change struct {
 // Machine holds the domain state. All methods are safe for concurrent use, but only one goroutine may call Apply and
 // Restore.
 type Machine struct {
-	mu      sync.RWMutex // guards history, s and what it points to, except the immutable records
-	s       *state
-	history history
-	keyring Keyring // if nil, no secret can be opened
+	mu         sync.RWMutex // guards history, s and what it points to, except the immutable records
+	s          *state
+	history    history
+	keyring    Keyring               // if nil, no secret can be opened
+	isReserved func(key string) bool // see Reserve
 
 	hashMu      sync.Mutex // guards the cached Hash and the state that it belongs to
 	hashedState *state

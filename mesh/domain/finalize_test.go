@@ -108,6 +108,7 @@ func TestFinalizeRaisesTheLimits(t *testing.T) {
 			t.Errorf("value %d: got %s, want %s", 3584+i, got, want)
 		}
 	}
+	r.m.Reserve(func(key string) bool { return key == "stolen.1" })
 	if got := r.prepare(Command{ID: id(102), Body: setValue("stolen.1", "x")}); got != OK {
 		t.Errorf("a reserved key: %s", got)
 	}

@@ -87,7 +87,7 @@ func TestExportDescribesTheCompanyWithoutPersonalData(t *testing.T) {
 	withCompany(t, func(t *testing.T, c *exported) {
 		plzen, brno, relay := c.AddOffice("plzen", true), c.AddOffice("brno", false), c.AddOffice("relay", true)
 		c.users = map[string]int{"hq": 10, "plzen": 30, "brno": 10}
-		c.Apply(&domain.SetSettings{Values: map[string]string{domain.RelaysKey: relay.ID.String(), replicas.EnabledKey: "on",
+		c.Apply(&domain.SetSettings{Values: map[string]string{domain.RelaysKey: relay.ID.String(), replicas.EnabledKey.Name: "on",
 			"backup.place": plzen.ID.String()}})
 		c.addRoom("boardroom", plzen.ID)
 		sales := c.addGroup("sales", domain.Target{ID: plzen.AddUser("petr").ID}, domain.Target{ID: brno.AddUser("zdenka").ID},

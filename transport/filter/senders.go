@@ -19,11 +19,12 @@ const (
 	// SendersKey, followed by a number from 0, is the key of each company value that holds a part of the sender lists.
 	SendersKey = "filter.senders."
 
-	senderValues     = 13
+	// SenderValues is the number of those values.
+	SenderValues     = 13
 	senderValueBytes = 4 << 10
 
 	// MaxSenderBytes is the space for both lists together. An entry takes its length plus two bytes.
-	MaxSenderBytes = senderValues * senderValueBytes
+	MaxSenderBytes = SenderValues * senderValueBytes
 )
 
 // ErrTooManySenders reports that the lists do not fit into MaxSenderBytes.
@@ -75,7 +76,7 @@ func ParseSender(text string) (entry string, ok bool) {
 // parseSenders reads the lists from the company's values. It skips entries with an unknown prefix.
 func parseSenders(values map[string]string) Senders {
 	senders := Senders{}
-	for i := range senderValues {
+	for i := range SenderValues {
 		stored := strings.TrimSuffix(strings.TrimPrefix(values[SendersKey+strconv.Itoa(i)], "["), "]")
 		for word := range strings.SplitSeq(stored, " ") {
 			if len(word) > 1 && (Listing(word[0]) == Allowed || Listing(word[0]) == Blocked) {
@@ -91,7 +92,7 @@ func parseSenders(values map[string]string) Senders {
 func (s Senders) Encode() (map[string]string, error) {
 	entries := slices.Sorted(maps.Keys(s))
 	values := map[string]string{}
-	for i := range senderValues {
+	for i := range SenderValues {
 		var words []string
 		for size := 1; len(entries) > 0 && size+len(entries[0])+2 <= senderValueBytes; entries = entries[1:] {
 			size += len(entries[0]) + 2

@@ -47,7 +47,7 @@ func kindOf(u *domain.User) string {
 		return "room"
 	case accounts.IsList(u):
 		return "mailing list"
-	case isShared && u.Attributes[accounts.OffboardedAttribute] == "":
+	case isShared && sharing.OffboardedAttribute.Of(u) == "":
 		return "shared mailbox"
 	}
 	return "user"

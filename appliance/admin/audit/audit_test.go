@@ -22,6 +22,10 @@ import (
 	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -54,6 +58,7 @@ func must(t testing.TB, err error) {
 
 // prepare returns an office that has not started yet. Its log describes only the commands that have an actor.
 func prepare(t testing.TB, o *parttest.Office) *testOffice {
+	o.Declare(accounts.Declared, credentials.Declared, sharing.Declared, sizelimit.Declared)
 	if o.Publisher == nil {
 		var err error
 		o.Publisher, err = publish.New(publish.Deps{Self: o.ID, Rows: memoryRows{}, Now: time.Now, Changed: func() {},

@@ -12,7 +12,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -136,15 +135,12 @@ func (l *Log) storeChanges(ctx context.Context, changes []change) error {
 			if e.Text = l.d.Describe(l.h.Company.State(), c.Entry); e.Text == "" {
 				continue
 			}
-			e.Text, e.From, e.Details = nameAccountKind(l.h.Company.State(), c.Entry, e.Text), c.from, redact(c.details)
-			lines, _ := apitypes.Event{Text: e.Text, Details: e.Details}.Describe()
-			if len(lines) == 0 {
-				lines = []string{e.Text}
+			e.Text = nameAccountKind(l.h.Company.State(), c.Entry, e.Text)
+			e.From = c.from
+			e.Details = l.h.Declared.Redact(c.details)
+			if text, isSecondary := l.describe(&e); !isSecondary { // a search recognizes a secondary change by its original text
+				e.Text = reword(text)
 			}
-			for i, line := range lines { // a search must find the words that the page shows
-				lines[i] = i18n.All[0].Translate(line)
-			}
-			e.Text = strings.Join(lines, "\n")
 			entries = append(entries, e)
 		}
 		if err := l.store(ctx, l.withoutExpired(entries), nil); err != nil {

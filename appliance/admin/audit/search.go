@@ -58,9 +58,11 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 	}
 	state := l.h.Company.State()
 	words, by := strings.Fields(strings.ToLower(q.Words)), strings.ToLower(strings.TrimSpace(q.By))
+	others := coverage{log: l, actors: map[int64]map[string]bool{}}
 	err := l.scan(ctx, from, func(key string, e *entry) bool {
+		text, details, isSecondary := l.present(e)
 		x := apitypes.AuditEntry{ID: key, At: time.UnixMilli(e.Time).UTC(), Office: state.NodeName(e.Office), By: e.Actor, From: e.From,
-			Text: e.Text, Details: e.Details}
+			Text: text, Details: details}
 		if e.Received != 0 {
 			x.Received = time.UnixMilli(e.Received).UTC()
 		}
@@ -68,6 +70,7 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 		case x.At.Before(q.Since):
 			return false
 		case !isActor(x.By, by) || !hasWords(&x, words):
+		case isSecondary && others.covers(e):
 		case len(list.Entries) == cmp.Or(q.Limit, defaultLimit):
 			list.NextPage = key
 		default:

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -30,11 +31,19 @@ const (
 	fresh = time.Minute
 	// maxNamed limits the stored office names, in bytes. A longer list comes from a column that holds something else.
 	maxNamed = 1000
-	// asideKey is followed by the name of a step; see domain.Settings.Values.
-	asideKey = "firststeps.aside."
-	// officesKey holds the offices that the last user list named, one per line.
-	officesKey = "firststeps.offices"
 )
+
+var (
+	// asideKey marks a step of the checklist as skipped or done. The suffix is the name of the step.
+	asideKey = setting.Key[string]{Name: "firststeps.aside.", Codec: setting.Text, Owner: "skipped setup step",
+		Label: setting.Label{Name: "setup checklist", IsSecondary: true}}
+	// officesKey holds the offices that the last user list named, one per line.
+	officesKey = setting.Key[string]{Name: "firststeps.offices", Codec: setting.Text,
+		Label: setting.Label{Name: "setup checklist", IsSecondary: true}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(asideKey, officesKey)
 
 // Deps holds the dependencies of a Checklist.
 type Deps struct {
@@ -105,9 +114,9 @@ func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
 	steps = append(steps, further(state)) // before the users, who need a home office
 	add(apitypes.StepUsers, people > 1)   // the first user is the company's founder
 	add(apitypes.StepFilter, s.d.HasFilter())
-	aside, key := state.Settings().Values, s.d.BackupKey()
+	key := s.d.BackupKey()
 	if add(apitypes.StepBackup, key != ""); key != "" {
-		add(apitypes.StepBackupKey, aside[asideKey+apitypes.StepBackupKey] == key) // a new key must be stored again
+		add(apitypes.StepBackupKey, asideKey.For(apitypes.StepBackupKey).Get(state) == key) // a new key must be stored again
 	}
 	if len(placement.Offices(state)) > 1 {
 		add(apitypes.StepReplicas, replicas.IsEnabled(state))
@@ -115,19 +124,19 @@ func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
 	add(apitypes.StepCertificate, s.d.HasTrustedCertificate())
 	records, at := s.seen()
 	steps = append(steps, published(records, at, apitypes.StepDNS, apitypes.DNSNow))
-	add(apitypes.StepMailImport, aside[apitypes.OldServerKey] != "")
+	add(apitypes.StepMailImport, part.OldServerSetting.Get(state) != "")
 	change := published(records, at, apitypes.StepCutover, apitypes.DNSCutover)
 	steps = append(steps, change)
 	if n := s.d.PendingInvitations(); n > 0 {
 		steps = append(steps, apitypes.ChecklistStep{Name: apitypes.StepPasswords, State: apitypes.StepOpen, Users: n})
 	}
-	if change.State == apitypes.StepDone && aside[apitypes.OldServerKey] != "" {
+	if change.State == apitypes.StepDone && part.OldServerSetting.Get(state) != "" {
 		var cutover apitypes.Cutover
-		isCutOver := json.Unmarshal([]byte(aside[apitypes.CutoverKey]), &cutover) == nil && cutover.State == apitypes.CutoverDone
-		add(apitypes.StepFinalImport, isCutOver || aside[asideKey+apitypes.StepFinalImport] != "")
+		isCutOver := json.Unmarshal([]byte(part.CutoverSetting.Get(state)), &cutover) == nil && cutover.State == apitypes.CutoverDone
+		add(apitypes.StepFinalImport, isCutOver || asideKey.For(apitypes.StepFinalImport).Get(state) != "")
 	}
 	for i := range steps {
-		if steps[i].State != apitypes.StepDone && !vouched(steps[i].Name) && aside[asideKey+steps[i].Name] != "" {
+		if steps[i].State != apitypes.StepDone && !vouched(steps[i].Name) && asideKey.For(steps[i].Name).Get(state) != "" {
 			steps[i].State = apitypes.StepSkipped
 		}
 	}
@@ -142,15 +151,15 @@ func vouched(step string) bool {
 // further returns the step that adds offices. It is done when all offices named in a user list exist, or when there are
 // several and an administrator has confirmed that there are no more.
 func further(state *domain.Machine) apitypes.ChecklistStep {
-	x, values := apitypes.ChecklistStep{Name: apitypes.StepOffice, State: apitypes.StepOpen}, state.Settings().Values
-	named := strings.FieldsFunc(values[officesKey], func(r rune) bool { return r == '\n' })
+	x := apitypes.ChecklistStep{Name: apitypes.StepOffice, State: apitypes.StepOpen}
+	named := strings.FieldsFunc(officesKey.Get(state), func(r rune) bool { return r == '\n' })
 	for _, office := range named {
 		if _, there := state.NodeByName(office); !there {
 			x.Offices = append(x.Offices, office)
 		}
 	}
 	several := len(placement.Offices(state)) > 1
-	if several && (values[asideKey+x.Name] != "" || len(named) > 0 && x.Offices == nil) {
+	if several && (asideKey.For(x.Name).Get(state) != "" || len(named) > 0 && x.Offices == nil) {
 		return apitypes.ChecklistStep{Name: x.Name, State: apitypes.StepDone}
 	}
 	x.HasAddedOffice = several
@@ -208,10 +217,10 @@ func (s *Checklist) putAside(ctx context.Context, c apitypes.StepChange) error {
 	}
 	if state := s.h.Company.State(); c.Offices != nil {
 		named := strings.Join(c.Offices, "\n")
-		if !s.young(state) || len(named) > maxNamed || state.Settings().Values[officesKey] == named {
+		if !s.young(state) || len(named) > maxNamed || officesKey.Get(state) == named {
 			return nil
 		}
-		_, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{officesKey: named}})
+		_, err := s.h.Company.Propose(ctx, officesKey.Command(named))
 		return err
 	}
 	value := "yes"
@@ -221,6 +230,6 @@ func (s *Checklist) putAside(ctx context.Context, c apitypes.StepChange) error {
 	case c.Name == apitypes.StepBackupKey:
 		value = s.d.BackupKey()
 	}
-	_, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{asideKey + c.Name: value}})
+	_, err := s.h.Company.Propose(ctx, asideKey.For(c.Name).Command(value))
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
@@ -81,11 +82,11 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 		time.Sleep(time.Minute)
 		want("all is published", "office:open people:done filter:done backup:done key:done certificate:done dns:done oldmail:open change:done ")
 		invited = 3
-		c.Apply(&domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: "{}"}})
+		c.Apply(&domain.SetSettings{Values: map[string]string{part.OldServerSetting.Name: "{}"}})
 		want("mail comes here", "office:open people:done filter:done backup:done key:done certificate:done dns:done oldmail:done change:done "+
 			"letters:open rest:open ")
 		for _, cutover := range []struct{ value, step string }{{`{"state":"done"}`, "done"}, {`{"state":"incomplete"}`, "open"}} {
-			c.Apply(&domain.SetSettings{Values: map[string]string{apitypes.CutoverKey: cutover.value}})
+			c.Apply(&domain.SetSettings{Values: map[string]string{part.CutoverSetting.Name: cutover.value}})
 			want("cutover "+cutover.value, "office:open people:done filter:done backup:done key:done certificate:done dns:done oldmail:done "+
 				"change:done letters:open rest:"+cutover.step+" ")
 		}
@@ -95,7 +96,7 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 		invited = 0
 		want("everybody has a password, and the old server nothing more", "office:open people:done filter:done backup:done key:done "+
 			"certificate:done dns:done oldmail:done change:done rest:done ")
-		c.Apply(&domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: ""}})
+		c.Apply(&domain.SetSettings{Values: map[string]string{part.OldServerSetting.Name: ""}})
 		key = "age1second"
 		want("the key was lost", "office:open people:done filter:done backup:done key:open certificate:done dns:done oldmail:open change:done ")
 		if err := s.putAside(ctx, apitypes.StepChange{Name: "lunch"}); err == nil {
@@ -129,7 +130,7 @@ func TestOfficesAreConnectedUntilAllThatPeopleWorkAtAreThere(t *testing.T) {
 	if x := step(); x.State != apitypes.StepDone {
 		t.Errorf("all of the list are there: %+v", x)
 	}
-	c.Apply(&domain.SetSettings{Values: map[string]string{officesKey: ""}})
+	c.Apply(&domain.SetSettings{Values: map[string]string{officesKey.Name: ""}})
 	if x := step(); x.State != apitypes.StepOpen || !x.HasAddedOffice || x.Offices != nil {
 		t.Errorf("nobody has said how many there are: %+v", x)
 	}

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/login"
 	"posthouse/freebusy"
@@ -50,10 +51,11 @@ func (s *Service) Part() part.Part {
 
 // Settings implements api.Settings.
 func (s *Service) Settings(context.Context) (apitypes.Settings, error) {
-	stored := s.company.State().Settings()
+	state := setting.Snapshot(s.company.State())
+	stored := state.Settings()
 	out := apitypes.Settings{MaxMessageBytes: s.company.MaxMessageBytes(), Quota: stored.Quota, Smarthost: stored.Smarthost,
-		ClientName: stored.ClientName, TimeZone: stored.Values[part.TimeZoneSetting], Language: stored.Values[part.LanguageSetting],
-		AdminsFrom: stored.Values[login.AdminNetworksSetting]}
+		ClientName: stored.ClientName, TimeZone: part.TimeZoneSetting.Get(state), Language: part.LanguageSetting.Get(state),
+		AdminsFrom: login.AdminNetworksSetting.Get(state)}
 	for _, x := range s.contributions {
 		x.Read(&out)
 	}
@@ -94,20 +96,21 @@ func (s *Service) command(ctx context.Context, r apitypes.SettingsChange) (domai
 		return nil, err
 	}
 	if r.TimeZone != nil {
-		c.Values[part.TimeZoneSetting] = *r.TimeZone
+		c.Values[part.TimeZoneSetting.Name] = *r.TimeZone
 	}
 	if r.Language != nil {
-		c.Values[part.LanguageSetting] = *r.Language
+		c.Values[part.LanguageSetting.Name] = *r.Language
 	}
 	if r.AdminsFrom != nil {
-		current := s.company.State().Settings().Values[login.AdminNetworksSetting]
+		current := login.AdminNetworksSetting.Get(s.company.State())
 		networks, err := apitypes.ParseAdminNetworks(apitypes.MergeWords(r.BaseAdminsFrom, *r.AdminsFrom, current))
 		if err != nil {
 			return nil, err
 		}
-		c.Values[login.AdminNetworksSetting] = networks.String()
+		c.Values[login.AdminNetworksSetting.Name] = networks.String()
 	}
-	return c, cmp.Or(s.checkRole(ctx, c), CheckTimeZone(c.Values[part.TimeZoneSetting]), CheckLanguage(c.Values[part.LanguageSetting]))
+	return c, cmp.Or(s.checkRole(ctx, c), CheckTimeZone(c.Values[part.TimeZoneSetting.Name]),
+		CheckLanguage(c.Values[part.LanguageSetting.Name]))
 }
 
 // checkRole reserves for company administrators the settings that decide where the console is open and who gets their
@@ -116,9 +119,10 @@ func (s *Service) checkRole(ctx context.Context, c *domain.SetSettings) error {
 	if apitypes.ActorFromContext(ctx).Role != apitypes.DomainAdmin {
 		return nil
 	}
-	stored := s.company.State().Settings()
-	current, _ := apitypes.ParseAdminNetworks(stored.Values[login.AdminNetworksSetting]) // it was checked when it was set
-	networks, hasNetworks := c.Values[login.AdminNetworksSetting]
+	state := setting.Snapshot(s.company.State())
+	stored := state.Settings()
+	current, _ := apitypes.ParseAdminNetworks(login.AdminNetworksSetting.Get(state)) // it was checked when it was set
+	networks, hasNetworks := c.Values[login.AdminNetworksSetting.Name]
 	if hasNetworks && networks != current.String() || c.Postmaster != nil && *c.Postmaster != stored.Postmaster {
 		return apitypes.Errorf(apitypes.Denied, "denied",
 			"Only a company administrator can change the administrators' networks or the postmaster.")

@@ -19,7 +19,7 @@ import (
 func promoting(t *testing.T, now time.Time, away []mesh.Member, lose ...string) apitypes.Confirmation {
 	t.Helper()
 	praha := parttest.NewOffice(t).AddOffice("praha", true)
-	praha.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	praha.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	praha.Env.Now = func() time.Time { return now }
 	b := New(praha.Host(), Deps{UnreachableVoters: func() []mesh.Member { return away },
 		PromotionAdvice: func() []*phrase.Message { return nil },

@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -29,8 +30,14 @@ import (
 // master orders the one for the shared host name; see package sharedcert. The CA may send the challenge for a shared name
 // to any office, which then looks up the response at the others.
 
-// ACMESetting is the name of the setting that selects the public CA; see apitypes.Settings.ACME.
-const ACMESetting = "certificates.acme"
+// ACMESetting selects the public CA; see apitypes.Settings.ACME.
+var ACMESetting = setting.Key[string]{Name: "certificates.acme", Codec: setting.Text,
+	Label: setting.Label{Name: "certificates", Sentences: map[string]string{
+		"letsencrypt": "Certificates are now issued by Let's Encrypt", "*": "Certificates are now issued by %s",
+		"none": "Certificates are now issued by the company's own certificate authority"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(ACMESetting)
 
 // CheckACME returns a user-facing error if s is not a valid value of ACMESetting.
 func CheckACME(s string) error {
@@ -136,7 +143,7 @@ func (c *Manager) resolvesHere(ctx context.Context, name string, last map[string
 
 // ACMEDirectory returns the directory URL of the public CA, or "" if the company uses none.
 func (c *Manager) ACMEDirectory() string {
-	if s := c.state.Settings().Values[ACMESetting]; s != "letsencrypt" {
+	if s := ACMESetting.Get(c.state); s != "letsencrypt" {
 		return s
 	}
 	return acme.LetsEncryptURL

@@ -27,15 +27,24 @@ import (
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/certs/renewal"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
 
-// The names of the secret settings, and the version of their format.
-const (
-	ownSecret    = "certificates.common"
-	publicSecret = "certificates.public"
-	version      = 1
+// version is that of the secrets' format.
+const version = 1
+
+var (
+	// ownSecret holds the shared certificate from the company's CA, as a record in JSON.
+	ownSecret = setting.Secret{Name: "certificates.common", Label: setting.Label{Name: "shared certificate", IsSecondary: true},
+		AfterTheft: setting.Advice{NoAction: "It is replaced when the master candidates change."}}
+	// publicSecret holds the shared certificate from a public CA, as a record in JSON.
+	publicSecret = setting.Secret{Name: "certificates.public", Label: setting.Label{Name: "shared certificate", IsSecondary: true},
+		AfterTheft: setting.Advice{NoAction: "It is replaced when the master candidates change."}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(ownSecret, publicSecret)
 
 // remembered is how long an office must have served its own certificate before mail clients may have stored it.
 const remembered = 24 * time.Hour
@@ -71,7 +80,7 @@ type Manager struct {
 
 // New returns a Manager. It starts no background work.
 func New(h part.Host, d Deps) *Manager {
-	return &Manager{h: h, d: d, state: h.Company.State(), own: kept{name: ownSecret}, public: kept{name: publicSecret}}
+	return &Manager{h: h, d: d, state: h.Company.State(), own: kept{secret: ownSecret}, public: kept{secret: publicSecret}}
 }
 
 // record is the JSON content of a secret.
@@ -90,8 +99,8 @@ type record struct {
 
 // kept names a secret and caches its last decrypted value.
 type kept struct {
-	name string
-	last atomic.Pointer[opened]
+	secret setting.Secret
+	last   atomic.Pointer[opened]
 }
 
 type opened struct {
@@ -103,26 +112,26 @@ type opened struct {
 // open returns the current value, or nil if there is none. A former candidate gets the last value that it could decrypt,
 // because DNS may still point to it.
 func (k *kept) open(state *domain.Machine) (*opened, error) {
-	v, ok := state.Settings().Secrets[k.name]
+	stored := k.secret.Version(state)
 	last := k.last.Load()
-	if !ok || last != nil && last.secret == v.Version {
+	if stored == 0 || last != nil && last.secret == stored {
 		return last, nil
 	}
-	text, err := state.Secret(k.name)
+	text, err := k.secret.Open(state)
 	if err != nil {
 		return last, err
 	}
-	x := &opened{secret: v.Version}
+	x := &opened{secret: stored}
 	if err := json.Unmarshal(text, &x.record); err != nil {
-		return last, fmt.Errorf("read %s: %w", k.name, err)
+		return last, fmt.Errorf("read %s: %w", k.secret.Name, err)
 	}
 	if x.Version != version {
-		return last, fmt.Errorf("read %s: unknown version %d", k.name, x.Version)
+		return last, fmt.Errorf("read %s: unknown version %d", k.secret.Name, x.Version)
 	}
 	if x.PEM != "" {
 		pair, err := tls.X509KeyPair([]byte(x.PEM), []byte(x.PEM))
 		if err != nil {
-			return last, fmt.Errorf("read %s: %w", k.name, err)
+			return last, fmt.Errorf("read %s: %w", k.secret.Name, err)
 		}
 		x.pair = &pair
 	}
@@ -158,16 +167,14 @@ func (c *Manager) PublicCertificate() *tls.Certificate {
 // shared host name. Only offices that can become the master can decrypt and serve that certificate,
 // but the method works at every office.
 func (c *Manager) HasPublicCertificate() bool {
-	_, ok := c.state.Settings().Secrets[publicSecret]
-	return ok && c.d.PublicCA() != ""
+	return publicSecret.IsStored(c.state) && c.d.PublicCA() != ""
 }
 
 // IsShared reports whether a master of this mesh has distributed a shared certificate. A master
 // running a release before 1.1 distributes none, so each office obtains its own
 // certificate for the shared host name.
 func (c *Manager) IsShared() bool {
-	_, ok := c.state.Settings().Secrets[ownSecret]
-	return ok
+	return ownSecret.IsStored(c.state)
 }
 
 // RenewPrivate issues a new certificate and key from the mesh's own CA if renewal is due. It
@@ -298,19 +305,19 @@ func (c *Manager) sign(name string) (string, error) {
 }
 
 // share distributes a certificate to all candidates.
-func (c *Manager) share(ctx context.Context, name string, r record) error {
+func (c *Manager) share(ctx context.Context, secret setting.Secret, r record) error {
 	r.Version = version
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	box, err := c.state.SealSecret(name, text)
+	box, err := secret.Seal(c.state, text)
 	if err != nil {
 		return err
 	}
 	if box.Key != r.KeyVersion {
 		return errors.New("the master candidates changed during renewal")
 	}
-	_, err = c.h.Company.ProposeAs(ctx, "posthouse on "+c.h.Config.Name, &domain.SetSettings{Secrets: map[string]*domain.Sealed{name: box}})
+	_, err = c.h.Company.ProposeAs(ctx, "posthouse on "+c.h.Config.Name, secret.Command(box))
 	return err
 }

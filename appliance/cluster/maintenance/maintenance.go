@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -26,13 +27,18 @@ import (
 // office would keep sending mail and alerts as usual, and would hand the master role back.
 const requiredLevel = 2
 
-// settingKey returns the key of the company setting that exists while an office is in maintenance.
-// Its value is the time of the drain, in RFC 3339 format.
-func settingKey(office mesh.NodeID) string { return "maintenance." + office.String() }
+// drainedAt exists while an office is in maintenance. It holds the time of the drain, in RFC 3339 format.
+var drainedAt = setting.Key[string]{Name: "maintenance.", Codec: setting.Text, Owner: setting.Machine, Level: requiredLevel,
+	IsReserved: true,
+	Label: setting.Label{Name: "maintenance status", IsSecondary: true, Sentences: map[string]string{
+		"set": "Started maintenance at the office %s", "none": "Ended maintenance at the office %s"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(drainedAt)
 
 // IsOn reports whether an office is in maintenance.
 func IsOn(state *domain.Machine, office mesh.NodeID) bool {
-	return state.Settings().Values[settingKey(office)] != ""
+	return drainedAt.For(office.String()).Get(state) != ""
 }
 
 // Deps holds what a Service needs from other features. Its functions are called only after the node has started.
@@ -137,7 +143,7 @@ func (s *Service) resume(ctx context.Context, name string) (apitypes.Maintenance
 }
 
 func (s *Service) set(ctx context.Context, x *domain.Node, value string) error {
-	_, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey(x.ID): value}})
+	_, err := s.h.Company.Propose(ctx, drainedAt.For(x.ID.String()).Command(value))
 	return err
 }
 
@@ -163,7 +169,7 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 	state := s.h.Company.State()
 	for _, x := range state.Members() {
 		if IsOn(state, x.ID) {
-			since, err := time.Parse(time.RFC3339, state.Settings().Values[settingKey(x.ID)])
+			since, err := time.Parse(time.RFC3339, drainedAt.For(x.ID.String()).Get(state))
 			if err != nil {
 				since = now
 			}

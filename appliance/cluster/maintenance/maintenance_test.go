@@ -49,7 +49,7 @@ func expectLines(t *testing.T, what string, got []string, want ...string) {
 }
 
 func TestSettingKeyIsStable(t *testing.T) {
-	if got := settingKey(0xab); got != "maintenance.00000000000000ab" {
+	if got := drainedAt.For(mesh.NodeID(0xab).String()).Name; got != "maintenance.00000000000000ab" {
 		t.Errorf("the key is %q", got)
 	}
 }

@@ -8,10 +8,15 @@ import (
 
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
+
+// officeName holds an office's display name. The suffix is the node's name in lowercase.
+var officeName = setting.Key[string]{Name: domain.OfficeNameKey, Codec: setting.Text, Owner: "office with a display name",
+	Label: setting.Label{Name: "office name", Sentences: map[string]string{"*": "The display name for %s is now %s"}}}
 
 // ChangeNode changes the settings of an office, or makes it the replacement for a revoked office.
 // It implements api.ChangeNode.
@@ -83,7 +88,7 @@ func (ms *Members) setDisplayName(ctx context.Context, node, shown string) error
 	if other, ok := ms.cl.state.NodeByName(shown); ok && !strings.EqualFold(other.Name, node) {
 		return apitypes.Errorf(apitypes.Conflict, "node.shown", "The office %s already uses this name.", other.Name)
 	}
-	_, err = ms.cl.Propose(ctx, &domain.SetSettings{Values: map[string]string{domain.OfficeNameKey + strings.ToLower(node): shown}})
+	_, err = ms.cl.Propose(ctx, officeName.For(strings.ToLower(node)).Command(shown))
 	return err
 }
 

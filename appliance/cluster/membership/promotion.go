@@ -185,8 +185,9 @@ func (el *Elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChan
 	out := []apitypes.DiscardedChange{}
 	if e := el.Election(); e != nil {
 		for _, c := range e.State().Forked {
-			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: tracking.DescribeChange(c.Text,
-				"another office")})
+			text := tracking.DescribeChange(c.Text, "another office")
+			lines, _ := el.cl.Declared.Describe(text, nil)
+			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: text, Lines: lines})
 		}
 	}
 	return out, nil

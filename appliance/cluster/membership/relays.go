@@ -23,7 +23,11 @@ const (
 )
 
 // relayList holds the IDs of relay servers and of their join tokens; see domain.RelaysKey.
-var relayList = setting.Key[[]string]{Name: domain.RelaysKey, Codec: setting.List(" ")}
+var relayList = setting.Key[[]string]{Name: domain.RelaysKey, Codec: setting.List(" "), Level: relayLevel,
+	Label: setting.Label{Name: "relay servers"}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(relayList, officeName, successor)
 
 // checkRelayRequest checks a request for a relay server's token.
 func (ms *Members) checkRelayRequest(r apitypes.TokenRequest) error {

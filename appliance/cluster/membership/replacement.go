@@ -13,6 +13,10 @@ import (
 	"posthouse/mesh/domain"
 )
 
+// successor names the machine that has replaced a removed one; see domain.SuccessorSetting.
+var successor = setting.Key[string]{Name: "office.successor.", Codec: setting.Text, Owner: setting.Machine, IsReserved: true,
+	Label: setting.Label{Name: "replacement machine", IsSecondary: true}}
+
 // replace has the office with the given name take over from all revoked nodes named lost. It can be repeated.
 func (ms *Members) replace(ctx context.Context, lost, name string) error {
 	by, err := ms.cl.Company.NodeByName(name)
@@ -69,11 +73,11 @@ func (ms *Members) inherit(ctx context.Context, old, by *domain.Node) error {
 		}
 		key, value := domain.SuccessorSetting(old, by.ID)
 		changes[key] = value
-		s := &part.Succession{Old: old, New: by, Stored: cl.state.Settings().Values, Changes: changes}
 		if _, isTaken := cl.state.NodeByName(old.Name); !isTaken {
-			s.Move(domain.OfficeNameKey+strings.ToLower(old.Name), domain.OfficeNameKey+strings.ToLower(by.Name))
+			officeName.Move(cl.state, changes, strings.ToLower(old.Name), strings.ToLower(by.Name))
 		}
-		return cl.d.Parts.Inherit(s)
+		cl.Declared.Inherit(cl.state, changes, old.ID, by.ID)
+		return cl.d.Parts.Inherit(&part.Succession{Old: old, New: by, State: setting.Snapshot(cl.state), Changes: changes})
 	})
 	if err != nil {
 		return err

@@ -118,7 +118,7 @@ func (t *Target) Preview(ctx context.Context, word string) (apitypes.MergePrevie
 }
 
 func (t *Target) preview(p *domain.Pending, offer waitingOffer) (apitypes.MergePreview, error) {
-	m, err := Decode(offer.manifest)
+	m, err := Decode(offer.manifest, t.h.Declared)
 	if err != nil {
 		return apitypes.MergePreview{}, err
 	}

@@ -8,8 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
@@ -18,29 +22,22 @@ import (
 	"posthouse/transport/dkim"
 )
 
-// Settings and attributes that belong to other packages.
-const (
-	unknownToPrefix    = "domain.unknown-to."
-	dynamicGroupPrefix = "group.everybody."
-	companyDKIMPrefix  = "dkim."
-	directoryAttribute = "directory.entry"
-)
-
 // Build returns the manifest (the list of domains, users and groups) of a company whose only office
 // is self. Passwords and DKIM keys are encrypted for nextSeal, the encryption key that this node will
 // use in the other company. The node can therefore still decrypt them after it switches keys, even if
 // that company's offices have changed.
-func Build(state *domain.Machine, self mesh.NodeID, nextSeal mesh.SealKey, now time.Time) (*Manifest, error) {
+func Build(state *domain.Machine, declared setting.Catalog, self mesh.NodeID, nextSeal mesh.SealKey, now time.Time) (*Manifest, error) {
 	settings := state.Settings()
-	m := &Manifest{Version: manifestVersion, ClientName: settings.ClientName}
+	m := &Manifest{Version: manifestVersion, ClientName: settings.ClientName, declared: declared}
 	if node, ok := state.Node(self); ok {
 		m.ClientName = cmp.Or(node.ClientName, m.ClientName)
 	}
 	for _, d := range state.LocalDomains() {
 		m.Domains = append(m.Domains, Domain{ID: d.ID, Name: d.Name, Aliases: d.Aliases, Postmaster: cmp.Or(d.Postmaster, settings.Postmaster),
-			CatchAll: settings.Values[accounts.CatchAllKey+d.ID.String()], UnknownTo: settings.Values[unknownToPrefix+d.ID.String()],
+			CatchAll: accounts.CatchAll.For(d.ID.String()).Get(state), UnknownTo: routing.UnknownTo.For(d.ID.String()).Get(state),
 			OutgoingLimit: sizelimit.DomainKey(d.ID).Get(state)})
 	}
+	m.addValues(state)
 	if err := cmp.Or(m.addUsers(state, self, now), m.addDKIMKeys(state)); err != nil {
 		return nil, err
 	}
@@ -53,14 +50,14 @@ func Build(state *domain.Machine, self mesh.NodeID, nextSeal mesh.SealKey, now t
 	if err != nil {
 		return nil, fmt.Errorf("seal the %w", err)
 	}
-	return Decode(sealed.Encode())
+	return Decode(sealed.Encode(), declared)
 }
 
 func (m *Manifest) addUsers(state *domain.Machine, self mesh.NodeID, now time.Time) error {
 	active := state.Users()
 	var everyone []mesh.ID
 	for _, u := range active {
-		if kindOf(u.Attributes) == kindUser {
+		if kindOf(maps.Collect(setting.EveryAttribute(u))) == kindUser {
 			everyone = append(everyone, u.ID)
 		}
 	}
@@ -75,12 +72,12 @@ func (m *Manifest) addUsers(state *domain.Machine, self mesh.NodeID, now time.Ti
 		if err != nil {
 			return fmt.Errorf("read the password of %s: %w", u.Address, err)
 		}
-		attributes := maps.Clone(u.Attributes)
+		attributes := maps.Collect(setting.EveryAttribute(u))
 		// "Everyone" must not come to mean the whole of the other company.
 		if box, ok := sharing.MailboxOf(u); ok && box.EveryoneCanRead && len(everyone) <= sharing.MaxMembers {
 			maps.Copy(attributes, sharing.Mailbox{Members: box.Members, Readers: everyone}.Attributes())
 		}
-		maps.DeleteFunc(attributes, func(key, value string) bool { return value == "" || !isCarriedAttribute(key) })
+		maps.DeleteFunc(attributes, func(key, value string) bool { return value == "" || !m.isCarriedAttribute(key) })
 		m.Users = append(m.Users, User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address, Aliases: u.Aliases, Name: u.Name,
 			Verifier: []byte(verifier), SendAs: u.SendAs, IsDisabled: u.Disabled, QuotaBytes: cmp.Or(u.Quota, state.Settings().Quota),
 			IsDeleted: u.Deleted != 0, Attributes: attributes, HadSecondFactor: credentials.FactorsOf(u).IsEnrolled()})
@@ -92,10 +89,10 @@ func (m *Manifest) addUsers(state *domain.Machine, self mesh.NodeID, now time.Ti
 }
 
 func (o *Omitted) count(u *domain.User) {
-	if u.Attributes[directoryAttribute] != "" {
+	if ldapsync.EntryAttribute.Of(u) != "" {
 		o.Directory++
 	}
-	if u.Attributes[accounts.SetupLinkAttribute] != "" && u.Verifier == nil {
+	if accounts.SetupLinkAttribute.Of(u) != "" && u.Verifier == nil {
 		o.SetupLinks++
 	}
 }
@@ -115,7 +112,7 @@ func (m *Manifest) addGroups(state *domain.Machine) {
 	for _, stored := range state.Groups() {
 		g := *stored
 		g.Members = prune(g.Members)
-		m.Groups = append(m.Groups, Group{Group: g, IsDynamic: state.Settings().Values[dynamicGroupPrefix+g.ID.String()] != ""})
+		m.Groups = append(m.Groups, Group{Group: g, IsDynamic: accounts.GroupScope.For(g.ID.String()).Get(state) != ""})
 	}
 	for _, stored := range state.Aliases() {
 		if targets := prune(stored.Targets); len(targets) > 0 {
@@ -126,23 +123,21 @@ func (m *Manifest) addGroups(state *domain.Machine) {
 
 func (m *Manifest) addDKIMKeys(state *domain.Machine) (err error) {
 	var ring []dkim.Public
-	for key, text := range state.Settings().Values {
-		if name, ok := strings.CutPrefix(key, companyDKIMPrefix); ok {
-			if p, err := dkim.ParsePublic(name, text); err == nil { // invalid keys do not sign
-				ring = append(ring, p)
-			}
+	for name, text := range signing.PublicKeys.All(state) {
+		if p, err := dkim.ParsePublic(name, text); err == nil { // invalid keys do not sign
+			ring = append(ring, p)
 		}
 	}
 	dkim.Sort(ring)
-	signing, ok := dkim.Signing(ring)
+	current, ok := dkim.Signing(ring)
 	if !ok { // their records may be on the way into the DNS
-		signing, ok = dkim.Waiting(ring)
+		current, ok = dkim.Waiting(ring)
 	}
 	if !ok {
 		return nil
 	}
-	m.DKIMName = signing.Name
-	if m.DKIMKeys, err = state.Secret(companyDKIMPrefix + signing.Name); err != nil {
+	m.DKIMName = current.Name
+	if m.DKIMKeys, err = signing.PrivateKeys.For(current.Name).Open(state); err != nil {
 		return fmt.Errorf("read the DKIM keys: %w", err)
 	}
 	return nil
@@ -212,5 +207,5 @@ func (m *Manifest) NotCarriedOver() []string {
 	}
 	add(m.Omitted.Directory, "Directory sync is not carried over. Users who need a new password or a link to the company's directory: %d.")
 	add(m.Omitted.SetupLinks, "Users who need a new password setup link: %d.")
-	return append(lines, m.Omitted.sentences()...)
+	return append(lines, m.omitted().sentences()...)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
@@ -96,6 +97,12 @@ func officeConflicts(state *domain.Machine, m *Manifest, server record) (conflic
 		conflicts = append(conflicts, "The server has users, mailboxes or groups with the same IDs as the company's. "+
 			"Import the server's mail instead.")
 	}
+	secrets := 0
+	for kind := range setting.Stored(state) {
+		if kind == setting.KindSecret {
+			secrets++
+		}
+	}
 	users, _ := state.UserCount(0)
 	for _, limit := range []struct {
 		total, max int
@@ -107,7 +114,7 @@ func officeConflicts(state *domain.Machine, m *Manifest, server record) (conflic
 		{len(state.LocalDomains()) + len(m.Domains), domain.MaxDomains, "The company would exceed the limit of %d domains."},
 		{len(devices) + len(m.Devices), domain.MaxDevices, "The company would exceed the limit of %d devices."},
 		{len(state.Nodes()) + 1, domain.MaxNodes, "The company would exceed the limit of %d offices."},
-		{len(state.Settings().Secrets) + len(m.Domains), domain.MaxSecrets, "The company would exceed the limit of %d settings."},
+		{secrets + len(m.Domains), domain.MaxSecrets, "The company would exceed the limit of %d settings."},
 	} {
 		if limit.total > limit.max {
 			conflicts = append(conflicts, fmt.Sprintf(limit.format, limit.max))
@@ -128,7 +135,7 @@ func knownIDs(state *domain.Machine) map[mesh.ID]bool {
 	for _, u := range append(state.Users(), state.DeletedUsers(0)...) {
 		add(u.ID, mesh.ID(u.Mailbox))
 		add(mentionedIDs(strings.Join(u.SendAs, " "))...)
-		for _, value := range u.Attributes {
+		for _, value := range setting.EveryAttribute(u) {
 			add(mentionedIDs(value)...)
 		}
 	}
@@ -147,8 +154,8 @@ func knownIDs(state *domain.Machine) map[mesh.ID]bool {
 	for _, d := range state.AllDevices() {
 		add(d.ID)
 	}
-	for key, value := range state.Settings().Values {
-		if !strings.HasPrefix(key, recordPrefix) {
+	for key, value := range setting.EveryValue(state) {
+		if !strings.HasPrefix(key, recordKey.Name) {
 			add(mentionedIDs(key + " " + value)...)
 		}
 	}

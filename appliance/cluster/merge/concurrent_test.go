@@ -24,7 +24,7 @@ func TestCommitDoesNotUndoAConcurrentRejection(t *testing.T) {
 	s := newScenario(t, separateDomain)
 	s.offer(false, Pending)
 	s.approve()
-	s.hq.race(&domain.SetSettings{Values: map[string]string{recordPrefix + s.plzen.id.String(): ""}})
+	s.hq.race(&domain.SetSettings{Values: map[string]string{recordKey.Name + s.plzen.id.String(): ""}})
 	if answer, refusal := s.tryOffer(true); refusal == nil || s.admission() != nil {
 		t.Errorf("the offer was answered with %+v, and the records are %+v", answer, records(s.hq.state))
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/references/binding"
@@ -220,9 +222,7 @@ func (c *creator) recipient(address string) string {
 // attributes returns a user's attributes without those that mention the company's users or groups.
 func (c *creator) attributes(u User) map[string]string {
 	kept := maps.Clone(u.Attributes)
-	maps.DeleteFunc(kept, func(_, value string) bool {
-		return slices.ContainsFunc(mentionedIDs(value), func(id mesh.ID) bool { return c.foreignIDs[id] })
-	})
+	maps.DeleteFunc(kept, func(_, value string) bool { return c.mentionsCompany(value) })
 	return kept
 }
 
@@ -253,7 +253,8 @@ func (c *creator) putUser(u User) (err error) {
 	switch {
 	case !exists:
 		created := u.record(c.server.Node)
-		created.Address, created.Aliases, created.SendAs, created.Attributes = address, aliases, nil, c.attributes(u)
+		created.Address, created.Aliases, created.SendAs = address, aliases, nil
+		created.Attributes = c.attributes(u)
 		if _, malformed := passwords.Secret(string(u.Verifier)); malformed == nil {
 			if created.Verifier, err = c.state.SealVerifier(u.ID, u.Verifier, c.server.Node); err != nil {
 				return err
@@ -398,20 +399,21 @@ func (c *creator) deviceSenders(d domain.Device) (senders []string) {
 func (c *creator) putRouting() error {
 	for _, d := range c.m.Domains {
 		id := d.ID.String()
-		change := &domain.SetSettings{Values: map[string]string{accounts.CatchAllKey + id: "", unknownToPrefix + id: ""}}
+		change := &domain.SetSettings{Values: map[string]string{accounts.CatchAll.For(id).Name: "", routing.UnknownTo.For(id).Name: ""}}
 		if shared, ok := c.sharedDomain(d); ok {
-			change.Values[binding.MergedDomainPrefix+id] = shared.ID.String()
+			change.Values[binding.MergedDomain.For(id).Name] = shared.ID.String()
 			RemoveDomainKeys(c.state, change, d.ID)
 		} else {
-			change.Values[accounts.CatchAllKey+id] = c.recipient(d.CatchAll)
+			change.Values[accounts.CatchAll.For(id).Name] = c.recipient(d.CatchAll)
 			change.Values[sizelimit.DomainKey(d.ID).Name] = sizelimit.Text(max(d.OutgoingLimit, 0))
 			if !c.isOffice(d.UnknownTo) {
-				change.Values[unknownToPrefix+id] = d.UnknownTo
+				change.Values[routing.UnknownTo.For(id).Name] = d.UnknownTo
 			}
 			if err := addDomainKeys(c.state, change, d.ID, c.m); err != nil {
 				return err
 			}
 		}
+		maps.Copy(change.Values, c.values(d))
 		if err := c.putSettings(change); err != nil {
 			return err
 		}
@@ -443,19 +445,19 @@ func (c *creator) putOffice() error {
 	change := &domain.SetSettings{Values: map[string]string{}}
 	for _, g := range c.m.Groups {
 		if g.IsDynamic {
-			change.Values[dynamicGroupPrefix+g.Group.ID.String()] = c.server.Node.String()
+			change.Values[accounts.GroupScope.For(g.Group.ID.String()).Name] = c.server.Node.String()
 		}
 	}
 	for _, d := range c.state.LocalDomains() {
-		if key := unknownToPrefix + d.ID.String(); c.isJoiningServer(c.state.Settings().Values[key]) {
-			change.Values[key] = ""
+		if key := routing.UnknownTo.For(d.ID.String()); c.isJoiningServer(key.Get(c.state)) {
+			change.Values[key.Name] = ""
 		}
 	}
 	return c.putSettings(change)
 }
 
 func (c *creator) putSettings(change *domain.SetSettings) error {
-	current := c.state.Settings().Values
+	current := maps.Collect(setting.EveryValue(c.state))
 	maps.DeleteFunc(change.Values, func(key, value string) bool { return current[key] == value })
 	if len(change.Values) == 0 {
 		return nil

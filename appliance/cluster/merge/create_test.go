@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
@@ -47,7 +48,7 @@ func (s *scenario) checkMerged(name string) {
 		s.t.Error("the readers of the shared mailbox changed")
 	}
 	sales, _ := hq.state.GroupAt("sales" + at)
-	if sales.Owner != "eva"+at || hq.state.Settings().Values[dynamicGroupPrefix+sales.ID.String()] != s.plzen.id.String() {
+	if sales.Owner != "eva"+at || hq.state.Settings().Values[accounts.GroupScope.Name+sales.ID.String()] != s.plzen.id.String() {
 		s.t.Errorf("the group is %+v with the settings %v", sales, hq.state.Settings().Values)
 	}
 	if d := hq.state.Devices(s.plzen.id); len(d) != 1 || !slices.Equal(d[0].Senders, []string{"e" + at}) || len(hq.state.Devices(hq.id)) > 0 {
@@ -166,7 +167,7 @@ func TestDomainKeepsItsSettingsAndDKIMKeys(t *testing.T) {
 	s.plzen.do(&domain.PutDomain{Domain: d})
 	s.plzen.do(&domain.SetSettings{ClientName: &client,
 		Values: map[string]string{"dkim.ph1": must(dkim.Public{Signs: s.plzen.now}.Text()),
-			accounts.CatchAllKey + d.ID.String(): "e@pilsen.test"},
+			accounts.CatchAll.Name + d.ID.String(): "e@pilsen.test"},
 		Secrets: map[string]*domain.Sealed{"dkim.ph1": must(s.plzen.state.SealSecret("dkim.ph1", []byte(must(keys.Text()))))}})
 	s.build()
 	if stored := string(s.manifest.Encode()); strings.Contains(stored, "PRIVATE KEY") || strings.Contains(stored, "argon2id") {
@@ -184,7 +185,7 @@ func TestDomainKeepsItsSettingsAndDKIMKeys(t *testing.T) {
 		t.Error("the keys must sign for the server's domain and no other")
 	}
 	node, _ := s.hq.state.Node(s.plzen.id)
-	if got := s.hq.state.Settings().Values[accounts.CatchAllKey+d.ID.String()]; got != "e@pilsen.test" || node.ClientName != client ||
+	if got := s.hq.state.Settings().Values[accounts.CatchAll.Name+d.ID.String()]; got != "e@pilsen.test" || node.ClientName != client ||
 		s.hq.resolve("postmaster@pilsen.test").Recipients[0].User != s.plzen.user("karel").ID {
 		t.Errorf("catch-all %q, node %+v", got, node)
 	}
@@ -194,8 +195,8 @@ func TestDomainKeepsItsSettingsAndDKIMKeys(t *testing.T) {
 func TestBindingsSurviveInASharedDomain(t *testing.T) {
 	s := newScenario(t, sharedDomain)
 	bound, _ := binding.Bind(s.plzen.state, "anna@company.test")
-	s.plzen.do(&domain.SetSettings{Values: map[string]string{unknownToPrefix + bound.Domain.String(): "hq.company.test"}})
-	relay := unknownToPrefix + s.hq.state.LocalDomains()[0].ID.String()
+	s.plzen.do(&domain.SetSettings{Values: map[string]string{routing.UnknownTo.Name + bound.Domain.String(): "hq.company.test"}})
+	relay := routing.UnknownTo.Name + s.hq.state.LocalDomains()[0].ID.String()
 	s.hq.do(&domain.SetSettings{Values: map[string]string{relay: "plzen.company.test:25"}})
 	s.build()
 	s.join()

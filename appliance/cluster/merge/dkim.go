@@ -4,20 +4,29 @@ import (
 	"strings"
 	"sync"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/dkim"
 )
 
-// domainKeysPrefix, followed by a domain's ID, names the DKIM keys that the domain was brought with.
-// The setting holds their name, a space and dkim.Public.Text; the secret holds dkim.Keys.Text. The
-// domain's DNS records name these keys, so they sign its mail until the company's are published there.
-const domainKeysPrefix = "domain.dkim."
+var (
+	// domainKeys holds the DKIM keys that a domain was brought with: their name, a space and dkim.Public.Text. The domain's DNS records
+	// name these keys, so they sign its mail until the company's are published there.
+	domainKeys = setting.Key[string]{Name: "domain.dkim.", Codec: setting.Text, Owner: "merged domain",
+		Label: setting.Label{Name: "DKIM keys"}}
+	// privateDomainKeys holds dkim.Keys.Text for the value of the same name.
+	privateDomainKeys = setting.Secret{Name: "domain.dkim.", Owner: "merged domain", Label: setting.Label{Name: "DKIM keys"},
+		AfterTheft: setting.Advice{NoAction: "The advice for the company's DKIM keys covers them."}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(recordKey, domainKeys, privateDomainKeys)
 
 func addDomainKeys(state *domain.Machine, change *domain.SetSettings, id mesh.ID, m *Manifest) error {
-	key := domainKeysPrefix + id.String()
+	key := domainKeys.For(id.String())
 	keys, err := dkim.ParseKeys(m.DKIMName, string(m.DKIMKeys))
-	if err != nil || m.DKIMName == "" || state.Settings().Values[key] != "" {
+	if err != nil || m.DKIMName == "" || key.IsStored(state) {
 		return nil // without usable keys, the company's keys sign, and the DNS page lists their records
 	}
 	public := dkim.Public{Name: m.DKIMName}
@@ -28,8 +37,8 @@ func addDomainKeys(state *domain.Machine, change *domain.SetSettings, id mesh.ID
 	if err != nil {
 		return err
 	}
-	sealed, err := state.SealSecret(key, m.DKIMKeys)
-	change.Values[key], change.Secrets = m.DKIMName+" "+text, map[string]*domain.Sealed{key: sealed}
+	sealed, err := privateDomainKeys.For(id.String()).Seal(state, m.DKIMKeys)
+	change.Values[key.Name], change.Secrets = m.DKIMName+" "+text, map[string]*domain.Sealed{key.Name: sealed}
 	return err
 }
 
@@ -37,26 +46,26 @@ func addDomainKeys(state *domain.Machine, change *domain.SetSettings, id mesh.ID
 // if a joining server brought it into the company. Otherwise RemoveDomainKeys does nothing. id is the
 // domain's ID.
 func RemoveDomainKeys(state *domain.Machine, change *domain.SetSettings, id mesh.ID) {
-	if key := domainKeysPrefix + id.String(); state.Settings().Values[key] != "" {
+	if key := domainKeys.For(id.String()); key.IsStored(state) {
 		if change.Secrets == nil {
 			change.Secrets = map[string]*domain.Sealed{}
 		}
-		change.Values[key], change.Secrets[key] = "", nil
+		change.Values[key.Name], change.Secrets[key.Name] = "", nil
 	}
 }
 
 // DomainKeys returns the named domain's own public DKIM keys, which a joining server brought into the
-// company. secret is the name under which the private keys are stored. ok is false if the domain has
+// company. secret holds the private keys. ok is false if the domain has
 // no such keys.
-func DomainKeys(state *domain.Machine, name string) (public dkim.Public, secret string, ok bool) {
+func DomainKeys(state *domain.Machine, name string) (public dkim.Public, secret setting.Secret, ok bool) {
 	d, ok := state.LocalDomain(name)
 	if !ok {
-		return dkim.Public{}, "", false
+		return public, secret, false
 	}
-	secret = domainKeysPrefix + d.ID.String()
-	keysName, text, ok := strings.Cut(state.Settings().Values[secret], " ")
+	secret = privateDomainKeys.For(d.ID.String())
+	keysName, text, ok := strings.Cut(domainKeys.For(d.ID.String()).Get(state), " ")
 	if !ok {
-		return dkim.Public{}, "", false
+		return public, secret, false
 	}
 	public, err := dkim.ParsePublic(keysName, text)
 	return public, secret, err == nil
@@ -76,13 +85,13 @@ func (s *Signers) Keys(state *domain.Machine, name string) (*dkim.Keys, error) {
 	if !ok {
 		return nil, nil
 	}
-	version := state.Settings().Secrets[secret].Version
+	version := secret.Version(state)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if keys := s.keys[version]; keys != nil {
 		return keys, nil
 	}
-	text, err := state.Secret(secret)
+	text, err := secret.Open(state)
 	if err != nil {
 		return nil, err
 	}

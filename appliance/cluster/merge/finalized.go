@@ -19,7 +19,7 @@ func roomConflicts(state *domain.Machine, m *Manifest) (conflicts []string) {
 	}
 	limits := state.Limits()
 	// The record, the office's display name, and for each domain its DKIM keys and its routing of unknown addresses.
-	values := state.ValueCount() + 2 + 2*len(m.Domains)
+	values := state.ValueCount() + 2 + 2*len(m.Domains) + len(m.Values)
 	for _, g := range m.Groups {
 		if g.IsDynamic {
 			values++

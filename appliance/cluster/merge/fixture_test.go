@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,8 +16,19 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
+	"posthouse/appliance/mailflow/archiving"
+	"posthouse/appliance/mailflow/mailinglists"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/signing"
+	"posthouse/appliance/security/accessrules"
+	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/security/forwarding"
+	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -28,6 +40,11 @@ func must[T any](value T, err error) T {
 	}
 	return value
 }
+
+// declared has the features that the tests use, and the made-up one of carried_test.go.
+var declared = slices.Concat(Declared, accounts.Declared, accessrules.Declared, archiving.Declared, credentials.Declared,
+	forwarding.Declared, ldapsync.Declared, mailinglists.Declared, routing.Declared, sharing.Declared, signin.Declared, signing.Declared,
+	sizelimit.Declared, setting.Declare(slogan, seats, gateway, badge))
 
 // testCompany is a company with one office, whose commands are applied at once. It is not a parttest.Office,
 // because a merge needs two companies with different node IDs and domains.
@@ -62,7 +79,7 @@ func newCompany(t testing.TB, id mesh.NodeID, name, firstAddress string) *testCo
 }
 
 func (c *testCompany) restart() {
-	c.target = New(part.Host{Company: c, Offices: c}, Deps{CheckJoin: func(join.Caller) *join.Verdict { return nil },
+	c.target = New(part.Host{Company: c, Offices: c, Declared: declared}, Deps{CheckJoin: func(join.Caller) *join.Verdict { return nil },
 		NeedsCandidates: func() bool { return false }})
 }
 
@@ -167,7 +184,7 @@ func newScenario(t testing.TB, name string) *scenario {
 	p.do(&domain.PutGroup{Group: outer})
 	p.do(&domain.UpdateUser{User: eva.ID, SendAs: &[]string{"sales" + at}})
 	p.do(&domain.PutDevice{Device: domain.Device{ID: identity.NewID(), CIDR: "10.0.0.0/24", Senders: []string{"e" + at}}})
-	p.do(&domain.SetSettings{Values: map[string]string{dynamicGroupPrefix + inner.ID.String(): "all"}})
+	p.do(&domain.SetSettings{Values: map[string]string{accounts.GroupScope.Name + inner.ID.String(): "all"}})
 	s.caller = join.Caller{Key: p.key.Hash(), From: netip.MustParseAddrPort("192.0.2.1:1"), Admin: "admin",
 		Request: &join.Request{Node: p.id, Name: p.name, Host: "plzen.company.test", SealKey: s.next.SealKey()}}
 	s.build()
@@ -175,7 +192,7 @@ func newScenario(t testing.TB, name string) *scenario {
 }
 
 func (s *scenario) build() {
-	s.manifest = must(Build(s.plzen.state, s.plzen.id, s.next.SealKey(), s.plzen.now))
+	s.manifest = must(Build(s.plzen.state, declared, s.plzen.id, s.next.SealKey(), s.plzen.now))
 }
 
 func (s *scenario) send(message offerMessage) (answer Answer, refusal *join.Verdict) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -125,7 +127,7 @@ func (p *addressPlan) record(id mesh.ID, old, address string) bool {
 	user, isUser := p.state.User(id)
 	namesake, hasNamesake := p.state.Login(local)
 	switch {
-	case isUser && user.Attributes[directoryAttribute] != "":
+	case isUser && ldapsync.EntryAttribute.Of(user) != "":
 		result.Conflict = "The addresses of this user come from a directory."
 	case holder == id:
 	case !holder.IsZero():
@@ -170,7 +172,7 @@ func (t *Target) confirmMainAddresses(_ context.Context, r apitypes.MainAddressR
 	if skipped := len(p.results) - added; skipped > 0 {
 		c = c.WithLine("Addresses that are skipped because of a conflict: %d.", skipped)
 	}
-	if server := t.state.Settings().Values[unknownToPrefix+p.main.ID.String()]; server != "" {
+	if server := routing.UnknownTo.For(p.main.ID.String()).Get(t.state); server != "" {
 		c = c.WithLine("Users who still have one of these addresses on the server %s will no longer get their mail.", server)
 	}
 	return c, nil

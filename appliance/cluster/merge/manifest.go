@@ -17,6 +17,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -56,6 +57,22 @@ type Manifest struct {
 	DKIMKeys []byte `cbor:"9,keyasint,omitempty"`
 	// Omitted describes what the server has and the manifest leaves out.
 	Omitted Omitted `cbor:"10,keyasint"`
+	// Values lists the domains' settings that are declared with setting.Carry. Omitted names them too, so that a company
+	// whose version does not know one reports it as left out.
+	Values []Value `cbor:"11,keyasint,omitempty"`
+
+	// declared has the merge rules of this office's version.
+	declared setting.Catalog
+}
+
+// Value is a setting of a domain.
+type Value struct {
+	// Domain is the domain's ID on the joining server.
+	Domain mesh.ID `cbor:"1,keyasint"`
+	// Name is the declared name, without the ID.
+	Name string `cbor:"2,keyasint"`
+	// Text is the encoded value.
+	Text string `cbor:"3,keyasint"`
 }
 
 // Domain is a mail domain that a joining server brings into another company.
@@ -167,12 +184,12 @@ func encode(v any) []byte {
 // Encode returns the manifest as CBOR, the form in which it is stored and sent.
 func (m *Manifest) Encode() []byte { return encode(m) }
 
-// Decode parses and validates the result of Encode.
-func Decode(b []byte) (*Manifest, error) {
+// Decode parses the result of Encode, and validates it by the merge rules in declared.
+func Decode(b []byte, declared setting.Catalog) (*Manifest, error) {
 	if len(b) > maxManifestBytes {
 		return nil, fmt.Errorf("the list of users is larger than %d MB", join.MaxMergeBytes>>20)
 	}
-	m := new(Manifest)
+	m := &Manifest{declared: declared}
 	if err := decoder.Unmarshal(b, m); err != nil {
 		return nil, fmt.Errorf("read the list of users: %w", err)
 	}

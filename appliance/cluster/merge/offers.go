@@ -103,7 +103,7 @@ func (t *Target) answer(ctx context.Context, caller join.Caller, message []byte)
 	}
 	var m *Manifest
 	if !offer.Withdraw {
-		if m, err = Decode(offer.Manifest); err != nil {
+		if m, err = Decode(offer.Manifest, t.h.Declared); err != nil {
 			return Answer{}, refusal(apitypes.FormatSentence(err.Error()))
 		}
 		if caller.Request.Node == 0 || offer.NextKey.IsZero() || offer.NextSeal.IsZero() {

@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -158,7 +159,7 @@ func TestConflictAfterTheOfferBlocksApprovalAndCommit(t *testing.T) {
 
 func TestPreviewNamesEverything(t *testing.T) {
 	s := newScenario(t, separateDomain)
-	s.plzen.addUser("anna@"+separateDomain, map[string]string{"signin.factors": "x", directoryAttribute: "x"})
+	s.plzen.addUser("anna@"+separateDomain, map[string]string{"signin.factors": "x", ldapsync.EntryAttribute.Name: "x"})
 	s.hq.do(&domain.SetSettings{Values: map[string]string{"two-factor": "required", "external-forwarding": "forbid"}})
 	s.build()
 	s.offer(false, Pending)
@@ -195,9 +196,9 @@ func TestInvalidManifests(t *testing.T) {
 		"selector":         func(m *Manifest) { m.DKIMName = "a.b\r\nc" },
 		"too many":         func(m *Manifest) { m.Aliases = make([]domain.Alias, maxItems+1) },
 	} {
-		m := must(Decode(valid))
+		m := must(Decode(valid, declared))
 		change(m)
-		if _, err := Decode(m.Encode()); err == nil {
+		if _, err := Decode(m.Encode(), declared); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -209,7 +210,8 @@ func TestStoredFormats(t *testing.T) {
 	const stored = "a401010281a30150010000000000000000000000000000000266612e746573740450000000000000000000000000000000000381" +
 		"a401500200000000000000000000000000000002500300000000000000000000000000000003687540612e746573740641040aa0"
 	const digest = "b2432cd7f063c388d2a9202aa6c095d4"
-	if got := hex.EncodeToString(m.Encode()); got != stored || must(Decode(must(hex.DecodeString(stored)))).Digest() != digest {
+	decoded := must(Decode(must(hex.DecodeString(stored)), declared))
+	if got := hex.EncodeToString(m.Encode()); got != stored || decoded.Digest() != digest {
 		t.Errorf("manifest %s with the digest %s", got, m.Digest())
 	}
 	c := newCompany(t, 1, "hq", "anna@company.test")
@@ -228,7 +230,7 @@ func FuzzManifest(f *testing.F) {
 	f.Add(newScenario(f, separateDomain).manifest.Encode())
 	f.Add(newScenario(f, sharedDomain).manifest.Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		m, err := Decode(data)
+		m, err := Decode(data, declared)
 		if err != nil {
 			return
 		}

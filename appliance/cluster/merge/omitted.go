@@ -8,9 +8,8 @@ import (
 	"strings"
 	"unicode"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -24,9 +23,6 @@ var keySuffix = regexp.MustCompile(`(\.([0-9a-f]{8,}|[0-9]+))+$`)
 // keyNames returns the sorted, distinct keys without their IDs.
 func keyNames(keys []string) (names []string) {
 	for _, key := range keys {
-		if strings.HasPrefix(key, "push.device.") { // each browser has its own key
-			key = "push.device"
-		}
 		names = append(names, keySuffix.ReplaceAllString(key, ""))
 	}
 	slices.Sort(names)
@@ -48,11 +44,11 @@ func (m *Manifest) addOmitted(state *domain.Machine, users []*domain.User) {
 	holders := map[string][]string{}
 	for _, u := range users {
 		addRecord(u.ID, u.Address)
-		for _, name := range keyNames(slices.DeleteFunc(slices.Collect(maps.Keys(u.Attributes)), isCarriedAttribute)) {
+		for _, name := range m.omittedAttributes(u) {
 			holders[name] = append(holders[name], u.Address)
 		}
 	}
-	delete(holders, credentials.FactorsAttribute) // NotCarriedOver names every user who has a second factor
+	delete(holders, credentials.FactorsAttribute.Name) // NotCarriedOver names every user who has a second factor
 	for _, name := range slices.Sorted(maps.Keys(holders)) {
 		all := holders[name]
 		o.Attributes = append(o.Attributes, OmittedAttribute{Name: name, Count: len(all), Users: all[:min(len(all), maxNamedUsers)]})
@@ -66,19 +62,33 @@ func (m *Manifest) addOmitted(state *domain.Machine, users []*domain.User) {
 	for _, a := range state.Admins() {
 		o.Admins = append(o.Admins, a.Name)
 	}
-	o.Settings = m.omittedSettings(state.Settings())
+	o.Settings = m.omittedSettings(state)
 }
 
-func (m *Manifest) omittedSettings(s domain.Settings) []string {
-	isCarried := map[string]bool{companyDKIMPrefix + m.DKIMName: true}
-	for _, d := range m.Domains {
-		isCarried[accounts.CatchAllKey+d.ID.String()], isCarried[unknownToPrefix+d.ID.String()] = true, true
-		isCarried[sizelimit.DomainKey(d.ID).Name] = true
+func (m *Manifest) omittedAttributes(u *domain.User) []string {
+	var keys []string
+	for key := range setting.EveryAttribute(u) {
+		if d, _, isDeclared := m.declared.Find(setting.KindAttribute, key); !isDeclared {
+			keys = append(keys, key)
+		} else if d.Merge != setting.Carry {
+			keys = append(keys, strings.TrimSuffix(d.Name, "."))
+		}
 	}
-	for _, g := range m.Groups {
-		isCarried[dynamicGroupPrefix+g.Group.ID.String()] = true
+	return keyNames(keys)
+}
+
+func (m *Manifest) omittedSettings(state *domain.Machine) []string {
+	isListed := map[string]bool{m.DKIMName: true}
+	for _, id := range m.ids() {
+		isListed[id.String()] = true
 	}
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(s.Values)), maps.Keys(s.Secrets))
+	var keys []string
+	for kind, key := range setting.Stored(state) {
+		if d, owner, _ := m.declared.Find(kind, key); d.Merge != setting.Convert || !isListed[owner] {
+			keys = append(keys, key)
+		}
+	}
+	s := state.Settings()
 	// For compatibility, domain.Settings never gets another field.
 	for name, isSet := range map[string]bool{"max-message": s.MaxMessage != domain.DefaultMaxMessage, "smarthost": s.Smarthost != "",
 		"company-name": s.MeshName != "", "default-quota": s.Quota != 0, "failback-delay": s.TakeBack != 0,
@@ -87,7 +97,7 @@ func (m *Manifest) omittedSettings(s domain.Settings) []string {
 			keys = append(keys, name)
 		}
 	}
-	return keyNames(slices.DeleteFunc(keys, func(key string) bool { return isCarried[key] }))
+	return keyNames(keys)
 }
 
 // sentences describes what addOmitted has found.

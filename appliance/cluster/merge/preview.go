@@ -8,7 +8,8 @@ import (
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/security/signin"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/users/sizelimit"
@@ -56,7 +57,8 @@ func (m *Manifest) items() (items []apitypes.MergeItem) {
 // notes returns sentences about the effects of a merge that the list itself does not show.
 func notes(state *domain.Machine, m *Manifest, server record) []string {
 	c := newCreator(state, m, server, nil)
-	return slices.Concat(c.domainNotes(), c.relayNotes(), c.limitNotes(), c.recipientNotes(), c.userNotes(), policyNotes(state))
+	return slices.Concat(c.domainNotes(), c.relayNotes(), c.limitNotes(), c.recipientNotes(), c.userNotes(), c.carryNotes(),
+		m.declared.MergeNotes(state), accessNotes(state))
 }
 
 func (c *creator) domainNotes() (lines []string) {
@@ -86,7 +88,7 @@ func (c *creator) relayNotes() (lines []string) {
 	add := func(name, server string) {
 		lines = append(lines, fmt.Sprintf("Mail for unknown addresses in %s will no longer go to %s.", name, server))
 	}
-	relayOf := func(d *domain.Domain) string { return c.state.Settings().Values[unknownToPrefix+d.ID.String()] }
+	relayOf := func(d *domain.Domain) string { return routing.UnknownTo.For(d.ID.String()).Get(c.state) }
 	for _, d := range c.m.Domains {
 		shared, isShared := c.sharedDomain(d)
 		if d.UnknownTo != "" && (c.isOffice(d.UnknownTo) || isShared && !strings.EqualFold(relayOf(shared), d.UnknownTo)) {
@@ -200,28 +202,12 @@ func (c *creator) userNotes() (lines []string) {
 	return lines
 }
 
-// policyNotes names the company's policies and groups that will newly apply to the users.
-func policyNotes(state *domain.Machine) (lines []string) {
-	values := state.Settings().Values
-	hasAccessRules := false
-	for key := range values {
-		hasAccessRules = hasAccessRules || strings.HasPrefix(key, "access.rules.")
-	}
-	add := func(applies bool, line string) {
-		if applies {
-			lines = append(lines, line)
-		}
-	}
-	add(signin.PolicyOf(state).Mode != signin.Off, "The company's two-factor policy will apply, so mail clients may need app passwords.")
-	add(hasAccessRules, "The company's access rules will apply.")
-	add(signin.ProviderEpoch(state) != "", "The company's single sign-on will be offered to the new users.")
-	add(values["external-forwarding"] != "", "The company does not allow external forwarding, "+
-		"so rules that forward mail externally will stop working.")
-	add(values["archive.on"] != "", "The company's archive will store the new users' mail from now on.")
-	add(values["archive.days"] != "",
-		fmt.Sprintf("If the server has an archive, its messages older than %s days will be deleted.", values["archive.days"]))
+// accessNotes names the company's groups and mailboxes that the users will join or can read.
+func accessNotes(state *domain.Machine) (lines []string) {
 	for _, g := range state.Groups() {
-		add(values[dynamicGroupPrefix+g.ID.String()] == "all", fmt.Sprintf("The new users will become members of %s.", g.Address))
+		if accounts.GroupScope.For(g.ID.String()).Get(state) == "all" {
+			lines = append(lines, fmt.Sprintf("The new users will become members of %s.", g.Address))
+		}
 	}
 	for _, u := range state.Users() {
 		if box, _ := sharing.MailboxOf(u); box.EveryoneCanRead {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -27,8 +28,8 @@ func TestApprovalCoversTheRole(t *testing.T) {
 func TestPreviewNamesTheUsersWhosePasswordBecomesEnough(t *testing.T) {
 	s := newScenario(t, separateDomain)
 	const signedOutOnly = "ogEBAqEEAQ" // {1: 1, 2: {4: 1}}
-	s.plzen.addUser("enrolled@"+separateDomain, map[string]string{credentials.FactorsAttribute: "ogEBAqEBoA"})
-	s.plzen.addUser("other@"+separateDomain, map[string]string{credentials.FactorsAttribute: signedOutOnly})
+	s.plzen.addUser("enrolled@"+separateDomain, map[string]string{credentials.FactorsAttribute.Name: "ogEBAqEBoA"})
+	s.plzen.addUser("other@"+separateDomain, map[string]string{credentials.FactorsAttribute.Name: signedOutOnly})
 	s.build()
 	s.offer(false, Pending)
 	text := strings.Join(s.approve().NotCarriedOver, "\n")
@@ -39,7 +40,7 @@ func TestPreviewNamesTheUsersWhosePasswordBecomesEnough(t *testing.T) {
 
 func TestPreviewNamesWhatStopsOrIsDeleted(t *testing.T) {
 	s := newScenario(t, sharedDomain)
-	relayOf := func(c *testCompany) string { return unknownToPrefix + c.state.LocalDomains()[0].ID.String() }
+	relayOf := func(c *testCompany) string { return routing.UnknownTo.Name + c.state.LocalDomains()[0].ID.String() }
 	s.plzen.do(&domain.SetSettings{Values: map[string]string{relayOf(s.plzen): "old.example.test"}})
 	s.hq.do(&domain.SetSettings{Values: map[string]string{relayOf(s.hq): "plzen.company.test", "archive.on": "yes", "archive.days": "90"}})
 	s.build()
@@ -55,7 +56,7 @@ func TestPreviewNamesWhatStopsOrIsDeleted(t *testing.T) {
 // The company's clients will use the old server's name after the cutover. Until then, it receives the mail for unknown addresses.
 func TestMergeKeepsTheCompanysRelayToItsOldServer(t *testing.T) {
 	s := newScenario(t, separateDomain)
-	old, key := "mail.company.test", unknownToPrefix+s.hq.state.LocalDomains()[0].ID.String()
+	old, key := "mail.company.test", routing.UnknownTo.Name+s.hq.state.LocalDomains()[0].ID.String()
 	s.hq.do(&domain.SetSettings{ClientName: &old, Values: map[string]string{key: old}})
 	s.join()
 	s.finish()

@@ -3,10 +3,8 @@ package merge
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -15,10 +13,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// recordPrefix, followed by the joining node's ID, is the setting that holds a record as JSON.
-const recordPrefix = "merge."
-
-var recordKey = setting.Key[record]{Name: recordPrefix, Codec: setting.JSON[record]()}
+// recordKey holds the record of a merge as JSON. The suffix is the ID of the joining node.
+var recordKey = setting.Key[record]{Name: "merge.", Codec: setting.JSON[record](), Owner: "merged server",
+	Label: setting.Label{Name: "merge status", IsSecondary: true}}
 
 // maxRecordNameBytes is the space that a record has for domain names.
 const maxRecordNameBytes = 1500
@@ -45,9 +42,8 @@ type record struct {
 }
 
 func records(state *domain.Machine) (all []record) {
-	for key, text := range state.Settings().Values {
-		var r record
-		if strings.HasPrefix(key, recordPrefix) && json.Unmarshal([]byte(text), &r) == nil && r.Version == 1 {
+	for _, r := range recordKey.All(state) {
+		if r.Version == 1 {
 			all = append(all, r)
 		}
 	}
@@ -83,7 +79,7 @@ func (t *Target) store(ctx context.Context, actor string, r record) error {
 		}
 		for _, old := range records(t.state) {
 			if old.Stage == Done && r.Since.Sub(old.Since) > noticePeriod {
-				changes[recordPrefix+old.Node.String()] = ""
+				changes[recordKey.For(old.Node.String()).Name] = ""
 			}
 		}
 		return recordKey.For(r.Node.String()).Put(changes, r)
@@ -91,6 +87,6 @@ func (t *Target) store(ctx context.Context, actor string, r record) error {
 }
 
 func (t *Target) remove(ctx context.Context, actor string, r record) error {
-	_, err := t.h.Company.ProposeAs(ctx, actor, &domain.SetSettings{Values: map[string]string{recordPrefix + r.Node.String(): ""}})
+	_, err := t.h.Company.ProposeAs(ctx, actor, recordKey.For(r.Node.String()).Command(""))
 	return err
 }

@@ -10,7 +10,7 @@ import (
 
 func limitJoiningServer(s *scenario) {
 	s.plzen.do(&domain.SetSettings{Values: map[string]string{sizelimit.DomainKey(s.plzen.state.LocalDomains()[0].ID).Name: "2097152"}})
-	s.plzen.do(&domain.UpdateUser{User: s.plzen.user("karel").ID, Attributes: map[string]string{sizelimit.Attribute: "-1"}})
+	s.plzen.do(&domain.UpdateUser{User: s.plzen.user("karel").ID, Attributes: map[string]string{sizelimit.Attribute.Name: "-1"}})
 	s.build()
 }
 

@@ -143,7 +143,7 @@ func (t *Target) complete(ctx context.Context, peer mesh.NodeID, message []byte)
 		return Progress{}, err
 	}
 	defer release()
-	m, err := Decode(message)
+	m, err := Decode(message, t.h.Declared)
 	if err != nil {
 		return Progress{}, err
 	}

@@ -12,17 +12,6 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// carriedAttributes lists the user attributes that a merge keeps. The others grant administrator
-// rights, depend on the old company's keys, offices or directories, or are unknown; addOmitted names them.
-var carriedAttributes = []string{
-	"calendar.hidden", "calendar.titles", "delete.on", "deleted.owned", "leave.answer", "leave.chosen", "leave.on", "left", "left.mail",
-	"list.mobile", "list.phone", "list.place", "list.title", "room.capacity", "room.group", "room.horizon", "room.type",
-	"shared", "shared.folders", "shared.members", "shared.readers", "signin.apps",
-	"mailinglist", "mailinglist.policy", "mailinglist.prefix", "mailinglist.subscription", "outgoing-limit",
-}
-
-func isCarriedAttribute(key string) bool { return slices.Contains(carriedAttributes, key) }
-
 const (
 	maxVerifierBytes = 1 << 10
 	maxDKIMBytes     = 8 << 10
@@ -63,11 +52,17 @@ func (m *Manifest) validateRecords() error {
 			return fmt.Errorf("the password of %.80q is malformed", u.Address)
 		}
 		for key := range u.Attributes {
-			if !isCarriedAttribute(key) {
+			if !m.isCarriedAttribute(key) {
 				return fmt.Errorf("the attribute %.80q cannot be carried over", key)
 			}
 		}
 		bodies = append(bodies, &domain.CreateUser{User: u.record(1)})
+	}
+	for v, d := range m.carriedValues() {
+		if text, err := d.Recode(v.Text); err != nil || text != v.Text {
+			return fmt.Errorf("the setting %q is malformed", d.Name)
+		}
+		bodies = append(bodies, &domain.SetSettings{Values: map[string]string{v.key(): v.Text}})
 	}
 	for _, g := range m.Groups {
 		bodies = append(bodies, &domain.PutGroup{Group: g.Group})

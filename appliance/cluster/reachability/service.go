@@ -86,8 +86,7 @@ func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
 
 // Part returns the loop that has this office probed.
 func (r *Service) Part() part.Part {
-	return part.Part{Name: "reach", Run: []func(context.Context) error{r.run},
-		Inherit: func(s *part.Succession) error { s.MoveKey(keepsMX.Name); return nil }}
+	return part.Part{Name: "reach", Run: []func(context.Context) error{r.run}}
 }
 
 func (r *Service) run(ctx context.Context) error {
@@ -241,9 +240,13 @@ func (r *Service) Hub(asOf time.Time) (c alerts.Condition, between []string) {
 		WithNext("Open UDP port %s at a second office to remove this single point of failure.", r.mesh.Port(hub)).WithSince(asOf), between
 }
 
-// keepsMX is set for an office whose MX record an administrator has requested. Such an office keeps the record while
-// it is unreachable from the Internet.
-var keepsMX = setting.Key[bool]{Name: "mx.", Codec: setting.Flag("yes")}
+// keepsMX is set for an office whose MX record an administrator has requested. Such an office keeps the record while it is
+// unreachable from the Internet.
+var keepsMX = setting.Key[bool]{Name: "mx.", Codec: setting.Flag("yes"), Owner: setting.Office,
+	Label: setting.Label{Name: "MX record", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(keepsMX)
 
 // KeepsMX reports whether an administrator has requested an MX record for the office.
 func (r *Service) KeepsMX(x *domain.Node) bool { return keepsMX.For(x.ID.String()).Get(r.state) }

@@ -48,7 +48,12 @@ type Choice struct {
 // Setting returns the key of an office's Choice.
 func Setting(office mesh.NodeID) setting.Key[Choice] { return choices.For(office.String()) }
 
-var choices = setting.Key[Choice]{Name: "twins.", Codec: setting.JSON[Choice]()}
+// choices holds the Choice between two machines with an office's identity, as JSON.
+var choices = setting.Key[Choice]{Name: "twins.", Codec: setting.JSON[Choice](), Owner: setting.Machine,
+	Label: setting.Label{Name: "choice between two machines", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(choices)
 
 // OpenToken returns the chosen machine's token if it can still be used.
 func (c Choice) OpenToken(state *domain.Machine, now time.Time) (*domain.Token, bool) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/mesh/domain"
+	"posthouse/appliance/core/setting"
 )
 
 // A rollout updates all offices, one at a time. The master runs it and is updated last, so the next master has nothing
@@ -23,11 +23,11 @@ const (
 )
 
 // rolloutStart returns when the current rollout began. ok is false if there is none.
-func rolloutStart(values map[string]string, now time.Time) (at time.Time, ok bool) {
-	if since, err := time.Parse(time.RFC3339, values[sinceKey]); err == nil {
+func rolloutStart(state setting.State, now time.Time) (at time.Time, ok bool) {
+	if since, err := time.Parse(time.RFC3339, sinceKey.Get(state)); err == nil {
 		at = since
 	}
-	if hour, err := strconv.Atoi(values[hourKey]); err == nil {
+	if hour, err := strconv.Atoi(hourKey.Get(state)); err == nil {
 		tonight := time.Date(now.Year(), now.Month(), now.Day(), hour, 0, 0, 0, now.Location())
 		if tonight.After(now) {
 			tonight = tonight.AddDate(0, 0, -1)
@@ -36,7 +36,7 @@ func rolloutStart(values map[string]string, now time.Time) (at time.Time, ok boo
 			at = tonight
 		}
 	}
-	if s := lastFailure(values); s != nil && !s.At.Before(at) {
+	if s := lastFailure(state); s != nil && !s.At.Before(at) {
 		return at, false
 	}
 	return at, !at.After(now) && now.Sub(at) < rolloutWindow
@@ -82,7 +82,7 @@ func nextStep(all apitypes.Updates, began, moved, now time.Time) (office string,
 func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
 	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: rolloutActor, Role: apitypes.CompanyAdmin})
 	now := u.h.Company.Now()
-	start, ok := rolloutStart(u.h.Company.State().Settings().Values, now)
+	start, ok := rolloutStart(setting.Snapshot(u.h.Company.State()), now)
 	if !ok || u.h.Offices.Master() != u.h.Offices.Self() {
 		u.rolloutStart = time.Time{}
 		return time.Minute, nil
@@ -126,7 +126,7 @@ func (u *Manager) stop(ctx context.Context, s apitypes.RolloutFailure) {
 	s.Text, s.NextStep = s.Text[:min(len(s.Text), 1000)], s.NextStep[:min(len(s.NextStep), 1000)]
 	text, err := json.Marshal(s)
 	if err == nil {
-		_, err = u.h.Company.ProposeAs(ctx, rolloutActor, &domain.SetSettings{Values: map[string]string{stoppedKey: string(text)}})
+		_, err = u.h.Company.ProposeAs(ctx, rolloutActor, stoppedKey.Command(string(text)))
 	}
 	u.h.Log.Warn("the update of all offices stopped", "office", s.Office, "why", s.Text, "err", err)
 }

@@ -23,17 +23,27 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// The keys of the company settings.
-const (
-	hourKey    = "updates.hour"    // 0 to 23, or "" for no nightly updates
-	sinceKey   = "updates.since"   // when an administrator last started a rollout, in RFC 3339 format
-	stoppedKey = "updates.stopped" // an apitypes.RolloutFailure as JSON
+var (
+	// hourKey holds the hour of the nightly updates, 0 to 23. It is absent if they are off.
+	hourKey = setting.Key[string]{Name: "updates.hour", Codec: setting.Text, IsReserved: true,
+		Label: setting.Label{Name: "automatic update time", Sentences: map[string]string{
+			"*": "Updates are now installed automatically at %s:00", "none": "Turned off automatic updates"}}}
+	// sinceKey holds when an administrator last started a rollout, in RFC 3339 format.
+	sinceKey = setting.Key[string]{Name: "updates.since", Codec: setting.Text, IsReserved: true,
+		Label: setting.Label{Name: "update status", IsSecondary: true}}
+	// stoppedKey holds an apitypes.RolloutFailure as JSON.
+	stoppedKey = setting.Key[string]{Name: "updates.stopped", Codec: setting.Text, IsReserved: true,
+		Label: setting.Label{Name: "update status", IsSecondary: true}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(hourKey, sinceKey, stoppedKey)
 
 // Deps holds what a Manager needs from the node and other features.
 type Deps struct {
@@ -81,12 +91,12 @@ func (u *Manager) Part() part.Part {
 
 // list implements api.Updates. It returns the offices in rollout order: branch-only offices, candidates, the master.
 func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
-	values := u.h.Company.State().Settings().Values
-	if hour, err := strconv.Atoi(values[hourKey]); err == nil {
+	state := setting.Snapshot(u.h.Company.State())
+	if hour, err := strconv.Atoi(hourKey.Get(state)); err == nil {
 		out.Hour = &hour
 	}
-	out.Since, _ = time.Parse(time.RFC3339, values[sinceKey])
-	out.Stopped = lastFailure(values)
+	out.Since, _ = time.Parse(time.RFC3339, sinceKey.Get(state))
+	out.Stopped = lastFailure(state)
 	out.Finalization = u.finalization()
 	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) (apitypes.OfficeUpdate, error) {
@@ -141,9 +151,9 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	return out, nil
 }
 
-func lastFailure(values map[string]string) *apitypes.RolloutFailure {
+func lastFailure(state setting.State) *apitypes.RolloutFailure {
 	var s apitypes.RolloutFailure
-	if json.Unmarshal([]byte(values[stoppedKey]), &s) != nil {
+	if json.Unmarshal([]byte(stoppedKey.Get(state)), &s) != nil {
 		return nil // absent, or written by a later version
 	}
 	return &s
@@ -226,17 +236,17 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 	if c.Hour != nil {
 		switch h := *c.Hour; {
 		case h == -1:
-			values[hourKey] = ""
+			values[hourKey.Name] = ""
 		case h < 0 || h > 23:
 			return apitypes.Updates{}, apitypes.Errorf(apitypes.Usage, "update.hour", "%d is not a valid hour. Enter a number from 0 to 23.", h)
 		default:
-			values[hourKey] = strconv.Itoa(h)
+			values[hourKey.Name] = strconv.Itoa(h)
 		}
 	}
 	if c.Now {
-		values[sinceKey], values[stoppedKey] = u.h.Company.Now().UTC().Format(time.RFC3339), ""
+		values[sinceKey.Name], values[stoppedKey.Name] = u.h.Company.Now().UTC().Format(time.RFC3339), ""
 	}
-	if values[hourKey] != "" || c.Now { // the master runs the rollout
+	if values[hourKey.Name] != "" || c.Now { // the master runs the rollout
 		if all, err := u.list(ctx); err != nil {
 			return all, err
 		} else if leads := all.Offices[len(all.Offices)-1]; leads.Text == tooOld {
@@ -255,7 +265,7 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 
 // conditions reports a stopped rollout, which may have run unattended at night.
 func (u *Manager) conditions(now time.Time, add func(alerts.Condition)) {
-	if s := lastFailure(u.h.Company.State().Settings().Values); s != nil && now.Sub(s.At) < 7*24*time.Hour {
+	if s := lastFailure(u.h.Company.State()); s != nil && now.Sub(s.At) < 7*24*time.Hour {
 		add(alerts.Warningf(alerts.UpdatesStopped, s.Office, "The update of all offices stopped at the office %s. %s", s.Office, s.Text).
 			WithNext("%s", s.NextStep).WithSince(s.At))
 	}

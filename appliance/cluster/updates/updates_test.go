@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 )
 
@@ -190,15 +191,16 @@ func TestRolloutStart(t *testing.T) {
 		want   bool
 	}{
 		{"nobody wants it", nil, night, false},
-		{"before its hour", map[string]string{hourKey: "3"}, night.Add(-time.Minute), false},
-		{"at its hour", map[string]string{hourKey: "3"}, night, true},
-		{"in the morning", map[string]string{hourKey: "3"}, night.Add(5 * time.Hour), false},
-		{"past midnight", map[string]string{hourKey: "23"}, night.Add(-2 * time.Hour), true},
-		{"at once", map[string]string{sinceKey: night.Add(9 * time.Hour).Format(time.RFC3339)}, night.Add(10 * time.Hour), true},
-		{"it has stopped", map[string]string{hourKey: "3", stoppedKey: stoppedAt(night.Add(time.Minute))}, night.Add(time.Hour), false},
-		{"the night after", map[string]string{hourKey: "3", stoppedKey: stoppedAt(night.Add(time.Minute))}, night.Add(25 * time.Hour), true},
+		{"before its hour", map[string]string{hourKey.Name: "3"}, night.Add(-time.Minute), false},
+		{"at its hour", map[string]string{hourKey.Name: "3"}, night, true},
+		{"in the morning", map[string]string{hourKey.Name: "3"}, night.Add(5 * time.Hour), false},
+		{"past midnight", map[string]string{hourKey.Name: "23"}, night.Add(-2 * time.Hour), true},
+		{"at once", map[string]string{sinceKey.Name: night.Add(9 * time.Hour).Format(time.RFC3339)}, night.Add(10 * time.Hour), true},
+		{"it has stopped", map[string]string{hourKey.Name: "3", stoppedKey.Name: stoppedAt(night.Add(time.Minute))}, night.Add(time.Hour), false},
+		{"the night after", map[string]string{hourKey.Name: "3", stoppedKey.Name: stoppedAt(night.Add(time.Minute))},
+			night.Add(25 * time.Hour), true},
 	} {
-		if at, ok := rolloutStart(x.values, x.now); ok != x.want {
+		if at, ok := rolloutStart(setting.Pending(x.values), x.now); ok != x.want {
 			t.Errorf("%s: %v, %v", x.name, at, ok)
 		}
 	}

@@ -149,10 +149,6 @@ const (
 // application registered at a cloud provider (Provider).
 func (s OldServer) OpensAllMailboxes() bool { return s.MasterAccount != "" || s.Provider != "" }
 
-// OldServerKey is the key of the setting that stores the OldServer as JSON. It is exported for
-// packages that only need to know whether mail import is available.
-const OldServerKey = "oldserver"
-
 // MailImportPath is the path of the page where users import their own mail.
 const MailImportPath = "/me/old-mail"
 

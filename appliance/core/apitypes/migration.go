@@ -155,10 +155,6 @@ type Cutover struct {
 	Unreachable []string `json:"unreachable,omitempty"`
 }
 
-// CutoverKey is the key of the setting that stores the Cutover as JSON. It is exported for packages that only need to know whether
-// the migration has ended.
-const CutoverKey = "oldserver.cutover"
-
 // The values of Cutover.State.
 const (
 	// CutoverRunning means that the final import is in progress.

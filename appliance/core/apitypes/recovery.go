@@ -130,12 +130,14 @@ type DiscardedChange struct {
 	Actor string `json:"actor"`
 	// Description describes the change in English.
 	Description string `json:"what"`
+	// Lines describes the change in English without internal names. Older offices omit it.
+	Lines []string `json:"lines,omitempty"`
 }
 
 // Describe returns sentences for display that say what the discarded change did.
 func (c DiscardedChange) Describe() []string {
-	if lines, _ := (Event{Text: c.Description}).Describe(); len(lines) > 0 {
-		return lines
+	if len(c.Lines) > 0 {
+		return c.Lines
 	}
 	return []string{c.Description}
 }

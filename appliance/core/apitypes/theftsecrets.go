@@ -34,39 +34,32 @@ const (
 	SecretCalendarURLs         = "calendar-urls"          // the URLs of users' calendar subscriptions
 )
 
-// NewExposedSecret returns a secret with the advice for its kind.
+// Advice that several secrets share, or that AllSecrets needs for the report of an older office.
+const (
+	BucketAdvice = "The thief can delete the backups in %s. " +
+		"Revoke the bucket's access key at the provider now, and enter a new one in Posthouse."
+	SmarthostAdvice     = "Change the password or client secret for the smart host %s, both at the provider and in Posthouse."
+	WebhookAdvice       = "Revoke the URL of the alert webhook at %s, and enter a new one in Posthouse."
+	PermanentKeysAdvice = "The keys for push notifications and for the return addresses of forwarded mail cannot be replaced. " +
+		"They open no mailbox, but watch for forged notifications and bounces."
+)
+
+// NewExposedSecret returns a secret with the advice for its kind. Secrets in the settings declare their own advice.
 func NewExposedSecret(kind, name string) ExposedSecret {
 	return ExposedSecret{Kind: kind, Name: name, Advice: secretAdvice(kind, name).String()}
 }
 
 func secretAdvice(kind, name string) *phrase.Message {
 	switch kind {
-	case SecretOldServerPassword:
-		return phrase.New("Change the master password on %s now, and enter the new one in Posthouse. It opens every mailbox there.", name)
-	case SecretOldServerApplication:
-		return phrase.New("Revoke the Microsoft 365 or Google credential for %s now, and enter a new one in Posthouse. "+
-			"It opens every mailbox there.", name)
-	case SecretDirectory:
-		return phrase.New("Change the bind password of the directory %s, both in the directory and in Posthouse.", name)
-	case SecretSingleSignOn:
-		return phrase.New("Revoke the client secret for single sign-on at %s, and enter a new one in Posthouse.", name)
 	case SecretBucket:
-		return phrase.New("The thief can delete the backups in %s. "+
-			"Revoke the bucket's access key at the provider now, and enter a new one in Posthouse.", name)
+		return phrase.New(BucketAdvice, name)
 	case SecretSmarthost:
-		return phrase.New("Change the password or client secret for the smart host %s, both at the provider and in Posthouse.", name)
+		return phrase.New(SmarthostAdvice, name)
 	case SecretWebhook:
-		return phrase.New("Revoke the URL of the alert webhook at %s, and enter a new one in Posthouse.", name)
-	case SecretBlocklists:
-		return phrase.New("If a blocklist's name contains a key, replace the key at the provider. Then save the blocklists again.")
-	case SecretDKIM:
-		return phrase.New("Remove the old DKIM records from DNS as soon as the new keys are in use. Until then, the thief can sign mail.")
+		return phrase.New(WebhookAdvice, name)
 	case SecretCA:
 		return phrase.New("The key of the company's CA cannot be replaced, and lets the thief impersonate your servers. " +
 			"Switch to certificates from a public CA, and remove the company's CA from all devices.")
-	case SecretPermanentKeys:
-		return phrase.New("The keys for push notifications and for the return addresses of forwarded mail cannot be replaced. " +
-			"They open no mailbox, but watch for forged notifications and bounces.")
 	case SecretRemoved:
 		return phrase.New("The disk may also contain credentials that were removed from Posthouse, such as those of a finished migration. " +
 			"Revoke any that still work.")

@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 )
 
 // cliOnlyFiles return errors that only the command line displays, so they are not translated.
@@ -225,22 +225,10 @@ func TestTranslationsKeepFormatVerbs(t *testing.T) {
 	}
 }
 
-func TestChangeLabelsAreTranslated(t *testing.T) {
+// The tests of package appliance check the labels themselves.
+func TestChangesAreTranslated(t *testing.T) {
 	for _, l := range All[1:] {
-		for _, n := range slices.Concat(apitypes.SettingLabels, apitypes.UserLabels) {
-			for _, text := range append(slices.Collect(maps.Values(n.Sentences)), n.Name) {
-				if text == "" {
-					continue
-				}
-				if _, _, ok := l.sentence(text); !ok {
-					t.Errorf("%s: %s: %q has no translation", l.Name, n.Key, text)
-				}
-			}
-			if _, left := l.translate("Changed the " + n.Name + ", time zone and " + n.Name); left != nil && n.Name != "" {
-				t.Errorf("%s: %s: %q is not translated in a list: %q", l.Name, n.Key, n.Name, left)
-			}
-		}
-		unlabeled, _ := apitypes.Event{Text: "Changed census of praha in the settings"}.Describe()
+		unlabeled, _ := setting.Catalog{}.Describe("Changed census of praha in the settings", nil)
 		if got, left := l.translate(unlabeled[0]); !slices.Equal(left, []string{"census of praha"}) {
 			t.Errorf("%s: got %q, with %q untranslated", l.Name, got, left)
 		}

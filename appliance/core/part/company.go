@@ -8,16 +8,30 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/setting"
 	"posthouse/freebusy"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// The names of the settings that CompanyReader reads.
-const (
-	TimeZoneSetting = "time-zone" // an IANA name
-	LanguageSetting = "language"  // a language code
+var (
+	// TimeZoneSetting holds the IANA name of the company's time zone.
+	TimeZoneSetting = setting.Key[string]{Name: "time-zone", Codec: setting.Text,
+		Label: setting.Label{Name: "time zone", Sentences: map[string]string{
+			"*": "The time zone is now %s", "none": "Each office now uses the time zone of its machine"}}}
+	// LanguageSetting holds the code of the language for system messages.
+	LanguageSetting = setting.Key[string]{Name: "language", Codec: setting.Text,
+		Label: setting.Label{Name: "language for system messages", Sentences: map[string]string{
+			"en": "System messages are now sent in English", "cs": "System messages are now sent in Czech",
+			"de": "System messages are now sent in German"}}}
+	// OldServerSetting holds an apitypes.OldServer as JSON while mail can be imported.
+	OldServerSetting = setting.Key[string]{Name: "oldserver", Codec: setting.Text, Label: setting.Label{Name: "old mail server"}}
+	// CutoverSetting holds an apitypes.Cutover as JSON, with the migration's ID.
+	CutoverSetting = setting.Key[string]{Name: "oldserver.cutover", Codec: setting.Text, Label: setting.Label{Name: "cutover status"}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(TimeZoneSetting, LanguageSetting, OldServerSetting, CutoverSetting)
 
 // CompanyReader implements the methods of Company that only read this node's copy of the configuration.
 type CompanyReader struct {
@@ -41,7 +55,7 @@ func (c CompanyReader) Name() string {
 
 // TimeZone returns the company's time zone, or the machine's if none is set.
 func (c CompanyReader) TimeZone() *time.Location {
-	if zone, ok := freebusy.Zone(c.Machine.Settings().Values[TimeZoneSetting]); ok {
+	if zone, ok := freebusy.Zone(TimeZoneSetting.Get(c.Machine)); ok {
 		return zone
 	}
 	return time.Local
@@ -55,7 +69,7 @@ func (c CompanyReader) Language() *i18n.Language { return cmp.Or(c.ChosenLanguag
 
 // ChosenLanguage returns the company's default language, or nil if none is set.
 func (c CompanyReader) ChosenLanguage() *i18n.Language {
-	return i18n.ByCode(c.Machine.Settings().Values[LanguageSetting])
+	return i18n.ByCode(LanguageSetting.Get(c.Machine))
 }
 
 // MaxMessageBytes returns the company's maximum message size.

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/setting"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal"
@@ -32,6 +33,8 @@ type Host struct {
 	Offices Offices
 	Store   Store
 	Notify  Notifier
+	// Declared lists the values, secrets and user attributes of all features.
+	Declared setting.Catalog
 	// Alerts holds the health conditions that are set and cleared by events.
 	Alerts *alerts.Registry
 	// Lifecycle reports whether the node has started.

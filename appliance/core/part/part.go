@@ -53,8 +53,8 @@ type Part struct {
 	// The hook must not ask the node to open the mailbox, because that call would wait for the hook.
 	// The hook must be idempotent, because it is repeated after an error or a crash.
 	OnTakeover func(context.Context, mesh.MailboxID, *takeover.Record) error
-	// Inherit passes the feature's settings for an office to the machine that replaces a lost one. Every feature
-	// whose settings name an office needs it. The changes of all parts form one command. Like the edit function
+	// Inherit passes the feature's settings for an office to the machine that replaces a lost one, if setting.Office and
+	// Key.HoldsOfficeIDs cannot express that. The changes of all parts form one command. Like the edit function
 	// of setting.Edit, it may run several times and must have no other effects.
 	Inherit func(*Succession) error
 	// MailboxRows returns the key prefixes of the feature's records (rows) for a mailbox in the

@@ -29,6 +29,9 @@ func String[T ~string]() Codec[T] {
 	return Format(func(text string) T { return T(text) }, func(value T) string { return string(value) })
 }
 
+// Text is the codec for plain text.
+var Text = String[string]()
+
 // Flag stores true as the given word, such as "on" or "yes". Any other text is false.
 func Flag(word string) Codec[bool] {
 	return Format(func(text string) bool { return text == word }, func(isSet bool) string {

@@ -1,7 +1,11 @@
-// Package setting gives features typed access to the company's settings, and changes settings and user attributes
-// without losing concurrent changes. It defines no stored format: each Codec reads and writes its feature's bytes.
+// Package setting declares the values and secrets in the company's settings and the attributes of users, gives features
+// access to them, and changes them without losing concurrent changes. It defines no stored format: each feature has its own.
+// The audit log, merges, the theft report, replacements and the references read the declarations from a Catalog.
 //
-//	var blocked = setting.Key[[]string]{Name: "domain.blocked.", Codec: setting.List(" ")}
+//	var blocked = setting.Key[[]string]{Name: "domain.blocked.", Owner: setting.Domain, Codec: setting.List(" "),
+//		Label: setting.Label{Name: "blocked senders"}}
+//
+//	var Declared = setting.Declare(blocked)
 //
 //	senders := blocked.For(d.ID.String()).Get(company.State())
 //
@@ -20,6 +24,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -44,13 +50,50 @@ const maxPieceBytes = 4<<10 - len("[]")
 // Key is a typed value in the company's settings. Its declaration documents the stored format, so neither the name
 // nor the encoding may change after a release.
 type Key[T any] struct {
-	// Name appears in the audit log, with spaces for dots, unless apitypes.SettingLabels has a label for it.
 	Name  string
 	Codec Codec[T]
 	// Pieces is set for a document that is split over several values, and returns their keys in order.
 	// Each piece is stored in square brackets, which keep its content out of the audit log.
 	Pieces func(name string) []string
+	Owner  Owner
+	Label  Label
+	// Level is the domain.Level from which an office obeys the value, or 0 if that does not matter. The feature passes it to
+	// officelevel.Require before it stores the value. A merge reports older offices for data that it carries.
+	Level uint32
+	Merge Merge
+	// MergeNote tells a joining server's administrator how the value will affect its users, if the company has set it.
+	// It is optional, and needs translations. A %s stands for the value.
+	MergeNote string
+	// IsReserved lets a value that emergency operations write use domain.ReservedValues.
+	IsReserved bool
+	// HoldsOfficeIDs is set if the text contains node IDs that pass to the machine that replaces a lost one.
+	HoldsOfficeIDs bool
 }
+
+func (k Key[T]) declaration() Declaration {
+	recode := func(text string) (string, error) {
+		value, err := k.Codec.Decode(text)
+		if err != nil {
+			return "", err
+		}
+		return k.Codec.Encode(value)
+	}
+	return Declaration{Kind: KindValue, Name: k.Name, Pieces: k.Pieces, Owner: k.Owner, Label: k.Label, Level: k.Level, Merge: k.Merge,
+		MergeNote: k.MergeNote, IsReserved: k.IsReserved, HoldsOfficeIDs: k.HoldsOfficeIDs, Recode: recode}
+}
+
+// State has the company's settings. A *domain.Machine is one.
+type State interface{ Settings() domain.Settings }
+
+type snapshot domain.Settings
+
+func (s *snapshot) Settings() domain.Settings { return domain.Settings(*s) }
+
+// Snapshot returns the settings as they are now, for reading several keys that must fit together.
+func Snapshot(state State) State { return new(snapshot(state.Settings())) }
+
+// Pending returns a State with only the given values, such as those of a command that is being built.
+func Pending(values map[string]string) State { return &snapshot{Values: values} }
 
 // Numbered returns the Pieces that append 0, 1 and so on, up to count-1, to the name.
 func Numbered(count int) func(name string) []string {
@@ -69,25 +112,63 @@ func (k Key[T]) For(suffix string) Key[T] {
 }
 
 // Get returns the value. A value that cannot be decoded counts as absent; Read reports it.
-func (k Key[T]) Get(state *domain.Machine) T {
-	value, err := k.Read(state.Settings().Values)
+func (k Key[T]) Get(state State) T {
+	value, err := k.Read(state)
 	if err != nil {
 		value, _ = k.Codec.Decode("") // the default
 	}
 	return value
 }
 
-// Read decodes the value from domain.Settings.Values.
-func (k Key[T]) Read(values map[string]string) (T, error) {
-	value, err := k.Codec.Decode(k.Text(values))
+// IsStored reports whether the value exists, even if it cannot be decoded.
+func (k Key[T]) IsStored(state State) bool {
+	if k.Pieces != nil {
+		return state.Settings().Values[k.Pieces(k.Name)[0]] != ""
+	}
+	return k.Text(state) != ""
+}
+
+// All returns the suffix and the value of each owner, ordered by suffix. It skips values that cannot be decoded.
+func (k Key[T]) All(state State) iter.Seq2[string, T] {
+	return func(yield func(string, T) bool) {
+		for suffix, text := range withPrefix(state.Settings().Values, k.Name) {
+			if value, err := k.Codec.Decode(text); err == nil && !yield(suffix, value) {
+				return
+			}
+		}
+	}
+}
+
+// withPrefix returns the entries whose keys start with prefix, in order and without the prefix.
+func withPrefix[V any](entries map[string]V, prefix string) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		var keys []string
+		for key := range entries {
+			if strings.HasPrefix(key, prefix) {
+				keys = append(keys, key)
+			}
+		}
+		slices.Sort(keys)
+		for _, key := range keys {
+			if !yield(key[len(prefix):], entries[key]) {
+				return
+			}
+		}
+	}
+}
+
+// Read decodes the value.
+func (k Key[T]) Read(state State) (T, error) {
+	value, err := k.Codec.Decode(k.Text(state))
 	if err != nil {
 		err = fmt.Errorf("read %s: %w", k.Name, err)
 	}
 	return value, err
 }
 
-// Text returns the encoded value from domain.Settings.Values, with its pieces joined, or "" if it is absent.
-func (k Key[T]) Text(values map[string]string) string {
+// Text returns the encoded value, with its pieces joined, or "" if it is absent.
+func (k Key[T]) Text(state State) string {
+	values := state.Settings().Values
 	if k.Pieces == nil {
 		return values[k.Name]
 	}
@@ -124,6 +205,16 @@ func (k Key[T]) Put(changes map[string]string, value T) error {
 	return nil
 }
 
+// Command returns the command that stores an encoded value, or removes it if text is "". The key must have no Pieces.
+func (k Key[T]) Command(text string) *domain.SetSettings {
+	return &domain.SetSettings{Values: map[string]string{k.Name: text}}
+}
+
+// Move adds to changes that the value of one owner passes to another. If that has its own, the value is only removed.
+func (k Key[T]) Move(state State, changes map[string]string, from, to string) {
+	k.declaration().move(state, changes, from, to)
+}
+
 // Set replaces the value. It proposes a command even if the value is already stored.
 func (k Key[T]) Set(ctx context.Context, c Company, value T) error {
 	command := &domain.SetSettings{Values: map[string]string{}}
@@ -138,7 +229,7 @@ func (k Key[T]) Set(ctx context.Context, c Company, value T) error {
 // that cannot be decoded.
 func (k Key[T]) Update(ctx context.Context, c Company, edit func(*T) error) error {
 	return Edit(ctx, c, func(changes map[string]string) error {
-		value, err := k.Read(c.State().Settings().Values)
+		value, err := k.Read(c.State())
 		if err == nil {
 			err = edit(&value)
 		}

@@ -182,7 +182,7 @@ func TestEditUser(t *testing.T) {
 func TestPieces(t *testing.T) {
 	document, values := Key[string]{Name: "doc.", Codec: String[string](), Pieces: Numbered(3)}, map[string]string{}
 	long := "[" + strings.Repeat("ž", 3000) + "]"
-	if err := document.Put(values, long); err != nil || document.Text(values) != long {
+	if err := document.Put(values, long); err != nil || document.Text(Pending(values)) != long {
 		t.Errorf("a long document was not stored: %v", err)
 	}
 	if first := values["doc.0"]; !utf8.ValidString(first) || len(first) != 4095 {

@@ -56,7 +56,7 @@ func (b *Backups) CanHoldArchive() bool {
 
 // includesArchive reports whether the archive has no copy at another office, or the backup can outlast all offices.
 func (b *Backups) includesArchive() bool {
-	isOutside := BucketURL(b.state) != "" || filepath.IsAbs(placeOf(b.state.Settings().Values))
+	isOutside := BucketURL(b.state) != "" || filepath.IsAbs(placeOf(b.state))
 	return b.Archives != nil && (isOutside || !b.Archives.HasKeeper())
 }
 

@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
@@ -30,24 +31,37 @@ import (
 	"posthouse/transport/link"
 )
 
-// Settings of the backups in the domain state.
-const (
-	settingTo     = "backup.place"  // the ID of the node that stores the backups, or a folder at each office
-	settingToOld  = "backup.to"     // the same for versions up to 22 December 2026; also written
-	settingFolder = "backup.folder" // the last such folder, whose backups can still be restored
-	settingKey    = "backup.key"    // the public key
-	settingKeep   = "backup.keep"   // the retention of restore points, such as 7,4,12
+var (
+	// settingTo holds the ID of the node that stores the backups, or a folder at each office.
+	settingTo = setting.Key[string]{Name: "backup.place", Codec: setting.Text,
+		Label: setting.Label{Name: "backup destination", Sentences: map[string]string{"none": "Turned off backups"}}}
+	// settingToOld holds the same as backup.place, for versions up to 22 December 2026.
+	settingToOld = setting.Key[string]{Name: "backup.to", Codec: setting.Text,
+		Label: setting.Label{Name: "backup destination", IsSecondary: true}}
+	// settingFolder holds the last backup folder, whose backups can still be restored.
+	settingFolder = setting.Key[string]{Name: "backup.folder", Codec: setting.Text,
+		Label: setting.Label{Name: "backup destination", IsSecondary: true}}
+	// settingKey holds the public key for backups.
+	settingKey = setting.Key[string]{Name: "backup.key", Codec: setting.Text, Label: setting.Label{Name: "backup key"}}
+	// settingKeep holds the retention of restore points, such as 7,4,12.
+	settingKeep = setting.Key[string]{Name: "backup.keep", Codec: setting.Text, Level: requiredLevel,
+		Label: setting.Label{Name: "restore points", Sentences: map[string]string{
+			"off": "Backups no longer keep restore points", "*": "Backups now keep daily, weekly and monthly restore points: %s"}}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(settingTo, settingToOld, settingFolder, settingKey, settingKeep, bucketSetting, credentialsSecret,
+	settingRestored)
 
 // placeOf returns where backups are stored, or "" if they are off. If an older office has changed the old setting, the new
 // one still counts: it is safer for backups to continue than to stop.
-func placeOf(settings map[string]string) string {
-	return cmp.Or(settings[settingTo], settings[settingToOld])
+func placeOf(state setting.State) string {
+	return cmp.Or(settingTo.Get(state), settingToOld.Get(state))
 }
 
 // Receiver reports whether backups are on, and returns the office that receives them, or 0 if each office uses a folder.
 func Receiver(state *domain.Machine) (office mesh.NodeID, isOn bool) {
-	place := placeOf(state.Settings().Values)
+	place := placeOf(state)
 	if id, err := mesh.ParseNodeID(place); err == nil {
 		return id, true
 	}
@@ -103,7 +117,7 @@ func New(h part.Host, d Deps) *Backups {
 	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}}
 	b.kept = &Store{
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
-		ExtraDir:  func() string { return state.Settings().Values[settingFolder] },
+		ExtraDir:  func() string { return settingFolder.Get(state) },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
 		// Mail takes priority. Only an office that was rolled back to an older version sends a backup to a relay server.
 		lacksSpace: func() bool { return b.Store.Journal().Full() || b.isRelay() },
@@ -161,7 +175,7 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 
 // target returns the display name of this office's backup destination and a way to connect to it, or false if there is none.
 func (b *Backups) target(class link.Class) (name string, dial Dial, ok bool) {
-	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) && !b.isRelay() {
+	if folder := placeOf(b.state); filepath.IsAbs(folder) && !b.isRelay() {
 		return folder, func(context.Context) (net.Conn, error) {
 			if err := checkFolder(folder, b.Config.DataDir); err != nil {
 				return nil, err
@@ -213,7 +227,7 @@ func (b *Backups) keeperOf(office mesh.NodeID) (*domain.Node, bool) {
 	if x, ok := b.writer(); ok {
 		return x, true
 	}
-	to, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values))
+	to, err := mesh.ParseNodeID(placeOf(b.state))
 	if err != nil {
 		return nil, false
 	}
@@ -269,7 +283,7 @@ func (b *Backups) run(ctx context.Context) error {
 		}
 		wait = 0
 		to, dial, ok := b.target(link.Copy)
-		key := b.state.Settings().Values[settingKey]
+		key := settingKey.Get(b.state)
 		if !ok || key == "" || b.Lifecycle.CheckReady() != nil {
 			b.Alerts.Clear(alerts.BackupOverdue, "")
 			if asked {
@@ -476,18 +490,18 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 
 // PublicKey returns the public key with which backups are encrypted, or "" if backups are off.
 func (b *Backups) PublicKey() string {
-	v := b.state.Settings().Values
+	v := setting.Snapshot(b.state)
 	if placeOf(v) == "" {
 		return ""
 	}
-	return v[settingKey]
+	return settingKey.Get(v)
 }
 
 // status implements api.Backup.
 func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
-	v := b.state.Settings().Values
+	v := setting.Snapshot(b.state)
 	out := apitypes.Backup{On: b.PublicKey() != "", Offices: []apitypes.OfficeBackup{}, Keep: b.retention()}
-	if key := v[settingKey]; len(key) > markLength {
+	if key := settingKey.Get(v); len(key) > markLength {
 		out.KeyMark = key[len(key)-markLength:]
 	}
 	if filepath.IsAbs(placeOf(v)) {
@@ -524,7 +538,7 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	}
 	var secret string
 	if _, err := b.Company.Update(ctx, func() (_ domain.Body, err error) {
-		change := &domain.SetSettings{Values: map[string]string{settingTo: ""}}
+		change := settingTo.Command("")
 		if err = b.planBucket(r, change); err == nil {
 			secret, err = b.planChange(r, change.Values)
 		}
@@ -544,7 +558,7 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 			return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
 				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
 		}
-		v[settingTo], v[settingFolder] = filepath.Clean(r.To), filepath.Clean(r.To)
+		v[settingTo.Name], v[settingFolder.Name] = filepath.Clean(r.To), filepath.Clean(r.To)
 	} else if r.To != "" && !apitypes.IsBucketURL(r.To) {
 		x, ok := b.state.NodeByName(r.To)
 		if !ok || !x.Member() {
@@ -558,28 +572,28 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 				Text:     "There is no other office to store a backup yet.",
 				NextStep: "Add a second office first: posthouse token add."}
 		}
-		v[settingTo] = x.ID.String()
+		v[settingTo.Name] = x.ID.String()
 	}
 	if r.Keep != nil {
 		if err := checkRetention(*r.Keep, b.retention(), b.state.Members()); err != nil {
 			return "", err
 		}
 		if *r.Keep != b.retention() {
-			v[settingKeep] = r.Keep.String()
+			v[settingKeep.Name] = r.Keep.String()
 		}
 	}
-	if r.To != "" && (r.NewKey || b.state.Settings().Values[settingKey] == "") {
-		if secret, v[settingKey], err = NewKey(); err != nil {
+	if r.To != "" && (r.NewKey || settingKey.Get(b.state) == "") {
+		if secret, v[settingKey.Name], err = NewKey(); err != nil {
 			return "", err
 		}
 	}
-	v[settingToOld] = v[settingTo]
+	v[settingToOld.Name] = v[settingTo.Name]
 	return secret, nil
 }
 
 // begin implements api.BackUpNow.
 func (b *Backups) begin(ctx context.Context, r apitypes.BackupRequest) error {
-	if placeOf(b.state.Settings().Values) == "" {
+	if placeOf(b.state) == "" {
 		return &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.off", Text: "Backups are off.",
 			NextStep: "Specify the office that stores backups: posthouse backup on praha."}
 	}

@@ -23,7 +23,7 @@ type Destination struct {
 
 // DestinationOf returns where the company's backups go.
 func DestinationOf(state *domain.Machine) Destination {
-	place := placeOf(state.Settings().Values)
+	place := placeOf(state)
 	switch {
 	case place == "":
 		return Destination{}
@@ -45,8 +45,8 @@ func IsNetworkFolder(folder string) bool {
 
 // inherit has a master candidate store the backups that the machine it replaces stored.
 func inherit(s *part.Succession) error {
-	if s.New.Candidate() && placeOf(s.Stored) == s.Old.ID.String() {
-		s.Changes[settingTo], s.Changes[settingToOld] = s.New.ID.String(), s.New.ID.String()
+	if s.New.Candidate() && placeOf(s.State) == s.Old.ID.String() {
+		s.Changes[settingTo.Name], s.Changes[settingToOld.Name] = s.New.ID.String(), s.New.ID.String()
 	}
 	return nil
 }

@@ -14,9 +14,8 @@ import (
 // MayExist reports whether a lost machine may have a backup. It is false only if the offices that could store one
 // and the bucket have none. A backup folder proves nothing, because each office may mount its own disk there.
 func (b *Backups) MayExist(ctx context.Context, lost mesh.NodeID) bool {
-	values := b.state.Settings().Values
-	place := placeOf(values)
-	if filepath.IsAbs(place) || place == "" && values[settingFolder] != "" {
+	place := placeOf(b.state)
+	if filepath.IsAbs(place) || place == "" && settingFolder.Get(b.state) != "" {
 		return true
 	}
 	keeperID, _ := mesh.ParseNodeID(place) // 0 if backups are off

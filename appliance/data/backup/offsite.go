@@ -29,8 +29,6 @@ import (
 const (
 	// bucketLevel is the domain.Level from which an office can be the writer.
 	bucketLevel = 5
-	// credentialsSecret holds the bucket's apitypes.BucketAccess as JSON.
-	credentialsSecret = "backup.credentials"
 	// BucketTimeout limits the requests for which an administrator waits.
 	BucketTimeout = 25 * time.Second
 )
@@ -42,11 +40,23 @@ type bucketLocation struct {
 	Region   string `json:"region,omitempty"`
 }
 
-// bucketSetting names the bucket to which backups are copied. It counts only while backup.place is a node ID.
-var bucketSetting = setting.Key[bucketLocation]{Name: "backup.bucket", Codec: setting.JSON[bucketLocation]()}
+var (
+	// bucketSetting names the bucket to which backups are copied, as JSON. It counts only while backup.place is a node ID.
+	bucketSetting = setting.Key[bucketLocation]{Name: "backup.bucket", Codec: setting.JSON[bucketLocation](), Level: bucketLevel,
+		Label: setting.Label{Name: "backup bucket"}}
+	// credentialsSecret holds the bucket's apitypes.BucketAccess as JSON.
+	credentialsSecret = setting.Secret{Name: "backup.credentials", Level: bucketLevel,
+		Label:      setting.Label{Name: "credentials for the backup bucket"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretBucket, Text: apitypes.BucketAdvice, Subject: bucketSubject}}
+)
 
 // BucketURL returns the bucket whose credentials the master candidates have, or "".
 func BucketURL(state *domain.Machine) string { return bucketSetting.Get(state).URL }
+
+func bucketSubject(state *domain.Machine, _ setting.Secret) (url string, isInUse bool) {
+	url = BucketURL(state)
+	return url, url != ""
+}
 
 // offsiteState is what the writer knows about the bucket.
 type offsiteState struct {
@@ -62,7 +72,7 @@ type offsiteState struct {
 // writer returns the office that writes the bucket, or false if backups do not go to one. If the chosen office is no longer
 // a master candidate, all offices select the same successor.
 func (b *Backups) writer() (*domain.Node, bool) {
-	chosen, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values))
+	chosen, err := mesh.ParseNodeID(placeOf(b.state))
 	if err != nil || BucketURL(b.state) == "" {
 		return nil, false
 	}
@@ -83,12 +93,12 @@ func (b *Backups) writerSettings() string {
 	if x, ok := b.writer(); !ok || x.ID != b.Offices.Self() {
 		return ""
 	}
-	return fmt.Sprint(bucketSetting.Get(b.state), b.state.Settings().Secrets[credentialsSecret].Version)
+	return fmt.Sprint(bucketSetting.Get(b.state), credentialsSecret.Version(b.state))
 }
 
 func openBucket(h part.Host) (*s3.Bucket, error) {
 	var access apitypes.BucketAccess
-	text, err := h.Company.State().Secret(credentialsSecret)
+	text, err := credentialsSecret.Open(h.Company.State())
 	if err != nil || json.Unmarshal(text, &access) != nil {
 		return nil, apitypes.Errorf(apitypes.Unavailable, "bucket.credentials", "This office cannot read the credentials for the bucket.").
 			WithNext("Enter the access key and the secret key for the bucket.")
@@ -147,7 +157,7 @@ func (b *Backups) checkBucket(ctx context.Context, r apitypes.BackupChange) erro
 func (b *Backups) planBucket(r apitypes.BackupChange, change *domain.SetSettings) error {
 	if !apitypes.IsBucketURL(r.To) {
 		if BucketURL(b.state) != "" {
-			change.Values[bucketSetting.Name], change.Secrets = "", map[string]*domain.Sealed{credentialsSecret: nil}
+			change.Values[bucketSetting.Name], change.Secrets = "", map[string]*domain.Sealed{credentialsSecret.Name: nil}
 		}
 		return nil
 	}
@@ -161,16 +171,16 @@ func (b *Backups) planBucket(r apitypes.BackupChange, change *domain.SetSettings
 			return apitypes.Errorf(apitypes.Conflict, "bucket.branch", "%s is a branch-only office and never receives the bucket's credentials.",
 				x.Name).WithNext("Choose a master candidate.")
 		}
-	} else if id, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values)); err == nil && b.Offices.IsCandidate(id) {
+	} else if id, err := mesh.ParseNodeID(placeOf(b.state)); err == nil && b.Offices.IsCandidate(id) {
 		writer = id // it has the backups already
 	}
 	if !b.Offices.IsCandidate(writer) {
 		return apitypes.Errorf(apitypes.Conflict, "bucket.branch", "No office can copy backups to a bucket.").
 			WithNext("Add an office as a master candidate.")
 	}
-	change.Values[settingTo] = writer.String()
+	change.Values[settingTo.Name] = writer.String()
 	if r.Bucket == nil {
-		if change.Values[bucketSetting.Name] = bucketSetting.Text(b.state.Settings().Values); BucketURL(b.state) == "" {
+		if change.Values[bucketSetting.Name] = bucketSetting.Text(b.state); BucketURL(b.state) == "" {
 			return errSuperseded
 		}
 		return nil
@@ -179,11 +189,11 @@ func (b *Backups) planBucket(r apitypes.BackupChange, change *domain.SetSettings
 	if err != nil {
 		return err
 	}
-	sealed, err := b.state.SealSecret(credentialsSecret, text)
+	sealed, err := credentialsSecret.Seal(b.state, text)
 	if err != nil {
 		return err
 	}
-	change.Secrets = map[string]*domain.Sealed{credentialsSecret: sealed}
+	change.Secrets = map[string]*domain.Sealed{credentialsSecret.Name: sealed}
 	return bucketSetting.Put(change.Values, bucketLocation{strings.TrimSuffix(r.To, "/"), r.Bucket.Endpoint, r.Bucket.Region})
 }
 
@@ -242,7 +252,7 @@ func (b *Backups) recordTakeover(ctx context.Context) {
 	self := b.Offices.Self().String()
 	if err := setting.Edit(ctx, b.Company, func(changes map[string]string) error {
 		if b.writerSettings() != "" {
-			changes[settingTo], changes[settingToOld] = self, self
+			changes[settingTo.Name], changes[settingToOld.Name] = self, self
 		}
 		return nil
 	}); err != nil {

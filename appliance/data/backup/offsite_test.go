@@ -96,7 +96,7 @@ func TestBucketSettings(t *testing.T) {
 	first := hq.mustChange(apitypes.BackupChange{To: bucketURL + "/", Bucket: &service.access})
 	s := hq.mustChange(apitypes.BackupChange{To: first.To, Keep: &Retention{Daily: 3}})
 	values := hq.state.Settings().Values
-	if first.Key == "" || s.To != bucketURL || s.Bucket.Office != "hq" || values[settingTo] != hq.office.ID.String() {
+	if first.Key == "" || s.To != bucketURL || s.Bucket.Office != "hq" || values[settingTo.Name] != hq.office.ID.String() {
 		t.Errorf("status %+v, settings %v", s, values)
 	}
 	secret, err := hq.state.Secret("backup.credentials")
@@ -111,7 +111,7 @@ func TestBucketSettings(t *testing.T) {
 		t.Errorf("the credentials are visible in %q, %v", visible.String(), err)
 	}
 	s = hq.mustChange(apitypes.BackupChange{})
-	if _, hasSecret := hq.state.Settings().Secrets[credentialsSecret]; hasSecret || s.Bucket != nil || len(service.names(t, "")) > 0 {
+	if _, hasSecret := hq.state.Settings().Secrets[credentialsSecret.Name]; hasSecret || s.Bucket != nil || len(service.names(t, "")) > 0 {
 		t.Errorf("after turning backups off: %+v, secret %v, objects %v", s, hasSecret, service.names(t, ""))
 	}
 }
@@ -148,7 +148,7 @@ func TestAnotherCandidateTakesOverTheBucket(t *testing.T) {
 
 	hq.office.Apply(&domain.RevokeNode{Node: praha.office.ID})
 	hq.update()
-	if x, _ := shop.keeper(); x.Name != "hq" || hq.state.Settings().Values[settingTo] != hq.office.ID.String() {
+	if x, _ := shop.keeper(); x.Name != "hq" || hq.state.Settings().Values[settingTo.Name] != hq.office.ID.String() {
 		t.Errorf("after the revocation, shop backs up to %s; settings %v", x.Name, hq.state.Settings().Values)
 	}
 	_, dial := DialBucket(hq.Host)

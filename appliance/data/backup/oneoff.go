@@ -11,7 +11,7 @@ import (
 // Folder returns the local directory that the nightly backups are written to. It returns "" if backups
 // are off, if they go to an office instead, or if the directory's disk is not mounted.
 func (b *Backups) Folder() string {
-	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) && checkFolder(folder, b.Config.DataDir) == nil {
+	if folder := placeOf(b.state); filepath.IsAbs(folder) && checkFolder(folder, b.Config.DataDir) == nil {
 		return folder
 	}
 	return ""

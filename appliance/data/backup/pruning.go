@@ -27,7 +27,7 @@ type storedState struct {
 
 // retention returns the company's setting.
 func (b *Backups) retention() Retention {
-	r, err := apitypes.ParseRetention(b.state.Settings().Values[settingKeep])
+	r, err := apitypes.ParseRetention(settingKeep.Get(b.state))
 	if err != nil { // never set
 		return Retention{}
 	}

@@ -7,36 +7,38 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-const (
-	// settingRestored, followed by a node ID, is set for a lost machine whose users were given empty mailboxes. Its value
-	// is restorePending, and later the time (RFC 3339) at which its backup was restored.
-	settingRestored = "backup.restored."
-	restorePending  = "pending"
-)
+const restorePending = "pending"
+
+// settingRestored is set for a lost machine whose users were given empty mailboxes. It holds "pending", and later the time (RFC
+// 3339) at which its backup was restored.
+var settingRestored = setting.Key[string]{Name: "backup.restored.", Codec: setting.Text, Owner: setting.Machine, IsReserved: true,
+	Label: setting.Label{Name: "restore status", IsSecondary: true}}
 
 // AwaitRestore records that users of a lost machine are about to get empty mailboxes, so that newer
 // backups lack their mail. It does nothing if the company has never made backups.
 func AwaitRestore(ctx context.Context, state *domain.Machine, lost mesh.NodeID,
 	propose func(context.Context, domain.Body) (domain.Result, error)) (err error) {
-	if values, key := state.Settings().Values, settingRestored+lost.String(); values[settingKey] != "" && values[key] != restorePending {
-		_, err = propose(ctx, &domain.SetSettings{Values: map[string]string{key: restorePending}})
+	key := settingRestored.For(lost.String())
+	if settingKey.Get(state) != "" && key.Get(state) != restorePending {
+		_, err = propose(ctx, key.Command(restorePending))
 	}
 	return err
 }
 
 // MarkRestored returns the command that ends the wait that AwaitRestore began.
 func MarkRestored(lost mesh.NodeID, at time.Time) domain.Body {
-	return &domain.SetSettings{Values: map[string]string{settingRestored + lost.String(): at.UTC().Format(time.RFC3339Nano)}}
+	return settingRestored.For(lost.String()).Command(at.UTC().Format(time.RFC3339Nano))
 }
 
 // RestoreOf returns when the backup of a lost machine was restored, or that this is still pending. Both results
 // are zero for a machine that needed no restore.
 func RestoreOf(state *domain.Machine, lost mesh.NodeID) (at time.Time, isPending bool) {
-	value := state.Settings().Values[settingRestored+lost.String()]
+	value := settingRestored.For(lost.String()).Get(state)
 	at, _ = time.Parse(time.RFC3339Nano, value)
 	return at, value == restorePending
 }

@@ -76,7 +76,7 @@ func TestLimitsFollowTheirHours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hq := parttest.NewOffice(t)
 		plzen, boston := hq.AddOffice("plzen", false), hq.AddOffice("boston", false)
-		hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "Europe/Prague"}})
+		hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "Europe/Prague"}})
 		var applied atomic.Value
 		hq.Start(Part(hq.Host(), func(rates map[mesh.NodeID]int64) { applied.Store(rates) }))
 		expectAfter := func(d time.Duration, want map[mesh.NodeID]int64) {

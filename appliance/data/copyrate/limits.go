@@ -17,9 +17,13 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// limits holds the copy limits of all offices in one value, by lowercase office name. A limit describes a site's line,
-// so a machine that replaces an office under its name inherits it.
-var limits = setting.Key[map[string]limit]{Name: "copy-limits", Codec: setting.JSON[map[string]limit]()}
+// limits holds the copy limits of all offices as JSON, by lowercase office name. A limit describes a site's line, so a machine that
+// replaces an office under its name inherits it.
+var limits = setting.Key[map[string]limit]{Name: "copy-limits", Codec: setting.JSON[map[string]limit](), Level: enforcingLevel,
+	Label: setting.Label{Name: "copy limits", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(limits)
 
 type limit struct {
 	BitsPerSecond int64 `json:"bps"`
@@ -126,7 +130,7 @@ func withLimit(state *domain.Machine, all map[string]limit, office *domain.Node,
 	changed := map[string]limit{}
 	maps.Copy(changed, all)
 	changed[keyOf(office)] = l
-	isCrowded := len(limits.Text(state.Settings().Values)) > pruneBytes
+	isCrowded := len(limits.Text(state)) > pruneBytes
 	maps.DeleteFunc(changed, func(name string, l limit) bool {
 		x, ok := state.NodeByName(name)
 		return l.BitsPerSecond == 0 || isCrowded && (!ok || !x.Member())
@@ -139,7 +143,7 @@ func withLimit(state *domain.Machine, all map[string]limit, office *domain.Node,
 
 // inherit gives an office's limit to a replacement with another name, unless that has one.
 func inherit(s *part.Succession) error {
-	all, err := limits.Read(s.Stored)
+	all, err := limits.Read(s.State)
 	if err != nil || all[keyOf(s.Old)] == (limit{}) || all[keyOf(s.New)] != (limit{}) {
 		return nil // a value that cannot be read limits nothing
 	}

@@ -45,7 +45,7 @@ func TestOlderOfficeGetsNoScheduledMessages(t *testing.T) {
 func TestAbandonedMoveKeepsAFailedOverUsersOffice(t *testing.T) {
 	hq := parttest.NewOffice(t)
 	anna := hq.User("anna").ID
-	hq.Apply(&domain.UpdateUser{User: anna, Attributes: map[string]string{accounts.FailoverAttribute: accounts.FailoverValue(2, 1)}})
+	hq.Apply(&domain.UpdateUser{User: anna, Attributes: map[string]string{accounts.FailoverAttribute.Name: accounts.FailoverValue(2, 1)}})
 	v := New(hq.Host(), Deps{})
 	if err := v.point(t.Context(), &domain.SetHome{User: anna, Home: 1, IfVersion: 1}); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -14,7 +15,7 @@ import (
 func TestMailToANameAtTheOldServerComesToo(t *testing.T) {
 	o := newOffice(t)
 	value, _ := json.Marshal(apitypes.OldServer{From: "imaps://old.company.test"})
-	_, err := o.Host().Company.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)}})
+	_, err := o.Host().Company.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{part.OldServerSetting.Name: string(value)}})
 	o.must(err)
 	_, err = o.Host().Company.Propose(t.Context(), &domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2},
 		Address: "eva@company.test", Home: 1}})

@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -73,7 +74,7 @@ func (o *Importer) endNightlyImports(ctx context.Context, s settings, users []*d
 		return err
 	}
 	if isEveryone && s.cutover.State != "" {
-		if _, err := o.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{cutoverKey: ""}}); err != nil {
+		if _, err := o.d.Company.Propose(ctx, part.CutoverSetting.Command("")); err != nil {
 			return err
 		}
 	}

@@ -185,7 +185,7 @@ func (o *Importer) keepLogin(ctx context.Context, s settings, u *domain.User, lo
 	if login == s.derivedLogin(u) {
 		value = ""
 	}
-	_, err := o.d.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{loginAttribute: value}})
+	_, err := o.d.Company.Propose(ctx, loginAttribute.Command(u.ID, value))
 	return err
 }
 
@@ -195,10 +195,10 @@ func (o *Importer) enroll(ctx context.Context, s settings, users []*domain.User,
 		errs := make([]error, len(batch))
 		var proposals sync.WaitGroup
 		for i, u := range batch {
-			if s.enrollmentValue(u, isOn) != u.Attributes[enrollmentAttribute] {
+			if s.enrollmentValue(u, isOn) != enrollmentAttribute.Of(u) {
 				proposals.Go(func() {
 					errs[i] = setting.EditUser(ctx, o.d.Company, u.ID, func(u *domain.User, changes map[string]string) error {
-						changes[enrollmentAttribute] = s.enrollmentValue(u, isOn)
+						changes[enrollmentAttribute.Name] = s.enrollmentValue(u, isOn)
 						return nil
 					})
 				})
@@ -357,7 +357,7 @@ func (o *Importer) changeSchedule(ctx context.Context, r apitypes.ImportSchedule
 	if r.Paused {
 		value = s.id
 	}
-	_, err := o.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{pausedKey: value}})
+	_, err := o.d.Company.Propose(ctx, pausedKey.Command(value))
 	return err
 }
 

@@ -46,11 +46,11 @@ func (d *dependencies) readSecrets(s settings) (out secrets, err error) {
 	if !isCandidate(state, d.Offices.Self()) {
 		return out, domain.ErrSealed
 	}
-	password, err := state.Secret(passwordKey)
+	password, err := passwordKey.Open(state)
 	if err != nil {
 		return out, err
 	}
-	credential, err := state.Secret(credentialKey)
+	credential, err := credentialKey.Open(state)
 	if err != nil {
 		return out, err
 	}

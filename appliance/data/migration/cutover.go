@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -91,7 +92,7 @@ func (o *Importer) startCutover(ctx context.Context, r apitypes.CutoverRequest) 
 	}
 	c := storedCutover{Migration: s.id, Office: o.d.Offices.Self().String(),
 		Cutover: apitypes.Cutover{State: apitypes.CutoverRunning, Started: o.d.Now(), IsForced: r.Force}}
-	_, err := o.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{cutoverKey: encode(c)}})
+	_, err := o.d.Company.Propose(ctx, part.CutoverSetting.Command(encode(c)))
 	return c.Cutover, err
 }
 
@@ -121,9 +122,9 @@ func (o *Importer) planEnd(c apitypes.Cutover) (apitypes.Cutover, domain.Body) {
 		c.State, id = apitypes.CutoverDone, identity.NewID().String()
 		s.MasterAccount, s.Provider, s.Application = "", "", ""
 		command = saveCommand(s.OldServer, id, s.needsApplication)
-		command.Values[pausedKey] = ""
+		command.Values[pausedKey.Name] = ""
 	}
-	command.Values[cutoverKey] = encode(storedCutover{Cutover: c, Migration: id, Office: o.d.Offices.Self().String()})
+	command.Values[part.CutoverSetting.Name] = encode(storedCutover{Cutover: c, Migration: id, Office: o.d.Offices.Self().String()})
 	return c, command
 }
 
@@ -145,7 +146,7 @@ func (o *Importer) conductCutover(ctx context.Context) error {
 			return nil
 		}
 		if !s.OpensAllMailboxes() { // the credentials were removed, so there can be no final run
-			_, err := o.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{cutoverKey: ""}})
+			_, err := o.d.Company.Propose(ctx, part.CutoverSetting.Command(""))
 			return err
 		}
 		pause := time.After(retryPause)

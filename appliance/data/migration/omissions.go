@@ -12,8 +12,10 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// acceptedItems has the checklist items that an administrator has marked as done: the digest that each had then, by its name.
-var acceptedItems = setting.Key[map[string]string]{Name: "oldserver.accepted", Codec: setting.JSON[map[string]string]()}
+// acceptedItems has the checklist items that an administrator has marked as done, as JSON: the digest that each had then, by its
+// name.
+var acceptedItems = setting.Key[map[string]string]{Name: "oldserver.accepted", Codec: setting.JSON[map[string]string](),
+	Label: setting.Label{Name: "cutover checklist"}}
 
 // manualItem is a checklist item that only an administrator can close, unless its cause goes away.
 type manualItem struct {

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 	"posthouse/mesh"
@@ -44,7 +45,7 @@ func TestPeopleReachTheNamedServerAlone(t *testing.T) {
 			t.Errorf("nobody has named a server: %d, asked %q\n%s", code, asked, page)
 		}
 		value, _ := json.Marshal(apitypes.OldServer{From: "imaps://old.company.test"})
-		_, err := o.Host().Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)}})
+		_, err := o.Host().Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{part.OldServerSetting.Name: string(value)}})
 		o.must(err)
 		for range maxAttempts {
 			if code, page := bring(); code != http.StatusSeeOther {

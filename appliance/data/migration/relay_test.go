@@ -147,7 +147,7 @@ func TestBranchOnlyOfficeCannotChangeWhatSelectsTheAccount(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
 		id := c.user(boris).ID
 		for _, change := range []*domain.UpdateUser{{User: id, Address: new("boss@company.test")},
-			{User: id, Attributes: map[string]string{loginAttribute: oldURL + " " + anna}}} {
+			{User: id, Attributes: map[string]string{loginAttribute.Name: oldURL + " " + anna}}} {
 			_, err := c.State.Prepare((&domain.Command{ID: mesh.ID{9}, Body: change}).Encode(), branchID, time.Now())
 			if refusal, ok := errors.AsType[*domain.Refusal](err); !ok || refusal.Result.Code != domain.Forbidden {
 				t.Errorf("the branch proposes %+v: %v", change, err)

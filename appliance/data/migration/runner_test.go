@@ -29,10 +29,10 @@ type office struct {
 func (o *office) name(s apitypes.OldServer) {
 	o.t.Helper()
 	value, _ := json.Marshal(s)
-	box, err := o.State.SealSecret(passwordKey, []byte("secret"))
+	box, err := o.State.SealSecret(passwordKey.Name, []byte("secret"))
 	o.must(err)
-	o.Apply(&domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)},
-		Secrets: map[string]*domain.Sealed{passwordKey: box}})
+	o.Apply(&domain.SetSettings{Values: map[string]string{part.OldServerSetting.Name: string(value)},
+		Secrets: map[string]*domain.Sealed{passwordKey.Name: box}})
 }
 
 func (o *office) must(err error) {
@@ -45,7 +45,7 @@ func (o *office) must(err error) {
 func newOffice(t *testing.T) *office {
 	o := &office{Office: parttest.NewOffice(t), t: t,
 		dial: func(string) (net.Conn, error) { return nil, errors.New("connection refused") }}
-	o.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	o.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	o.Open()
 	o.must(o.Mail.Create(t.Context(), mesh.MailboxID{1}, 0))
 	return o

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/mailstore/davclient"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mailstore/imapfetch/oauth"
@@ -48,7 +49,7 @@ func (o *Importer) changeServer(ctx context.Context, r apitypes.OldServerChange)
 	}
 	if r.From == "" && r.Provider == "" {
 		c := saveCommand(apitypes.OldServer{}, "", false)
-		c.Values[pausedKey], c.Values[cutoverKey] = "", ""
+		c.Values[pausedKey.Name], c.Values[part.CutoverSetting.Name] = "", ""
 		_, err := o.d.Company.Propose(ctx, c)
 		return out, err
 	}
@@ -373,11 +374,11 @@ func (t *serverTest) id() string {
 func (t *serverTest) save(ctx context.Context) (err error) {
 	state, c := t.d.Company.State(), saveCommand(t.OldServer, cmp.Or(t.id(), identity.NewID().String()), t.Provider != "")
 	if t.id() == "" {
-		c.Values[pausedKey], c.Values[cutoverKey] = "", ""
+		c.Values[pausedKey.Name], c.Values[part.CutoverSetting.Name] = "", ""
 	}
 	credential := storedCredential{Application: t.application}
 	if t.MasterAccount != "" {
-		if c.Secrets[passwordKey], err = state.SealSecret(passwordKey, []byte(t.password)); err != nil {
+		if c.Secrets[passwordKey.Name], err = passwordKey.Seal(state, []byte(t.password)); err != nil {
 			return err
 		}
 		if t.DAVURL != "" {
@@ -385,7 +386,7 @@ func (t *serverTest) save(ctx context.Context) (err error) {
 		}
 	}
 	if credential != (storedCredential{}) {
-		if c.Secrets[credentialKey], err = state.SealSecret(credentialKey, []byte(encode(credential))); err != nil {
+		if c.Secrets[credentialKey.Name], err = credentialKey.Seal(state, []byte(encode(credential))); err != nil {
 			return err
 		}
 	}
@@ -397,7 +398,7 @@ func (t *serverTest) save(ctx context.Context) (err error) {
 // because a lagging office could delete a newer one.
 func (o *Importer) dropOrphanedCredential(ctx context.Context) error {
 	s := o.d.settings()
-	_, isStored := o.d.Company.State().Settings().Secrets[credentialKey]
+	isStored := credentialKey.IsStored(o.d.Company.State())
 	isOrphaned := func(s settings) bool { return s.Provider == "" && (s.MasterAccount == "" || s.DAVURL == "") }
 	if !isStored || !isOrphaned(s) || o.d.Offices.Master() != o.d.Offices.Self() {
 		return nil
@@ -405,7 +406,7 @@ func (o *Importer) dropOrphanedCredential(ctx context.Context) error {
 	if err := o.d.Company.WaitUntilCaughtUp(ctx); err != nil || !isOrphaned(o.d.settings()) {
 		return err
 	}
-	_, err := o.d.Company.Propose(ctx, &domain.SetSettings{Secrets: map[string]*domain.Sealed{credentialKey: nil}})
+	_, err := o.d.Company.Propose(ctx, credentialKey.Command(nil))
 	return err
 }
 

@@ -137,7 +137,7 @@ func TestOlderOfficeMayRewriteTheServer(t *testing.T) {
 		}
 		c.propose(&domain.SetSettings{Values: map[string]string{"oldserver": `{"from":"imaps://other.example","master":"root"}`}})
 		wait(2 * day)
-		_, hasCredential := c.State.Settings().Secrets[credentialKey]
+		_, hasCredential := c.State.Settings().Secrets[credentialKey.Name]
 		if all := read(c, api.Imports); all.Server.DAVURL != "" || all.Users[0].IsNightly || hasCredential || c.hasDialed("other.example") {
 			t.Errorf("another server: %+v", all)
 		}

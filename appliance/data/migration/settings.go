@@ -9,33 +9,67 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Keys in the company's settings, besides apitypes.OldServerKey.
-const (
-	migrationKey  = "oldserver.migration"  // a storedMigration
-	pausedKey     = "oldserver.paused"     // the ID of the migration whose nightly runs are paused
-	cutoverKey    = apitypes.CutoverKey    // a storedCutover
-	passwordKey   = "oldserver.password"   // secret: the master user's password for IMAP
-	credentialKey = "oldserver.credential" // secret: a storedCredential
+var (
+	// migrationKey holds a storedMigration as JSON.
+	migrationKey = setting.Key[string]{Name: "oldserver.migration", Codec: setting.Text, Label: setting.Label{Name: "old mail server"}}
+	// pausedKey holds the ID of the migration whose nightly runs are paused.
+	pausedKey = setting.Key[string]{Name: "oldserver.paused", Codec: setting.Text,
+		Label: setting.Label{Name: "nightly import", IsSecondary: true, Sentences: map[string]string{
+			"*": "Paused the nightly imports", "none": "Resumed the nightly imports"}}}
+	// passwordKey holds the master user's password for IMAP.
+	passwordKey = setting.Secret{Name: "oldserver.password", Label: setting.Label{Name: "password for the old server"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretOldServerPassword, Subject: passwordSubject,
+			Text: "Change the master password on %s now, and enter the new one in Posthouse. It opens every mailbox there."}}
+	// credentialKey holds a storedCredential as JSON: the application credential, or the master password with the calendar server that
+	// it was entered for.
+	credentialKey = setting.Secret{Name: "oldserver.credential", Label: setting.Label{Name: "password for the old server"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretOldServerApplication, Subject: credentialSubject,
+			Text: "Revoke the Microsoft 365 or Google credential for %s now, and enter a new one in Posthouse. It opens every mailbox there."}}
+
+	// Only master candidates can change attributes and addresses, so a branch-only office cannot influence which account is
+	// opened for its users.
+
+	// loginAttribute holds a user name that differs from the derived one: the server's URL, a space and the name.
+	loginAttribute = setting.Attribute{Name: "oldserver.login", Label: setting.Label{Name: "old server user name"}}
+	// enrollmentAttribute records that an administrator has started the user's nightly import: the migration's ID, "on" or "off", and
+	// the address that the user had then, separated by spaces. The user name is derived from that address, so it survives a rename.
+	enrollmentAttribute = setting.Attribute{Name: "oldserver.import", Label: setting.Label{Name: "nightly import", Show: showEnrollment}}
 )
 
-// Keys of user attributes. Only master candidates can change attributes and addresses, so a branch-only office cannot influence
-// which account is opened for its users.
-const (
-	// loginAttribute holds a user name that differs from the derived one: the server's URL, a space and the name.
-	loginAttribute = "oldserver.login"
-	// enrollmentAttribute records that an administrator has started the user's nightly import: the migration's ID, "on" or "off",
-	// and the address that the user had then, separated by spaces. The user name is derived from that address, so it survives a rename.
-	enrollmentAttribute = "oldserver.import"
-)
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(migrationKey, pausedKey, passwordKey, credentialKey, loginAttribute, enrollmentAttribute, acceptedItems)
+
+// storedServer returns the server that the secrets belong to. A secret is reported even if its server cannot be decoded.
+func storedServer(state *domain.Machine) (s apitypes.OldServer) {
+	_ = json.Unmarshal([]byte(part.OldServerSetting.Get(state)), &s)
+	return s
+}
+
+func passwordSubject(state *domain.Machine, _ setting.Secret) (server string, isInUse bool) {
+	return storedServer(state).From, true
+}
+
+func credentialSubject(state *domain.Machine, _ setting.Secret) (server string, isInUse bool) {
+	s := storedServer(state)
+	return s.From, s.MasterAccount == "" // otherwise it is a copy of the master password
+}
+
+// showEnrollment returns the "on" or "off" in the text of enrollmentAttribute.
+func showEnrollment(text string) string {
+	_, rest, _ := strings.Cut(text, " ")
+	return setting.FirstWord(rest)
+}
 
 // storedMigration holds the settings that older versions do not know. They would drop these fields when they rewrite
-// apitypes.OldServerKey, so the fields are a separate value, which counts only while it names the same server.
+// part.OldServerSetting, so the fields are a separate value, which counts only while it names the same server.
 type storedMigration struct {
 	ID              string   `json:"id"`
 	From            string   `json:"from"`
@@ -68,14 +102,14 @@ type settings struct {
 
 // readSettings decodes the settings. A value that cannot be decoded counts as absent.
 func readSettings(state *domain.Machine) (s settings) {
-	values := state.Settings().Values
+	stored := setting.Snapshot(state)
 	var base apitypes.OldServer
-	if json.Unmarshal([]byte(values[apitypes.OldServerKey]), &base) != nil || base.From == "" {
+	if json.Unmarshal([]byte(part.OldServerSetting.Get(stored)), &base) != nil || base.From == "" {
 		return s
 	}
 	s.OldServer = baseFields(base)
 	var m storedMigration
-	if json.Unmarshal([]byte(values[migrationKey]), &m) == nil && m.From == s.From {
+	if json.Unmarshal([]byte(migrationKey.Get(stored)), &m) == nil && m.From == s.From {
 		s.id, s.DAVURL, s.DAVFingerprint, s.IsDAVOff = m.ID, m.DAVURL, m.DAVFingerprint, m.IsDAVOff
 		s.ExcludedFolders = m.ExcludedFolders
 		if s.MasterAccount == "" && s.Fingerprint == "" {
@@ -85,26 +119,26 @@ func readSettings(state *domain.Machine) (s settings) {
 		sum := sha256.Sum256([]byte(s.From))
 		s.id = hex.EncodeToString(sum[:8])
 	}
-	s.isPaused = values[pausedKey] == s.id
+	s.isPaused = pausedKey.Get(stored) == s.id
 	var c storedCutover
-	if json.Unmarshal([]byte(values[cutoverKey]), &c) == nil && c.Migration == s.id {
+	if json.Unmarshal([]byte(part.CutoverSetting.Get(stored)), &c) == nil && c.Migration == s.id {
 		s.cutover = c
 	}
 	return s
 }
 
-// baseFields returns the fields that every version stores under apitypes.OldServerKey.
+// baseFields returns the fields that every version stores under part.OldServerSetting.
 func baseFields(s apitypes.OldServer) apitypes.OldServer {
 	return apitypes.OldServer{From: s.From, Fingerprint: s.Fingerprint, MasterAccount: s.MasterAccount, UsesLocalPart: s.UsesLocalPart}
 }
 
 // saveCommand returns the command that stores a server and deletes all secrets. The caller adds those that are still needed.
 func saveCommand(s apitypes.OldServer, id string, needsApplication bool) *domain.SetSettings {
-	c := &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: "", migrationKey: ""},
-		Secrets: map[string]*domain.Sealed{passwordKey: nil, credentialKey: nil}}
+	c := &domain.SetSettings{Values: map[string]string{part.OldServerSetting.Name: "", migrationKey.Name: ""},
+		Secrets: map[string]*domain.Sealed{passwordKey.Name: nil, credentialKey.Name: nil}}
 	if s.From != "" {
-		c.Values[apitypes.OldServerKey] = encode(baseFields(s))
-		c.Values[migrationKey] = encode(storedMigration{ID: id, From: s.From, DAVURL: s.DAVURL, DAVFingerprint: s.DAVFingerprint,
+		c.Values[part.OldServerSetting.Name] = encode(baseFields(s))
+		c.Values[migrationKey.Name] = encode(storedMigration{ID: id, From: s.From, DAVURL: s.DAVURL, DAVFingerprint: s.DAVFingerprint,
 			IsDAVOff: s.IsDAVOff, Provider: s.Provider, Application: s.Application, NeedsApplication: needsApplication,
 			ExcludedFolders: s.ExcludedFolders})
 	}
@@ -133,7 +167,7 @@ func source(s apitypes.OldServer, address string) imapfetch.Source {
 
 // enrollment returns the address under which the user's nightly import was started, or "", and whether it is still on.
 func (s settings) enrollment(u *domain.User) (address string, isOn bool) {
-	rest, ok := strings.CutPrefix(u.Attributes[enrollmentAttribute], s.id+" ")
+	rest, ok := strings.CutPrefix(enrollmentAttribute.Of(u), s.id+" ")
 	if !ok || s.id == "" {
 		return "", false
 	}
@@ -165,7 +199,7 @@ func (s settings) derivedLogin(u *domain.User) string {
 
 // login returns the user's name on the old server.
 func (s settings) login(u *domain.User) string {
-	if login, ok := strings.CutPrefix(u.Attributes[loginAttribute], s.From+" "); ok {
+	if login, ok := strings.CutPrefix(loginAttribute.Of(u), s.From+" "); ok {
 		return login
 	}
 	return s.derivedLogin(u)
@@ -218,7 +252,7 @@ func (d *dependencies) findUser(address string) (*domain.User, error) {
 
 // HasNightlyImport reports whether a user's import repeats every night, even if the imports are paused.
 func HasNightlyImport(state *domain.Machine, u *domain.User) bool {
-	return u.Attributes[enrollmentAttribute] != "" && readSettings(state).isNightly(u)
+	return enrollmentAttribute.Of(u) != "" && readSettings(state).isNightly(u)
 }
 
 // ServerHosts returns the host names that imports connect to, in lowercase. It returns none after the cutover.

@@ -27,9 +27,13 @@ const (
 	outageTime = 15 * time.Minute
 )
 
-// formerCandidates lists the last machines that were master candidates when a recovery revoked them, because a revocation
-// erases the role. The machine that replaces one gets the same role.
-var formerCandidates = setting.Key[[]string]{Name: "recovery.candidates", Codec: setting.List(" ")}
+// formerCandidates lists the last machines that were master candidates when a recovery revoked them, because a revocation erases the
+// role. The machine that replaces one gets the same role.
+var formerCandidates = setting.Key[[]string]{Name: "recovery.candidates", Codec: setting.List(" "),
+	Label: setting.Label{Name: "former master candidates", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(formerCandidates)
 
 const maxFormerCandidates = 32
 

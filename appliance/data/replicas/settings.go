@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -14,11 +15,20 @@ import (
 // replicas can be turned on.
 const RequiredLevel = 2
 
-// EnabledKey is the key in the company's settings whose value is "on" while replicas are on.
-const EnabledKey = "replicas"
+var (
+	// EnabledKey is "on" while replicas are on.
+	EnabledKey = setting.Key[string]{Name: "replicas", Codec: setting.Text, Level: RequiredLevel,
+		Label: setting.Label{Name: "replicas", Sentences: map[string]string{"on": "Turned on replicas", "none": "Turned off replicas"}}}
+	// placements holds the ID of the office that stores a machine's replicas, followed by " chosen" if an administrator chose it.
+	placements = setting.Key[string]{Name: "replica.", Codec: setting.Text, Owner: setting.Machine, IsReserved: true,
+		Label: setting.Label{Name: "replica placement", IsSecondary: true, Show: setting.FirstWord}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(EnabledKey, placements, lostOffices)
 
 // IsEnabled reports whether replicas are on.
-func IsEnabled(state *domain.Machine) bool { return state.Settings().Values[EnabledKey] == "on" }
+func IsEnabled(state *domain.Machine) bool { return EnabledKey.Get(state) == "on" }
 
 // Placement says where the replicas of an office's mailboxes are stored.
 type Placement struct {
@@ -29,7 +39,7 @@ type Placement struct {
 }
 
 // PlacementKey returns the key of an office's Placement in the company's settings.
-func PlacementKey(home mesh.NodeID) string { return "replica." + home.String() }
+func PlacementKey(home mesh.NodeID) setting.Key[string] { return placements.For(home.String()) }
 
 // Value returns the form in which p is stored under PlacementKey. It is "" if there is no office.
 func (p Placement) Value() string {
@@ -46,7 +56,7 @@ func (p Placement) Value() string {
 // settings. It returns the zero value unless the setting names a different office that can become the
 // master. Offices that cannot become the master are less trusted, and never receive a replica.
 func PlacementOf(state *domain.Machine, home mesh.NodeID) Placement {
-	id, mark, _ := strings.Cut(state.Settings().Values[PlacementKey(home)], " ")
+	id, mark, _ := strings.Cut(PlacementKey(home).Get(state), " ")
 	for _, x := range state.Members() {
 		if x.ID.String() == id && x.ID != home && placement.CanKeepCopies(state, x) {
 			return Placement{Office: x.ID, IsChosen: mark == "chosen"}

@@ -109,7 +109,7 @@ func (s *Service) prepare(ctx context.Context, c apitypes.RetentionChange) (edit
 	r := e.after[e.scope.level]
 	switch e.scope.level {
 	case userLevel:
-		return e, &domain.UpdateUser{User: e.scope.user.ID, Attributes: map[string]string{ruleKey: r.String()}}, nil
+		return e, ruleAttribute.Command(e.scope.user.ID, r.String()), nil
 	case domainLevel:
 		e.rules.domains[e.scope.domain.ID] = r
 		value, fits := e.rules.formatDomains()
@@ -117,9 +117,9 @@ func (s *Service) prepare(ctx context.Context, c apitypes.RetentionChange) (edit
 			return e, nil, apitypes.Errorf(apitypes.Conflict, "retention.domains",
 				"At most %d domains can have their own retention rule. Remove another domain's rule first.", maxDomainRules)
 		}
-		return e, &domain.SetSettings{Values: map[string]string{domainsKey: value}}, nil
+		return e, domainsKey.Command(value), nil
 	}
-	return e, &domain.SetSettings{Values: map[string]string{ruleKey: r.String()}}, nil
+	return e, ruleKey.Command(r.String()), nil
 }
 
 // change implements api.ChangeRetention. It runs at the master, because an older master ignores the condition of a
@@ -206,7 +206,7 @@ func (s *Service) list(ctx context.Context) (out apitypes.Retention, err error) 
 		scopes = append(scopes, scope{level: domainLevel, domain: d})
 	}
 	for _, u := range rs.state.Users() {
-		if u.Attributes[ruleKey] != "" && actor.CanManageOffice(rs.state.OfficeOf(u)) {
+		if ruleAttribute.Of(u) != "" && actor.CanManageOffice(rs.state.OfficeOf(u)) {
 			scopes = append(scopes, rs.userScope(u))
 		}
 	}

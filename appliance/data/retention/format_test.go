@@ -38,9 +38,9 @@ func TestStoredFormats(t *testing.T) {
 
 func TestUnreadableRulesKeepMail(t *testing.T) {
 	for name, command := range map[string]domain.Body{
-		"company": &domain.SetSettings{Values: map[string]string{ruleKey: "30d 1 30d 1 30d 1"}},
-		"domains": &domain.SetSettings{Values: map[string]string{domainsKey: "{}"}},
-		"user":    &domain.UpdateUser{User: annaID, Attributes: map[string]string{ruleKey: "1h 1 - 0"}},
+		"company": &domain.SetSettings{Values: map[string]string{ruleKey.Name: "30d 1 30d 1 30d 1"}},
+		"domains": &domain.SetSettings{Values: map[string]string{domainsKey.Name: "{}"}},
+		"user":    &domain.UpdateUser{User: annaID, Attributes: map[string]string{ruleKey.Name: "1h 1 - 0"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inOffice(t, func(o *office) {

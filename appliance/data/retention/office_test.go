@@ -55,7 +55,7 @@ func (c company) WaitUntilCaughtUp(context.Context) error {
 func inOffice(t *testing.T, f func(*office)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &office{Office: parttest.NewOffice(t), t: t}
-		o.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+		o.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 		time.Sleep(12 * time.Hour)
 		o.start()
 		f(o)

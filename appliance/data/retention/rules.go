@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -15,13 +16,24 @@ import (
 )
 
 const (
-	// ruleKey is the key of the company's rule in the settings, and of a user's rule in the attributes.
-	ruleKey = "retention"
-	// domainsKey is the setting with the domains' rules, one per line after the domain's ID.
-	domainsKey = "retention.domains"
 	// maxDomainRules is how many of the longest lines fit in one value.
 	maxDomainRules = 60
 )
+
+var (
+	// ruleKey holds the company's retention rule; see the package's DESIGN.md.
+	ruleKey = setting.Key[string]{Name: "retention", Codec: setting.Text, Level: requiredLevel,
+		Label: setting.Label{Name: "retention rule", IsSecondary: true}}
+	// domainsKey holds the domains' retention rules, one per line after the domain's ID.
+	domainsKey = setting.Key[string]{Name: "retention.domains", Codec: setting.Text, Level: requiredLevel,
+		Label: setting.Label{Name: "retention rule", IsSecondary: true}}
+	// ruleAttribute holds a user's retention rule.
+	ruleAttribute = setting.Attribute{Name: "retention", Level: requiredLevel,
+		Label: setting.Label{Name: "retention rule", IsSecondary: true}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(ruleKey, domainsKey, ruleAttribute)
 
 // kind is a kind of folder that can have a period.
 type kind int
@@ -32,8 +44,8 @@ const (
 	kindCount
 )
 
-// setting is what one rule says about one kind of folder.
-type setting struct {
+// clause is what one rule says about one kind of folder.
+type clause struct {
 	period apitypes.RetentionPeriod // "" inherits
 	// start changes whenever this rule turns deletion on, and outlasts the period. By it, a home that missed
 	// the time in which deletion was off knows that ages must start again.
@@ -41,7 +53,7 @@ type setting struct {
 }
 
 // rule is the rule of the company, a domain or a user. Its text is "TRASH START JUNK START", with "-" for inherit.
-type rule [kindCount]setting
+type rule [kindCount]clause
 
 // keepAll replaces a rule that cannot be read, such as one from a newer version.
 var keepAll = rule{{period: apitypes.RetentionKeep}, {period: apitypes.RetentionKeep}}
@@ -65,7 +77,7 @@ func parseRule(text string) (r rule) {
 		case period != apitypes.RetentionKeep && period.Days() == 0:
 			return keepAll
 		}
-		r[k] = setting{period, start}
+		r[k] = clause{period, start}
 	}
 	return r
 }
@@ -104,7 +116,7 @@ type chain [levelCount]rule
 // term is what a chain means for one kind of folder.
 type term struct {
 	days int // 0 keeps the messages
-	// starts has each level's setting.start. Ages count only while it stays the same.
+	// starts has each level's clause.start. Ages count only while it stays the same.
 	starts [levelCount]int64
 }
 
@@ -134,9 +146,9 @@ type rules struct {
 }
 
 func readRules(state *domain.Machine) rules {
-	values := state.Settings().Values
-	rs := rules{state: state, company: parseRule(values[ruleKey]), domains: map[mesh.ID]rule{}}
-	for line := range strings.Lines(values[domainsKey]) {
+	stored := setting.Snapshot(state)
+	rs := rules{state: state, company: parseRule(ruleKey.Get(stored)), domains: map[mesh.ID]rule{}}
+	for line := range strings.Lines(domainsKey.Get(stored)) {
 		name, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		if id, err := mesh.ParseID(name); err == nil {
 			rs.domains[id] = parseRule(text)
@@ -200,7 +212,7 @@ func (rs rules) chain(sc scope) (c chain) {
 		c[domainLevel] = r
 	}
 	if sc.user != nil {
-		c[userLevel] = parseRule(sc.user.Attributes[ruleKey])
+		c[userLevel] = parseRule(ruleAttribute.Of(sc.user))
 	}
 	return c
 }

@@ -274,7 +274,7 @@ func TestLargeFolderIsInterruptedBetweenBatches(t *testing.T) {
 		remaining int // after a restart and another night
 	}{
 		"the rule is turned off": {func(o *office) {
-			o.Apply(&domain.SetSettings{Values: map[string]string{ruleKey: ""}})
+			o.Apply(&domain.SetSettings{Values: map[string]string{ruleKey.Name: ""}})
 		}, 2048 - batchSize},
 		"the folder is rescued": {func(o *office) { o.mail.RenameFolder(o.t.Context(), "Trash/Old", "Old") }, 2048 - batchSize},
 		"the power fails":       {func(o *office) { o.Disk.Crash(o.t) }, 0},

@@ -31,12 +31,23 @@ import (
 	"posthouse/transport/queue"
 )
 
-// The archive's settings.
 var (
-	archiveOn      = setting.Key[bool]{Name: "archive.on", Codec: setting.Flag("yes")}
-	archiveDays    = setting.Key[int]{Name: "archive.days", Codec: setting.Int()}
-	archiveOutside = setting.Key[bool]{Name: "archive.outside", Codec: setting.Flag("yes")}
+	// archiveOn turns the archive on.
+	archiveOn = setting.Key[bool]{Name: "archive.on", Codec: setting.Flag("yes"),
+		Label:     setting.Label{Name: "archive", Sentences: map[string]string{"yes": "Turned on archiving", "none": "Turned off archiving"}},
+		MergeNote: "The company's archive will store the new users' mail from now on."}
+	// archiveDays holds the number of days for which the archive keeps a message.
+	archiveDays = setting.Key[int]{Name: "archive.days", Codec: setting.Int(),
+		Label: setting.Label{Name: "archive retention period", Sentences: map[string]string{
+			"*": "The archive retention period is now %s days"}},
+		MergeNote: "If the server has an archive, its messages older than %s days will be deleted."}
+	// archiveOutside limits the archive to external mail.
+	archiveOutside = setting.Key[bool]{Name: "archive.outside", Codec: setting.Flag("yes"),
+		Label: setting.Label{Name: "archive scope", Sentences: map[string]string{"yes": "Only external mail is now archived"}}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(archiveOn, archiveDays, archiveOutside)
 
 // Archives manages this node's archive and its copies of other offices' archives.
 type Archives struct {

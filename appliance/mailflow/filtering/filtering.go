@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore"
@@ -31,6 +32,57 @@ import (
 
 // probeEvery is how often rspamd and ClamAV are tested, and therefore how long a virus may pass after ClamAV has failed.
 const probeEvery = time.Minute
+
+var (
+	// checkOption is "yes" if rspamd scans mail.
+	checkOption = setting.Key[string]{Name: "filter.check", Codec: setting.Text,
+		Label: setting.Label{Name: "filter", Sentences: map[string]string{
+			"yes": "Turned on spam and virus filtering", "no": "Turned off spam and virus filtering",
+			"none": "Turned off spam and virus filtering"}}}
+	// whenDownOption is "defer" or "pass", for the time when rspamd is not responding.
+	whenDownOption = setting.Key[string]{Name: "filter.when-down", Codec: setting.Text,
+		Label: setting.Label{Name: "action for filter outages", Sentences: map[string]string{
+			"defer": "Incoming mail is now deferred while the filter is not responding",
+			"pass":  "Incoming mail is now accepted unchecked while the filter is not responding"}}}
+	// spamOption is "refuse" or "quarantine", for definite spam.
+	spamOption = setting.Key[string]{Name: "filter.spam", Codec: setting.Text,
+		Label: setting.Label{Name: "action for definite spam", Sentences: map[string]string{
+			"refuse": "Definite spam is now rejected", "quarantine": "Definite spam is now quarantined"}}}
+	// allowOption lists the networks whose mail is scanned only for viruses.
+	allowOption = setting.Key[string]{Name: "filter.allow", Codec: setting.Text,
+		Label: setting.Label{Name: "networks exempt from spam filtering"}}
+	// blockOption lists the networks whose mail is rejected.
+	blockOption = setting.Key[string]{Name: "filter.block", Codec: setting.Text,
+		Label: setting.Label{Name: "networks whose mail is rejected"}}
+	// attachmentsOption lists the blocked attachment types.
+	attachmentsOption = setting.Key[string]{Name: "filter.attachments", Codec: setting.Text,
+		Label: setting.Label{Name: "blocked attachment types", Sentences: map[string]string{
+			"*": "These attachment types are now blocked: %s", "none": "All attachment types are now accepted"}}}
+	// hourlyOption limits the external recipients per user and hour.
+	hourlyOption = setting.Key[string]{Name: "filter.hourly", Codec: setting.Text,
+		Label: setting.Label{Name: "hourly limit for external recipients"}}
+	// zipOption is "yes" if zip files are searched for blocked attachment types.
+	zipOption = setting.Key[string]{Name: "filter.inspect-zip", Codec: setting.Text,
+		Label: setting.Label{Name: "zip file inspection", Sentences: map[string]string{
+			"yes": "Turned on the inspection of zip files", "none": "Turned off the inspection of zip files"}}}
+	// encryptedOption is "deliver" or "quarantine", for encrypted archives.
+	encryptedOption = setting.Key[string]{Name: "filter.encrypted-archives", Codec: setting.Text,
+		Label: setting.Label{Name: "action for encrypted archives", Sentences: map[string]string{
+			"quarantine": "Encrypted archive attachments are now quarantined", "none": "Encrypted archive attachments are now delivered"}}}
+	// junkScoreOption holds the score from which mail goes to Junk.
+	junkScoreOption = setting.Key[string]{Name: "filter.junk-score", Codec: setting.Text,
+		Label: setting.Label{Name: "spam threshold for the Junk folder"}}
+	// spamScoreOption holds the score from which mail is definite spam.
+	spamScoreOption = setting.Key[string]{Name: "filter.spam-score", Codec: setting.Text,
+		Label: setting.Label{Name: "score for definite spam"}}
+	// senderLists holds the allowed and blocked senders. Package filter formats the pieces, which have no brackets.
+	senderLists = setting.Key[string]{Name: filter.SendersKey, Codec: setting.Text, Pieces: setting.Numbered(filter.SenderValues),
+		Level: requiredLevel, Label: setting.Label{Name: "sender lists", IsSecondary: true}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(checkOption, whenDownOption, spamOption, allowOption, blockOption, attachmentsOption, hourlyOption,
+	zipOption, encryptedOption, junkScoreOption, spamScoreOption, senderLists)
 
 // Deps holds what a Filter needs from other features.
 type Deps struct {
@@ -115,7 +167,7 @@ func (f *Filter) settings() *filter.Settings {
 	if s := f.set.Load(); s != nil && s.index == index {
 		return s.Settings
 	}
-	s := &settings{filter.Parse(f.state.Settings().Values), index}
+	s := &settings{filter.Parse(Declared.Values(f.state)), index}
 	f.set.Store(s)
 	return s.Settings
 }
@@ -199,7 +251,7 @@ func (f *Filter) IsEnabled() bool { return f.settings().On }
 
 // status returns the filter's settings, and its state at this office.
 func (f *Filter) status() apitypes.Filter {
-	values := f.state.Settings().Values
+	values := Declared.Values(f.state)
 	out := apitypes.Filter{Rspamd: f.Config.Rspamd, State: "off"}
 	for i := range filter.Options {
 		o := &filter.Options[i]
@@ -221,7 +273,7 @@ func (f *Filter) status() apitypes.Filter {
 
 // change implements api.ChangeFilter.
 func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apitypes.Filter, error) {
-	stored, values := f.state.Settings().Values, map[string]string{}
+	stored, values := Declared.Values(f.state), map[string]string{}
 	for name, v := range change.Settings {
 		i := slices.IndexFunc(filter.Options, func(o filter.Option) bool { return o.Name == name })
 		if i < 0 {
@@ -258,7 +310,7 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 		c := &domain.SetSettings{Values: maps.Clone(values)}
 		for _, o := range filter.Options {
 			if edited, isSet := values[o.Key()]; isSet && slices.Contains([]string{"allow", "block", "attachments"}, o.Name) {
-				c.Values[o.Key()] = apitypes.MergeWords(change.BaseLists[o.Name], edited, f.state.Settings().Values[o.Key()])
+				c.Values[o.Key()] = apitypes.MergeWords(change.BaseLists[o.Name], edited, Declared.Values(f.state)[o.Key()])
 			}
 		}
 		return c, nil

@@ -76,7 +76,7 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (resul
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
 	defer cancel()
 	err = f.explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
-		senders := filter.Parse(f.state.Settings().Values).Senders
+		senders := filter.Parse(Declared.Values(f.state)).Senders
 		result = applySenderChange(senders, wanted)
 		if len(result.Allowed)+len(result.Blocked) > 0 {
 			if err := f.checkLevel(); err != nil {

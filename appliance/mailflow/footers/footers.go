@@ -41,7 +41,7 @@ func (s *Service) Part() part.Part {
 // message is sent unchanged. leg is the message's delivery to one destination. Edit implements
 // smtpout.Deps.Edit.
 func (s *Service) Edit(leg *transport.Leg) (transport.Body, error) {
-	if !s.isEligible(leg) || countValues(s.state.Settings().Values) == 0 {
+	if !s.isEligible(leg) || len(Declared.Values(s.state)) == 0 {
 		return nil, nil
 	}
 	from, err := author(leg.Body)
@@ -100,8 +100,8 @@ func (s *Service) detailsOf(a mesh.Address, displayName string) details {
 		d["{name}"] = g.Name
 	} else if r := s.state.Resolve(a); r.Kind == domain.Inside && !r.Expanded {
 		if u, ok := s.state.User(r.Recipients[0].User); ok {
-			d["{name}"], d["{title}"] = u.Name, u.Attributes[accounts.JobTitleAttribute]
-			d["{phone}"], d["{mobile}"] = u.Attributes[accounts.PhoneAttribute], u.Attributes[accounts.MobileAttribute]
+			d["{name}"], d["{title}"] = u.Name, accounts.JobTitleAttribute.Of(u)
+			d["{phone}"], d["{mobile}"] = accounts.PhoneAttribute.Of(u), accounts.MobileAttribute.Of(u)
 		}
 	}
 	d["{name}"] = cmp.Or(d["{name}"], displayName)

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -34,7 +35,7 @@ func newCompany(t *testing.T, level uint32) *testCompany {
 	c := &testCompany{Service: New(o.Host()), Office: o, t: t, annaID: o.User("anna").ID}
 	c.Apply(&domain.ReportVersion{Node: hq, Version: "test", Level: level})
 	c.Apply(&domain.UpdateUser{User: c.annaID, Name: new("Anna"),
-		Attributes: map[string]string{accounts.JobTitleAttribute: "Head\r\n of sales", accounts.PhoneAttribute: "123"}})
+		Attributes: map[string]string{accounts.JobTitleAttribute.Name: "Head\r\n of sales", accounts.PhoneAttribute.Name: "123"}})
 	c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{2}, Name: "company.test", Aliases: []string{"firma.test"}}})
 	return c
 }
@@ -157,7 +158,7 @@ func TestStoredFormat(t *testing.T) {
 	if err := keyOf(mesh.ID{2}).Put(got, template); err != nil || !maps.Equal(got, want) {
 		t.Errorf("stored as %.30q", got)
 	}
-	if got, err := keyOf(mesh.ID{2}).Read(want); err != nil || got != template {
+	if got, err := keyOf(mesh.ID{2}).Read(setting.Pending(want)); err != nil || got != template {
 		t.Errorf("loaded as %.30q", got)
 	}
 }
@@ -178,7 +179,7 @@ func TestLimits(t *testing.T) {
 	c.Apply(&domain.DeleteDomain{ID: mesh.ID{9, 0}}) // as an older office does, without the footer
 	c.must(c.set("company.test", "Ltd"))
 	c.must(c.set("d1.test", "Short"))
-	if got, want := countValues(c.State.Settings().Values), maxValues-2*valuesPerFooter+2; got != want {
+	if got, want := len(Declared.Values(c.State)), maxValues-2*valuesPerFooter+2; got != want {
 		t.Errorf("footers occupy %d values, want %d", got, want)
 	}
 }
@@ -205,7 +206,8 @@ func TestAuditLogNamesTheDomainButNotTheText(t *testing.T) {
 		t.Helper()
 		index, _ := c.State.Applied()
 		entries, _ := c.State.CommandsSince(index - 1)
-		lines, details := apitypes.Event{Text: "C" + entries[0].Text[1:], Details: last.Details}.Describe()
+		lines, _ := Declared.Describe("C"+entries[0].Text[1:], last.Details)
+		details := Declared.DescribeDetails(c.State, strings.Join(lines, "\n"), last.Details)
 		if !slices.Equal(lines, []string{want}) || len(details) > 0 {
 			t.Errorf("got %q and %q, want %q", lines, details, want)
 		}

@@ -77,10 +77,10 @@ func (s *Service) Set(ctx context.Context, c apitypes.FooterChange) (apitypes.Fo
 	if err := officelevel.Require(s.state.Members(), requiredLevel, "footer.older"); err != nil {
 		return apitypes.Footer{}, err
 	}
-	values, changes := s.state.Settings().Values, map[string]string{}
-	for key := range values { // an older office deletes a domain without its footer
+	changes := map[string]string{}
+	for key := range Declared.Values(s.state) { // an older office deletes a domain without its footer
 		isOwner := func(d *domain.Domain) bool { return strings.HasSuffix(key, "."+d.ID.String()) }
-		if strings.HasPrefix(key, keyPrefix) && !slices.ContainsFunc(s.state.LocalDomains(), isOwner) {
+		if !slices.ContainsFunc(s.state.LocalDomains(), isOwner) {
 			changes[key] = ""
 		}
 	}

@@ -13,11 +13,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// A footer is stored as "1 CHECKSUM\n", the text, a NUL and the HTML, split over up to four settings values. The
-// checksum changes the first value with every change, so the audit log can ignore the others. Each value is
-// in square brackets, which keeps its content out of that log.
 const (
-	keyPrefix     = "domain.footer"
 	formatVersion = "1"
 
 	maxTemplateBytes = 16000 // of the text and the HTML together; fits into valuesPerFooter values
@@ -25,17 +21,31 @@ const (
 	maxValues        = 48 // the share of all footers in domain.MaxValues; it grows with domain.Limits
 )
 
-// keyOf returns the key of a domain's footer. Its values end in the domain's ID, which survives a rename. A footer that
-// this version cannot read is the zero template.
-func keyOf(id mesh.ID) setting.Key[apitypes.FooterTemplate] {
-	return setting.Key[apitypes.FooterTemplate]{Name: keyPrefix + "." + id.String(), Codec: setting.Format(decode, encode),
-		Pieces: func(first string) []string {
-			keys := []string{first}
-			for i := 2; i <= valuesPerFooter; i++ {
-				keys = append(keys, fmt.Sprintf("%s-part.%d.%s", keyPrefix, i, id))
-			}
-			return keys
-		}}
+var (
+	// footerKey holds a domain's footer: "1 CHECKSUM\n", the text, a NUL and the HTML. The checksum changes the first piece with every
+	// change, so the audit log can ignore the others. A footer that this version cannot read is the zero template.
+	footerKey = setting.Key[apitypes.FooterTemplate]{Name: "domain.footer.", Codec: setting.Format(decode, encode), Pieces: pieces,
+		Owner: setting.Domain, Level: requiredLevel,
+		Label: setting.Label{Name: "footer", Sentences: map[string]string{
+			"": "Changed the footer for %s", "none": "Removed the footer for %s"}}}
+	// furtherPieces holds the second to fourth piece of a footer. The suffix is the number, a dot and the domain's ID.
+	furtherPieces = setting.Key[string]{Name: "domain.footer-part.", Codec: setting.Text, Owner: setting.Piece,
+		Label: setting.Label{Name: "footer", IsSecondary: true}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(footerKey, furtherPieces)
+
+// keyOf returns the key of a domain's footer. Its values end in the domain's ID, which survives a rename.
+func keyOf(id mesh.ID) setting.Key[apitypes.FooterTemplate] { return footerKey.For(id.String()) }
+
+func pieces(first string) []string {
+	id := first[strings.LastIndexByte(first, '.')+1:]
+	keys := []string{first}
+	for i := 2; i <= valuesPerFooter; i++ {
+		keys = append(keys, furtherPieces.For(fmt.Sprintf("%d.%s", i, id)).Name)
+	}
+	return keys
 }
 
 func encode(t apitypes.FooterTemplate) string {
@@ -55,34 +65,16 @@ func decode(stored string) (t apitypes.FooterTemplate) {
 
 // IsSet reports whether the mail domain with the given ID has a footer.
 func IsSet(state *domain.Machine, id mesh.ID) bool {
-	return state.Settings().Values[keyOf(id).Name] != ""
-}
-
-// Removal returns the values of a domain.SetSettings command that deletes the footer of the mail domain with the given ID.
-func Removal(id mesh.ID) map[string]string {
-	changes := map[string]string{}
-	_ = keyOf(id).Put(changes, apitypes.FooterTemplate{}) // an empty value always fits
-	return changes
-}
-
-// countValues returns the number of values that footers occupy.
-func countValues(values map[string]string) (n int) {
-	for key := range values {
-		if strings.HasPrefix(key, keyPrefix) {
-			n++
-		}
-	}
-	return n
+	return keyOf(id).IsStored(state)
 }
 
 // checkSpace returns an error if the changes do not fit into the settings.
 func checkSpace(state *domain.Machine, changes map[string]string) error {
-	after := map[string]string{}
-	maps.Copy(after, state.Settings().Values)
+	after := maps.Collect(setting.EveryValue(state))
 	maps.Copy(after, changes)
 	maps.DeleteFunc(after, func(_, value string) bool { return value == "" })
 	limit := state.Limits().Values
-	if countValues(after) <= limit*maxValues/domain.MaxValues && len(after) <= limit {
+	if len(Declared.Values(setting.Pending(after))) <= limit*maxValues/domain.MaxValues && len(after) <= limit {
 		return nil
 	}
 	return officelevel.SuggestFinalizing(state, apitypes.Errorf(apitypes.Conflict, "footer.full",

@@ -15,8 +15,13 @@ import (
 	"posthouse/mesh"
 )
 
-// LDAP is the company's setting that turns the LDAP address book on.
-var LDAP = setting.Key[bool]{Name: ldapd.SettingKey, Codec: setting.Flag(ldapd.SettingOn)}
+// LDAP turns the LDAP address book on.
+var LDAP = setting.Key[bool]{Name: "ldap-address-book", Codec: setting.Flag("on"), Level: signin.POP3AndLDAPLevel,
+	Label: setting.Label{Name: "LDAP address book setting", Sentences: map[string]string{
+		"on": "Turned on the LDAP address book", "none": "Turned off the LDAP address book"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(LDAP, POP3)
 
 // LDAPPart serves the company address list over LDAP while the setting is on.
 func (s *Service) LDAPPart(addressList func() []davd.Principal) part.Part {

@@ -20,8 +20,9 @@ import (
 	"posthouse/transport/link"
 )
 
-// POP3 is the company's setting that turns POP3 on.
-var POP3 = setting.Key[bool]{Name: "pop3", Codec: setting.Flag("on")}
+// POP3 turns POP3 on.
+var POP3 = setting.Key[bool]{Name: "pop3", Codec: setting.Flag("on"), Level: signin.POP3AndLDAPLevel,
+	Label: setting.Label{Name: "POP3 setting", Sentences: map[string]string{"on": "Turned on POP3", "none": "Turned off POP3"}}}
 
 // POP3Part serves POP3 at this office's port, and to the local users who connect to other offices. mailbox is
 // pop3d.Deps.Mailbox.

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
@@ -26,8 +27,6 @@ type Deps struct {
 	CurrentAddress func(address string) string
 	// HasFooter reports whether a domain has a footer.
 	HasFooter func(state *domain.Machine, id mesh.ID) bool
-	// FooterRemoval returns the settings values that delete a domain's footer.
-	FooterRemoval func(id mesh.ID) map[string]string
 }
 
 // Domains manages the company's mail domains.
@@ -53,7 +52,7 @@ func (ds *Domains) Part(confirmChange func(context.Context, apitypes.DomainChang
 func (ds *Domains) describe(x *domain.Domain) apitypes.Domain {
 	out := apitypes.Domain{Name: x.Name, Aliases: x.Aliases, UnknownTo: routing.UnknownTo.For(x.ID.String()).Get(ds.state),
 		HasFooter: ds.d.HasFooter(ds.state, x.ID), OutgoingLimit: sizelimit.DomainKey(x.ID).Get(ds.state)}
-	if a := routing.CatchAll.For(x.ID.String()).Get(ds.state); a != "" && !binding.IsPlaceholder(a) {
+	if a := accounts.CatchAll.For(x.ID.String()).Get(ds.state); a != "" && !binding.IsPlaceholder(a) {
 		out.CatchAll = ds.d.CurrentAddress(a)
 	}
 	return out
@@ -153,7 +152,7 @@ func (ds *Domains) renameCommand(name, newName string) (domain.Body, error) {
 // settingsFor returns the settings values that r changes. Mail for unknown addresses goes to one place, so a catch-all
 // address replaces the old server, and vice versa.
 func (ds *Domains) settingsFor(x *domain.Domain, r apitypes.DomainChange) (map[string]string, error) {
-	catchAll, unknownTo := routing.CatchAll.For(x.ID.String()).Name, routing.UnknownTo.For(x.ID.String()).Name
+	catchAll, unknownTo := accounts.CatchAll.For(x.ID.String()).Name, routing.UnknownTo.For(x.ID.String()).Name
 	values := map[string]string{}
 	hasCatchAll := r.CatchAll != nil && *r.CatchAll != ""
 	if hasCatchAll {
@@ -212,10 +211,7 @@ func (ds *Domains) delete(ctx context.Context, name string) error {
 	if _, err := ds.h.Company.Propose(ctx, &domain.DeleteDomain{ID: x.ID}); err != nil {
 		return err
 	}
-	values := ds.d.FooterRemoval(x.ID)
-	values[sizelimit.DomainKey(x.ID).Name] = ""
-	values[routing.CatchAll.For(x.ID.String()).Name], values[routing.UnknownTo.For(x.ID.String()).Name] = "", ""
-	_, err = ds.h.Company.Propose(ctx, &domain.SetSettings{Values: values})
+	_, err = ds.h.Company.Propose(ctx, ds.h.Declared.DomainRemoval(x.ID))
 	return err
 }
 

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
@@ -77,7 +76,7 @@ func (s *Service) member(row *memberRow) (Member, bool) {
 		}
 	}
 	m.ID, m.Address, m.Name = u.ID, u.Address, u.Name
-	if u.Attributes[accounts.OffboardedAttribute] != "" && !row.isOptOut() { // the mail would go to the successor
+	if sharing.OffboardedAttribute.Of(u) != "" && !row.isOptOut() { // the mail would go to the successor
 		m.State = MemberOffboarded
 	}
 	return m, true

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -40,15 +41,29 @@ const (
 )
 
 const (
-	policyAttribute       = "mailinglist.policy"
-	subscriptionAttribute = "mailinglist.subscription"
-	prefixAttribute       = "mailinglist.prefix"
-
 	// RequiredLevel is the domain.Level from which an office sends posts and adds unsubscribe links.
 	RequiredLevel = 4
 	// MaxPrefixRunes is the maximum length of List.SubjectPrefix.
 	MaxPrefixRunes = 40
 )
+
+var (
+	// policyAttribute holds a list's Policy.
+	policyAttribute = setting.Attribute{Name: "mailinglist.policy", Level: RequiredLevel, Merge: setting.Carry,
+		Label: setting.Label{Name: "posting policy", Sentences: map[string]string{
+			"anyone": "Anyone can now post to %s", "members": "Members can now post to %s", "moderated": "Posts to %s now need approval"}}}
+	// subscriptionAttribute holds a list's Subscription.
+	subscriptionAttribute = setting.Attribute{Name: "mailinglist.subscription", Level: RequiredLevel, Merge: setting.Carry,
+		Label: setting.Label{Name: "subscription setting", Sentences: map[string]string{
+			"anyone": "Anyone can now subscribe to %s", "colleagues": "Colleagues can now subscribe to %s",
+			"closed": "Only administrators can now add members to %s"}}}
+	// prefixAttribute holds the prefix for the subjects of a list's posts.
+	prefixAttribute = setting.Attribute{Name: "mailinglist.prefix", Level: RequiredLevel, Merge: setting.Carry,
+		Label: setting.Label{Name: "subject prefix"}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(policyAttribute, subscriptionAttribute, prefixAttribute)
 
 // List is a mailing list's entry in the company configuration, where it is stored as a user with
 // extra attributes.
@@ -68,8 +83,8 @@ func ListOf(u *domain.User) (List, bool) {
 		return List{}, false
 	}
 	shared, _ := sharing.MailboxOf(u)
-	return List{User: u, ListID: u.Attributes[accounts.ListAttribute], Policy: Policy(u.Attributes[policyAttribute]),
-		Subscription: Subscription(u.Attributes[subscriptionAttribute]), SubjectPrefix: u.Attributes[prefixAttribute],
+	return List{User: u, ListID: accounts.ListAttribute.Of(u), Policy: Policy(policyAttribute.Of(u)),
+		Subscription: Subscription(subscriptionAttribute.Of(u)), SubjectPrefix: prefixAttribute.Of(u),
 		Moderators: shared.Readers}, true
 }
 
@@ -160,10 +175,12 @@ func (s *Service) Create(ctx context.Context, address, office string, settings S
 		return List{}, err
 	}
 	l := List{ListID: strings.ToLower(a.Local + "." + a.Domain), Policy: PolicyMembers, Subscription: SubscriptionClosed}
-	if u.Attributes, err = s.attributes(l, settings); err != nil {
+	attributes, err := s.attributes(l, settings)
+	if err != nil {
 		return List{}, err
 	}
-	maps.DeleteFunc(u.Attributes, func(_, value string) bool { return value == "" })
+	maps.DeleteFunc(attributes, func(_, value string) bool { return value == "" })
+	u.Attributes = attributes
 	if settings.Name != nil {
 		u.Name = *settings.Name
 	}
@@ -222,7 +239,7 @@ func (s *Service) attributes(l List, settings Settings) (_ map[string]string, er
 		}
 	}
 	attributes := sharing.Mailbox{Readers: l.Moderators}.Attributes()
-	attributes[accounts.ListAttribute], attributes[prefixAttribute] = l.ListID, l.SubjectPrefix
-	attributes[policyAttribute], attributes[subscriptionAttribute] = string(l.Policy), string(l.Subscription)
+	attributes[accounts.ListAttribute.Name], attributes[prefixAttribute.Name] = l.ListID, l.SubjectPrefix
+	attributes[policyAttribute.Name], attributes[subscriptionAttribute.Name] = string(l.Policy), string(l.Subscription)
 	return attributes, nil
 }

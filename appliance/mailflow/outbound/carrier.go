@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
@@ -103,7 +104,7 @@ func (src externalSource) Next(ctx context.Context) (*transport.Leg, error) {
 func (s *Sender) isInternal(r transport.Recipient) bool {
 	kind := s.state.Resolve(r.Path()).Kind
 	if d, ok := s.state.LocalDomain(r.Path().Domain); ok && kind == domain.Unknown {
-		return routing.CatchAll.For(d.ID.String()).Get(s.state) != ""
+		return accounts.CatchAll.For(d.ID.String()).Get(s.state) != ""
 	}
 	return kind == domain.Inside
 }

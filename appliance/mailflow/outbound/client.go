@@ -29,9 +29,9 @@ func (s *Sender) routeFor(to string) (r routeVersion, secret string, _ error) {
 		if r = s.match(t, to); err != nil || r.User == "" {
 			return r, "", err
 		}
-		name := secretName(r.Domain)
-		text, err := s.state.Secret(name)
-		if s.state.Settings().Secrets[name].Version != r.secretVersion {
+		key := secretOf(r.Domain)
+		text, err := key.Open(s.state)
+		if key.Version(s.state) != r.secretVersion {
 			continue // the secret may be another host's
 		}
 		if err != nil { // the sign-in will fail, and the mail waits with that reason

@@ -96,8 +96,7 @@ func (s *Sender) Part() part.Part {
 		},
 		Tasks: []task.Task{{Name: "gateway check", Delay: collectInterval, Step: task.Every(collectInterval, s.collect)},
 			{Name: "route changes", Wake: &s.settingsChanged, Step: task.Every(task.UntilWoken, s.retryRerouted)}},
-		Run:     []func(context.Context) error{s.watchLine},
-		Inherit: func(x *part.Succession) error { x.MoveKey(outboundMode.Name); return nil },
+		Run: []func(context.Context) error{s.watchLine},
 	}
 }
 
@@ -216,7 +215,7 @@ func (s *Sender) envelopeSender(env *transport.Envelope, r *transport.Recipient)
 	if err != nil || s.state.IsLocalDomain(a.Domain) {
 		return from
 	}
-	secret, err := s.state.Secret(routing.SRSSecret)
+	secret, err := routing.SRSSecret.Open(s.state)
 	if len(secret) == 0 || err != nil {
 		s.h.Log.Warn("no SRS secret; forwarding with the original envelope sender", "msg_id", env.ID, "err", err)
 		return from

@@ -24,35 +24,46 @@ const (
 	routesLevel = 5
 )
 
-// storedRoutes holds the routes, sorted by domain. The default route's host and user are stored where released versions read
-// them. It has an entry here only for its other fields, which is ignored once such a version changes the host or the user.
-var storedRoutes = setting.Key[[]apitypes.MailRoute]{Name: "routes.", Codec: setting.JSON[[]apitypes.MailRoute](),
-	Pieces: setting.Numbered(8)}
+var (
+	// storedRoutes holds the routes as JSON, sorted by domain. The default route's host and user are stored where released versions read
+	// them. It has an entry here only for its other fields, which is ignored once such a version changes the host or the user.
+	storedRoutes = setting.Key[[]apitypes.MailRoute]{Name: "routes.", Codec: setting.JSON[[]apitypes.MailRoute](),
+		Pieces: setting.Numbered(8), Level: routesLevel, Label: setting.Label{Name: "routes for external mail", IsSecondary: true}}
+	// routeSecrets holds a route's password or client secret. The suffix is a hash of the domain, which can be too long for a key.
+	routeSecrets = setting.Secret{Name: "routes.secret.", Owner: "route", Level: routesLevel,
+		Label:      setting.Label{Name: "routes for external mail", IsSecondary: true},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretSmarthost, Text: apitypes.SmarthostAdvice, Subject: routeHost}}
+)
 
-// secretName names a route's password or client secret. A domain can be too long for a key.
-func secretName(routeDomain string) string {
+// secretOf returns a route's password or client secret.
+func secretOf(routeDomain string) setting.Secret {
 	if routeDomain == apitypes.DefaultRoute {
 		return smarthostPassword
 	}
+	return routeSecrets.For(domainHash(routeDomain))
+}
+
+func domainHash(routeDomain string) string {
 	sum := sha256.Sum256([]byte(routeDomain))
-	return fmt.Sprintf("routes.secret.%x", sum[:12])
+	return fmt.Sprintf("%x", sum[:12])
 }
 
 // table is a snapshot of the routes.
 type table struct {
-	routes  []apitypes.MailRoute // the default route first
-	secrets map[string]domain.Secret
+	routes []apitypes.MailRoute // the default route first
+	state  setting.State
 }
 
 // readTable returns a table with at least the default route, even with an error.
 func readTable(state *domain.Machine) (table, error) {
-	x := state.Settings()
-	t := table{[]apitypes.MailRoute{{Domain: apitypes.DefaultRoute, Host: x.Smarthost, User: x.Values[SmarthostUserKey]}}, x.Secrets}
-	stored, err := storedRoutes.Read(x.Values)
+	t := table{state: setting.Snapshot(state)}
+	host := t.state.Settings().Smarthost
+	t.routes = []apitypes.MailRoute{{Domain: apitypes.DefaultRoute, Host: host, User: SmarthostUserKey.Get(t.state)}}
+	stored, err := storedRoutes.Read(t.state)
 	for _, r := range stored {
 		if r.Domain != apitypes.DefaultRoute {
 			t.routes = append(t.routes, r)
-		} else if r.Host == x.Smarthost && r.User == t.routes[0].User {
+		} else if r.Host == host && r.User == t.routes[0].User {
 			t.routes[0] = r
 		}
 	}
@@ -71,7 +82,7 @@ func (t table) find(name string) (routeVersion, bool) {
 	if i < 0 {
 		return routeVersion{}, false
 	}
-	return routeVersion{t.routes[i], t.secrets[secretName(name)].Version}, true
+	return routeVersion{t.routes[i], secretOf(name).Version(t.state)}, true
 }
 
 // match returns the route for a mesh.DomainKey: its own, that for the subdomains of its nearest parent, or the default route.
@@ -87,27 +98,20 @@ func (t table) match(to string) routeVersion {
 	return r
 }
 
-// SignInHosts returns the smart hosts, apart from the default route's, whose credentials the master candidates store.
-func SignInHosts(state *domain.Machine) (hosts []string) {
-	t, _ := readTable(state)
-	for _, r := range t.routes[1:] {
-		if r.User != "" && !slices.Contains(hosts, r.Host) {
-			hosts = append(hosts, r.Host)
-		}
-	}
-	return hosts
+// defaultHost is the setting.Advice.Subject of the default route's secret.
+func defaultHost(state *domain.Machine, _ setting.Secret) (host string, isInUse bool) {
+	return state.Settings().Smarthost, SmarthostUserKey.Get(state) != ""
 }
 
-// OldestSecretVersion returns the lowest domain.Secret.Version among the routes to one of the SignInHosts, or 0.
-func OldestSecretVersion(state *domain.Machine, host string) (oldest uint64) {
+// routeHost is the setting.Advice.Subject of another route's secret.
+func routeHost(state *domain.Machine, secret setting.Secret) (host string, isInUse bool) {
 	t, _ := readTable(state)
 	for _, r := range t.routes[1:] {
-		secret, isStored := state.Settings().Secrets[secretName(r.Domain)]
-		if isStored && r.Host == host && (oldest == 0 || secret.Version < oldest) {
-			oldest = secret.Version
+		if strings.HasSuffix(secret.Name, domainHash(r.Domain)) {
+			return r.Host, r.User != ""
 		}
 	}
-	return oldest
+	return "", false
 }
 
 // checkDestination returns an error unless name, a result of apitypes.RouteName, stands for external domains.
@@ -191,17 +195,17 @@ func (s *Sender) putRoute(c *domain.SetSettings, old apitypes.MailRoute, change 
 	if err != nil {
 		return r, err
 	}
-	if name := secretName(r.Domain); r.User == "" {
-		c.Secrets = map[string]*domain.Sealed{name: nil}
+	if key := secretOf(r.Domain); r.User == "" {
+		c.Secrets = map[string]*domain.Sealed{key.Name: nil}
 	} else if change.Secret != "" {
-		box, err := s.state.SealSecret(name, []byte(change.Secret))
+		box, err := key.Seal(s.state, []byte(change.Secret))
 		if err != nil {
 			return r, err
 		}
-		c.Secrets = map[string]*domain.Sealed{name: box}
+		c.Secrets = map[string]*domain.Sealed{key.Name: box}
 	}
 	if r.Domain == apitypes.DefaultRoute {
-		c.Smarthost, c.Values[SmarthostUserKey] = &r.Host, r.User
+		c.Smarthost, c.Values[SmarthostUserKey.Name] = &r.Host, r.User
 		if r.TLS == "" && r.TenantID == "" { // released versions can follow it
 			return r, s.putEntry(c, r.Domain)
 		}
@@ -211,7 +215,7 @@ func (s *Sender) putRoute(c *domain.SetSettings, old apitypes.MailRoute, change 
 
 // putEntry replaces a domain's entry in storedRoutes, or removes it if none is given.
 func (s *Sender) putEntry(c *domain.SetSettings, name string, entry ...apitypes.MailRoute) error {
-	stored, err := storedRoutes.Read(s.state.Settings().Values)
+	stored, err := storedRoutes.Read(s.state)
 	if err != nil {
 		return err
 	}

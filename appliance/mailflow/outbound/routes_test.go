@@ -315,8 +315,8 @@ func TestASecretStaysWithItsHost(t *testing.T) {
 		if strings.Contains(string(visible), "horse") || !strings.Contains(string(visible), "Set the route a.test to the smart host relay.test") {
 			t.Error(string(visible))
 		}
-		if got := SignInHosts(f.state); !slices.Equal(got, []string{"relay.test"}) {
-			t.Errorf("a theft exposes %q", got)
+		if got := Declared.Exposed(f.state, 0); len(got) != 1 || got[0].Name != "relay.test" {
+			t.Errorf("a theft exposes %+v", got)
 		}
 	})
 }
@@ -344,13 +344,13 @@ func TestTheDefaultRouteIsTheReleasedSmartHost(t *testing.T) {
 		const stored = `[[{"domain":"default","host":"smtp.office365.com","user":"mail@company.test",` +
 			`"tenant_id":"11111111-2222-3333-4444-555555555555","client_id":"aaaaaaaa-bbbb-cccc-dddd-eeeeeeeeeeee"}]]`
 		f.must(f.changeSettings(apitypes.SettingsChange{Smarthost: new(microsoft)}))
-		if x := f.state.Settings(); x.Smarthost != microsoft || x.Values[SmarthostUserKey] != "mail@company.test" ||
+		if x := f.state.Settings(); x.Smarthost != microsoft || x.Values[SmarthostUserKey.Name] != "mail@company.test" ||
 			x.Values["routes.0"] != stored {
 			t.Errorf("stored: %s %v", x.Smarthost, x.Values)
 		}
 		// A released version changes the host without knowing the other fields.
-		f.office.Apply(&domain.SetSettings{Smarthost: new("relay.test"), Values: map[string]string{SmarthostUserKey: ""},
-			Secrets: map[string]*domain.Sealed{smarthostPassword: nil}})
+		f.office.Apply(&domain.SetSettings{Smarthost: new("relay.test"), Values: map[string]string{SmarthostUserKey.Name: ""},
+			Secrets: map[string]*domain.Sealed{smarthostPassword.Name: nil}})
 		f.send("a.test", "relayed relay.test")
 		f.must(f.changeSettings(apitypes.SettingsChange{SmarthostUser: new("joe"), SmarthostPassword: new("first")}))
 		f.must(f.changeSettings(apitypes.SettingsChange{SmarthostPassword: new("second")}))

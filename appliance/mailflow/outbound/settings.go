@@ -15,19 +15,31 @@ import (
 )
 
 const (
-	// SmarthostUserKey names the settings value that holds the user name at the smart host.
-	SmarthostUserKey  = "smarthost.user"
-	smarthostPassword = "smarthost.password" // a secret
-
 	// policyMaxAge is how long other servers cache the company's MTA-STS policy.
 	policyMaxAge = 7 * 24 * time.Hour
 )
 
 var (
-	// outboundMode is stored by node ID. It is absent for mesh.OutboundMaster.
-	outboundMode = setting.Key[mesh.Outbound]{Name: "outbound.", Codec: setting.String[mesh.Outbound]()}
-	policyMode   = setting.Key[mtasts.Mode]{Name: "mta-sts", Codec: setting.String[mtasts.Mode]()}
+	// SmarthostUserKey holds the user name at the smart host.
+	SmarthostUserKey = setting.Key[string]{Name: "smarthost.user", Codec: setting.Text, Label: setting.Label{Name: "smart host user name"}}
+	// smarthostPassword holds the password or client secret of the default route.
+	smarthostPassword = setting.Secret{Name: "smarthost.password", Label: setting.Label{Name: "smart host password"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretSmarthost, Text: apitypes.SmarthostAdvice, Subject: defaultHost}}
+	// outboundMode holds how an office's external mail leaves. It is absent for mesh.OutboundMaster.
+	outboundMode = setting.Key[mesh.Outbound]{Name: "outbound.", Codec: setting.String[mesh.Outbound](), Owner: setting.Office,
+		Label: setting.Label{Name: "route for external mail", Sentences: map[string]string{
+			"direct": "External mail from %s is now sent directly", "none": "Users at %s can no longer send external mail",
+			"master": "External mail from %s is now sent through the master"}}}
+	// policyMode holds the mode of the company's MTA-STS policy.
+	policyMode = setting.Key[mtasts.Mode]{Name: "mta-sts", Codec: setting.String[mtasts.Mode](),
+		Label: setting.Label{Name: "MTA-STS policy", Sentences: map[string]string{
+			"enforce": "MTA-STS now requires verified TLS for incoming mail",
+			"testing": "MTA-STS now requests verified TLS for incoming mail (testing mode)",
+			"none":    "MTA-STS no longer requests verified TLS for incoming mail"}}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(SmarthostUserKey, smarthostPassword, outboundMode, policyMode, storedRoutes, routeSecrets)
 
 // Outbound returns how the mail of an office's users leaves for the Internet.
 func (s *Sender) Outbound(id mesh.NodeID) mesh.Outbound {

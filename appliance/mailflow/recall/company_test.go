@@ -86,7 +86,7 @@ func (c *company) cut(id mesh.NodeID) {
 }
 
 func (c *company) setRecall(value string) {
-	c.Apply(&domain.SetSettings{Values: map[string]string{SettingKey: value}})
+	c.Apply(&domain.SetSettings{Values: map[string]string{IsOff.Name: value}})
 }
 
 func (c *company) home(m mesh.MailboxID) *office {

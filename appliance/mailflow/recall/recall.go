@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
@@ -24,12 +25,6 @@ const (
 	Window = time.Hour
 	// MaxPending is the maximum number of unfinished recalls that one sender can have.
 	MaxPending = 100
-
-	// SettingKey is the key of the company setting that turns recall on or off. Recall is on unless
-	// its value is SettingOff.
-	SettingKey = "recall"
-	// SettingOff is the value that turns recall off.
-	SettingOff = "off"
 )
 
 // Reasons why no recall takes place.
@@ -47,6 +42,14 @@ var (
 	// ErrBusy means that a mailbox is temporarily unavailable, usually because it is moving to another office.
 	ErrBusy = errors.New("the mailbox is being moved")
 )
+
+// IsOff turns message recall off.
+var IsOff = setting.Key[bool]{Name: "recall", Codec: setting.Flag("off"),
+	Label: setting.Label{Name: "message recall setting", Sentences: map[string]string{
+		"off": "Turned off message recall", "none": "Turned on message recall"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(IsOff)
 
 // State is the outcome of a recall for one recipient. The values are stored and sent to other offices.
 type State string
@@ -142,7 +145,7 @@ func (s *Service) Part() part.Part {
 
 // IsEnabled reports whether the company allows recalls.
 func (s *Service) IsEnabled() bool {
-	return s.h.Company.State().Settings().Values[SettingKey] != SettingOff
+	return !IsOff.Get(s.h.Company.State())
 }
 
 // user returns the owner of a mailbox, unless the user is unknown or deleted.

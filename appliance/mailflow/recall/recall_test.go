@@ -238,7 +238,7 @@ func TestRefusals(t *testing.T) {
 		c.must(c.offices[brno].Mail.Hold(anna))
 		refuses(messageID, ErrBusy)
 		c.offices[brno].Mail.Release(anna)
-		c.setRecall(SettingOff)
+		c.setRecall("off")
 		refuses(messageID, ErrDisabled)
 		if got, err := c.withdraw(brno, brno, env); got != Disabled {
 			t.Errorf("with recall off, the recipient's home answers %q, %v", got, err)
@@ -308,7 +308,7 @@ func TestRecallEndsWhenAnOfficeCannotHelp(t *testing.T) {
 	}{
 		"older office":   {hq, func(c *company) { c.offices[plzen].Serve(); c.cut(0) }, "boris=older"},
 		"origin removed": {praha, func(c *company) { c.Apply(&domain.RevokeNode{Node: praha}); c.cut(0) }, "boris=failed"},
-		"turned off":     {hq, func(c *company) { c.setRecall(SettingOff); c.cut(0) }, "boris=disabled"},
+		"turned off":     {hq, func(c *company) { c.setRecall("off"); c.cut(0) }, "boris=disabled"},
 		"user deleted":   {hq, func(c *company) { c.Apply(&domain.DeleteUser{User: c.User("boris").ID}) }, "=no-copy"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -103,7 +103,7 @@ func (m *Monitor) refresh(ctx context.Context, isForced bool) (time.Duration, er
 		}
 		return task.UntilWoken, m.save(results{})
 	}
-	next := results{At: now, Lists: fmt.Sprint(m.state.Settings().Secrets[listsSecret].Version)}
+	next := results{At: now, Lists: fmt.Sprint(listsSecret.Version(m.state))}
 	if age := now.Sub(last.At); !isForced && last.Lists == next.Lists && age >= 0 && age < last.interval() {
 		return last.interval() - age, nil
 	}

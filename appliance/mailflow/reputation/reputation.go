@@ -24,8 +24,6 @@ import (
 )
 
 const (
-	// listsSecret holds the zones, separated by spaces. It is a secret because a zone's name may contain a key.
-	listsSecret  = "reputation.lists"
 	defaultLists = "zen.spamhaus.org bl.spamcop.net"
 	maxLists     = 10
 	maxZoneBytes = 253 - 64 // leaves room for an IPv6 address
@@ -34,14 +32,25 @@ const (
 )
 
 var (
-	// isOn is the company's setting that turns reputation monitoring on.
-	isOn = setting.Key[bool]{Name: "reputation", Codec: setting.Flag("on")}
-
 	reportCall = peer.Call[reportRequest, apitypes.GatewayReputation]{Path: "/offices/reputation/report", From: peer.Candidates,
 		MaxBytes: 1 << 20, Timeout: 4 * dnsbl.Timeout}
 
 	zonePattern = regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]{0,62}\.)+[a-z][a-z0-9-]{1,62}$`)
 )
+
+var (
+	// isOn turns reputation monitoring on.
+	isOn = setting.Key[bool]{Name: "reputation", Codec: setting.Flag("on"),
+		Label: setting.Label{Name: "reputation monitoring", Sentences: map[string]string{
+			"*": "Turned on reputation monitoring", "none": "Turned off reputation monitoring"}}}
+	// listsSecret holds the zones of the blocklists, separated by spaces. It is a secret because a zone's name may contain a key.
+	listsSecret = setting.Secret{Name: "reputation.lists", Label: setting.Label{Name: "DNS blocklists"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretBlocklists,
+			Text: "If a blocklist's name contains a key, replace the key at the provider. Then save the blocklists again."}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(isOn, listsSecret)
 
 type reportRequest struct {
 	ShouldCheck bool `json:"check,omitempty"`
@@ -97,7 +106,7 @@ func (m *Monitor) conditions(now time.Time, add func(alerts.Condition)) {
 
 // zones returns the lists with their keys. Only master candidates can read them.
 func (m *Monitor) zones() ([]string, error) {
-	text, err := m.state.Secret(listsSecret)
+	text, err := listsSecret.Open(m.state)
 	if err == nil && len(text) == 0 {
 		text = []byte(defaultLists)
 	}
@@ -118,12 +127,12 @@ func (m *Monitor) change(ctx context.Context, r apitypes.ReputationChange) error
 		text, err := m.parseLists(*r.Lists)
 		var box *domain.Sealed
 		if err == nil && text != "" && text != defaultLists {
-			box, err = m.state.SealSecret(listsSecret, []byte(text))
+			box, err = listsSecret.Seal(m.state, []byte(text))
 		}
 		if err != nil {
 			return err
 		}
-		c.Secrets = map[string]*domain.Sealed{listsSecret: box}
+		c.Secrets = map[string]*domain.Sealed{listsSecret.Name: box}
 	}
 	_, err := m.h.Company.Propose(ctx, c)
 	return err

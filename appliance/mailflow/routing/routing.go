@@ -59,7 +59,7 @@ func New(h part.Host, d Deps) *Router { return &Router{h: h, d: d, state: h.Comp
 func (r *Router) Resolve(a mesh.Address) route.Resolution {
 	found := r.state.Resolve(a)
 	if found.Kind == domain.Unknown {
-		converting := r.state.Settings().Values[accounts.ConvertingAddressKey]
+		converting := accounts.ConvertingAddressKey.Get(r.state)
 		if r.d.IsPendingAddress(a) || converting != "" && r.state.AddressKey(a.String()) == r.state.AddressKey(converting) {
 			return route.Resolution{Returning: true}
 		}

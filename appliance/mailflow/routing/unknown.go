@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -12,17 +13,19 @@ import (
 	"posthouse/transport/srs"
 )
 
-// These settings decide where mail for a domain's unknown addresses goes. They are stored by the domain's ID, so they
-// survive a rename.
 var (
-	// CatchAll is an address in the company.
-	CatchAll = setting.Key[string]{Name: accounts.CatchAllKey, Codec: setting.String[string]()}
-	// UnknownTo is the company's old mail server, as host or host:port.
-	UnknownTo = setting.Key[string]{Name: "domain.unknown-to.", Codec: setting.String[string]()}
+	// UnknownTo holds the company's old mail server, as host or host:port, which gets the mail for a domain's unknown addresses.
+	UnknownTo = setting.Key[string]{Name: "domain.unknown-to.", Codec: setting.Text, Owner: setting.Domain, Merge: setting.Convert,
+		Label: setting.Label{Name: "routing for unknown addresses", Sentences: map[string]string{
+			"*":    "Mail for unknown addresses at %s is now relayed to the server %s",
+			"none": "Mail for unknown addresses at %s is no longer relayed to another server"}}}
+	// SRSSecret holds the key of the Sender Rewriting Scheme.
+	SRSSecret = setting.Secret{Name: "srs", Label: setting.Label{Name: "key for forwarded mail", IsSecondary: true},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretPermanentKeys, Text: apitypes.PermanentKeysAdvice, IsGeneral: true}}
 )
 
-// SRSSecret names the secret of the Sender Rewriting Scheme. A branch-only office cannot read it.
-const SRSSecret = "srs"
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(UnknownTo, SRSSecret)
 
 // OldServer returns the server that receives mail for the unknown addresses of the named domain. The host is "" if
 // there is none.
@@ -51,7 +54,7 @@ func (r *Router) resolveUnknown(a mesh.Address) (route.Resolution, bool) {
 	if !ok || r.d.StateAge() > route.CurrentFor { // a user may have the address by now
 		return route.Resolution{}, false
 	}
-	to, err := mesh.ParseAddress(CatchAll.For(x.ID.String()).Get(r.state))
+	to, err := mesh.ParseAddress(accounts.CatchAll.For(x.ID.String()).Get(r.state))
 	if err != nil {
 		return route.Resolution{}, false
 	}
@@ -65,7 +68,7 @@ func (r *Router) resolveSRS(a mesh.Address) (route.Resolution, bool) {
 	if !srs.Is(a) || !r.state.IsLocalDomain(a.Domain) {
 		return route.Resolution{}, false
 	}
-	secret, err := r.state.Secret(SRSSecret)
+	secret, err := SRSSecret.Open(r.state)
 	if len(secret) == 0 || err != nil {
 		return route.Resolution{Kind: route.Found, Elsewhere: true}, true
 	}

@@ -9,13 +9,13 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/mailflow/routing"
@@ -27,18 +27,30 @@ import (
 )
 
 const (
-	keyPrefix = "dkim."
 	// pollInterval is how often the DNS is checked for the records of new keys.
 	pollInterval = 10 * time.Minute
 	// rotationRetry is short because forwarding and notifications wait for their secrets.
 	rotationRetry = 10 * time.Second
 )
 
+var (
+	// PublicKeys holds dkim.Public.Text. The suffix is the name of the set of keys.
+	PublicKeys = setting.Key[string]{Name: "dkim.", Codec: setting.Text, Owner: "set of DKIM keys", Merge: setting.Convert, IsReserved: true,
+		Label: setting.Label{Name: "DKIM keys"}}
+	// PrivateKeys holds dkim.Keys.Text for the value of the same name.
+	PrivateKeys = setting.Secret{Name: "dkim.", Owner: "set of DKIM keys", Merge: setting.Convert,
+		Label: setting.Label{Name: "DKIM keys"}, AfterTheft: setting.Advice{Kind: apitypes.SecretDKIM, IsGeneral: true,
+			Text: "Remove the old DKIM records from DNS as soon as the new keys are in use. Until then, the thief can sign mail."}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(PublicKeys, PrivateKeys)
+
 // Deps holds what Keys needs from other features. A domain has keys of its own if a joining server brought it into
 // the company.
 type Deps struct {
 	// DomainKeys returns a domain's own public keys.
-	DomainKeys func(state *domain.Machine, name string) (public dkim.Public, secret string, ok bool)
+	DomainKeys func(state *domain.Machine, name string) (public dkim.Public, secret setting.Secret, ok bool)
 	// PrivateDomainKeys returns a domain's own private keys, or nil.
 	PrivateDomainKeys func(state *domain.Machine, name string) (*dkim.Keys, error)
 	// RemoveDomainKeys adds the deletion of a domain's own keys to change.
@@ -81,11 +93,7 @@ func (k *Keys) Recheck() { k.wake.Notify() }
 
 // ring returns all of the company's public keys, the newest last.
 func (k *Keys) ring() (ring []dkim.Public) {
-	for key, text := range k.state.Settings().Values {
-		name, ok := strings.CutPrefix(key, keyPrefix)
-		if !ok {
-			continue
-		}
+	for name, text := range PublicKeys.All(k.state) {
 		p, err := dkim.ParsePublic(name, text)
 		if err != nil {
 			k.h.Log.Error("ignoring invalid DKIM key", "err", err)
@@ -103,13 +111,13 @@ func (k *Keys) privateKeys() (*dkim.Keys, error) {
 	if !ok {
 		return nil, nil
 	}
-	version := k.state.Settings().Secrets[keyPrefix+p.Name].Version
+	version := PrivateKeys.For(p.Name).Version(k.state)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.cached != nil && k.cached.Name == p.Name && k.version == version {
 		return k.cached, nil
 	}
-	text, err := k.state.Secret(keyPrefix + p.Name)
+	text, err := PrivateKeys.For(p.Name).Open(k.state)
 	if err != nil {
 		return nil, err
 	}
@@ -212,8 +220,8 @@ func (k *Keys) storeCommand(keys *dkim.Keys) (domain.Body, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := keyPrefix + keys.Name
-	box, err := k.state.SealSecret(name, []byte(private))
+	name := PublicKeys.For(keys.Name).Name
+	box, err := PrivateKeys.For(keys.Name).Seal(k.state, []byte(private))
 	return &domain.SetSettings{Values: map[string]string{name: public}, Secrets: map[string]*domain.Sealed{name: box}}, err
 }
 
@@ -245,16 +253,16 @@ func (k *Keys) advance(ctx context.Context) (next time.Duration, err error) {
 	waiting, isWaiting := dkim.Waiting(ring)
 	changed, expired := dkim.Advance(ring, k.h.Now().Truncate(time.Second), isWaiting && k.isReady(ctx, ring, waiting))
 	for _, p := range changed {
-		if c.Values[keyPrefix+p.Name], err = p.Text(); err != nil {
+		if c.Values[PublicKeys.For(p.Name).Name], err = p.Text(); err != nil {
 			return rotationRetry, err
 		}
-		if _, isStored := k.state.Settings().Secrets[keyPrefix+p.Name]; isStored && !p.Old.IsZero() {
-			c.Secrets[keyPrefix+p.Name] = nil
+		if PrivateKeys.For(p.Name).IsStored(k.state) && !p.Old.IsZero() {
+			c.Secrets[PrivateKeys.For(p.Name).Name] = nil
 		}
 		isWaiting = false
 	}
 	for _, name := range expired {
-		c.Values[keyPrefix+name] = ""
+		c.Values[PublicKeys.For(name).Name] = ""
 	}
 	k.retireDomainKeys(ctx, ring, c)
 	if len(c.Values)+len(c.Secrets) > 0 {
@@ -272,11 +280,11 @@ func (k *Keys) advance(ctx context.Context) (next time.Duration, err error) {
 }
 
 func (k *Keys) addSecrets(c *domain.SetSettings) error {
-	if _, ok := k.state.Settings().Secrets[routing.SRSSecret]; !ok {
+	if !routing.SRSSecret.IsStored(k.state) {
 		secret := make([]byte, 32)
 		_, err := io.ReadFull(k.h.Env.Random, secret)
 		if err == nil {
-			c.Secrets[routing.SRSSecret], err = k.state.SealSecret(routing.SRSSecret, secret)
+			c.Secrets[routing.SRSSecret.Name], err = routing.SRSSecret.Seal(k.state, secret)
 		}
 		if err != nil {
 			return err

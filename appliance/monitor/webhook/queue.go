@@ -71,7 +71,7 @@ func (s *Service) locked(f func()) {
 // step queues the notifications that have become due, and works through the queue.
 func (s *Service) step(ctx context.Context) (time.Duration, error) {
 	state := s.h.Company.State()
-	u, version := storedURL(state), state.Settings().Secrets[secretName].Version
+	u, version := storedURL(state, urlSecret), urlSecret.Version(state)
 	if u == nil || version != s.version { // a new receiver knows of no alert
 		s.version, s.tracker, s.queue = version, alertmail.Tracker{}, nil
 		s.locked(func() { clear(s.posted) })

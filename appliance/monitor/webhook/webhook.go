@@ -14,15 +14,20 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/mesh/domain"
 )
 
-const (
-	secretName  = "alerts.webhook"
-	maxURLBytes = 2000
-)
+const maxURLBytes = 2000
+
+// urlSecret holds the URL of the alert webhook.
+var urlSecret = setting.Secret{Name: "alerts.webhook", Label: setting.Label{Name: "alert webhook"},
+	AfterTheft: setting.Advice{Kind: apitypes.SecretWebhook, Text: apitypes.WebhookAdvice, Subject: receiver}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(urlSecret)
 
 // Status provides the alerts; see status.Monitor.
 type Status interface {
@@ -61,8 +66,8 @@ func (s *Service) Part() part.Part {
 }
 
 // storedURL returns nil if no webhook is set, or if this office cannot open the secret.
-func storedURL(state *domain.Machine) *url.URL {
-	text, err := state.Secret(secretName)
+func storedURL(state *domain.Machine, secret setting.Secret) *url.URL {
+	text, err := secret.Open(state)
 	if err != nil {
 		return nil
 	}
@@ -78,16 +83,17 @@ func parseURL(text string) *url.URL {
 	return u
 }
 
-// Host returns the webhook's host. It returns "" if there is no webhook, and at a branch-only office.
-func Host(state *domain.Machine) string {
-	if u := storedURL(state); u != nil {
-		return u.Host
+// receiver returns the host of the webhook, if this office can read one.
+func receiver(state *domain.Machine, secret setting.Secret) (host string, isSet bool) {
+	if u := storedURL(state, secret); u != nil {
+		return u.Host, true
 	}
-	return ""
+	return "", false
 }
 
 func (s *Service) show(context.Context) (apitypes.Webhook, error) {
-	return apitypes.Webhook{Host: Host(s.h.Company.State())}, s.h.Company.CheckCanAdminister()
+	host, _ := receiver(s.h.Company.State(), urlSecret)
+	return apitypes.Webhook{Host: host}, s.h.Company.CheckCanAdminister()
 }
 
 func (s *Service) set(ctx context.Context, r apitypes.WebhookChange) (apitypes.Webhook, error) {
@@ -100,9 +106,9 @@ func (s *Service) set(ctx context.Context, r apitypes.WebhookChange) (apitypes.W
 		return apitypes.Webhook{}, apitypes.Errorf(apitypes.Usage, "webhook.url",
 			"Enter a URL that begins with https:// or http:// and has at most %d characters.", maxURLBytes)
 	}
-	box, err := s.h.Company.State().SealSecret(secretName, []byte(text))
+	box, err := urlSecret.Seal(s.h.Company.State(), []byte(text))
 	if err == nil {
-		_, err = s.h.Company.Propose(ctx, &domain.SetSettings{Secrets: map[string]*domain.Sealed{secretName: box}})
+		_, err = s.h.Company.Propose(ctx, urlSecret.Command(box))
 	}
 	return apitypes.Webhook{Host: u.Host}, err
 }
@@ -111,7 +117,7 @@ func (s *Service) test(ctx context.Context, _ api.None) error {
 	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
-	u := storedURL(s.h.Company.State())
+	u := storedURL(s.h.Company.State(), urlSecret)
 	if u == nil {
 		return apitypes.Errorf(apitypes.Conflict, "webhook.none", "No webhook is set.")
 	}
@@ -133,8 +139,8 @@ func (s *Service) confirmRemoval(ctx context.Context, _ api.None) (apitypes.Conf
 
 func (s *Service) remove(ctx context.Context, _ api.None) error {
 	err := s.h.Company.CheckCanAdminister()
-	if _, isSet := s.h.Company.State().Settings().Secrets[secretName]; err == nil && isSet {
-		_, err = s.h.Company.Propose(ctx, &domain.SetSettings{Secrets: map[string]*domain.Sealed{secretName: nil}})
+	if err == nil && urlSecret.IsStored(s.h.Company.State()) {
+		_, err = s.h.Company.Propose(ctx, urlSecret.Command(nil))
 	}
 	return err
 }

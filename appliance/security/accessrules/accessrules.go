@@ -82,7 +82,7 @@ func (s *Service) current() *ruleSet {
 	if old != nil && old.index == index && old.term == term {
 		return old.set
 	}
-	c := &compiledState{index: index, term: term, text: storedText(state.Settings().Values)}
+	c := &compiledState{index: index, term: term, text: storedText(state)}
 	if old != nil && old.text == c.text {
 		c.set = compile(old.set.document, state, zone)
 	} else {

@@ -56,7 +56,7 @@ func newCompany(t *testing.T) *company {
 		"domain": c.state.LocalDomains()[0].ID, "agency": identity.NewID(), "contractors": identity.NewID()}
 	c.apply(&domain.UpdateNode{Node: o.ID, Name: &o.Name})
 	c.apply(&domain.UpdateUser{User: c.ids["eva"], Address: new("eva@company.test")})
-	c.apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "Europe/Prague"}})
+	c.apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "Europe/Prague"}})
 	c.zone = o.Host().Company.TimeZone()
 	for _, name := range list("jana", "karel") {
 		c.ids[name] = identity.NewID()
@@ -66,7 +66,7 @@ func newCompany(t *testing.T) *company {
 	}
 	c.apply(&domain.DeleteAdmin{ID: o.AdminID})
 	c.apply(&domain.UpdateUser{User: c.ids["eva"],
-		Attributes: map[string]string{accounts.AdministratorAttribute: "1 " + c.ids["jana"].String() + " 0"}})
+		Attributes: map[string]string{accounts.AdministratorAttribute.Name: "1 " + c.ids["jana"].String() + " 0"}})
 	c.apply(&domain.PutAlias{Alias: domain.Alias{ID: identity.NewID(), Address: "temps@company.test", Targets: c.targets("temp-ida")}})
 	c.apply(&domain.PutGroup{Group: domain.Group{ID: c.ids["agency"], Address: "agency@company.test", Members: c.targets("petr")}})
 	c.apply(&domain.PutGroup{Group: domain.Group{ID: c.ids["contractors"], Address: "contractors@company.test",

@@ -11,14 +11,11 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
+	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
 )
 
-// All rules and named networks form one document. It is encoded as CBOR and then as unpadded base64, and split over
-// the settings keyPrefix+"0", keyPrefix+"1" and so on. Each piece is enclosed in brackets, which keeps it out of the
-// audit log.
 const (
-	keyPrefix     = "access.rules."
 	formatVersion = 1
 	maxKeys       = 16
 	maxRules      = 250
@@ -27,7 +24,13 @@ const (
 	damagedID = 0
 )
 
-var documentKey = setting.Key[string]{Name: keyPrefix, Codec: setting.String[string](), Pieces: setting.Numbered(maxKeys)}
+// documentKey holds all rules and named networks as one document, encoded as CBOR and then as unpadded base64.
+var documentKey = setting.Key[string]{Name: "access.rules.", Codec: setting.Text, Pieces: setting.Numbered(maxKeys),
+	Level: signin.RequiredLevel, Label: setting.Label{Name: "access rules", IsSecondary: true},
+	MergeNote: "The company's access rules will apply."}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(documentKey, protocolsKey)
 
 // flags has a bit for each entry of apitypes.AccessProtocols or apitypes.AccessCredentials.
 type flags uint8
@@ -143,12 +146,13 @@ func (d *document) usersOfNetwork(name string) []string {
 }
 
 // storedText joins the pieces of the document and the value of protocolsKey.
-func storedText(values map[string]string) string {
+func storedText(state setting.State) string {
+	values := Declared.Values(state)
 	var b strings.Builder
-	for _, key := range documentKey.Pieces(keyPrefix) {
+	for _, key := range documentKey.Pieces(documentKey.Name) {
 		b.WriteString(values[key]) // with the brackets, so that an empty piece counts as damage and not as an absence of rules
 	}
-	if value := values[protocolsKey]; value != "" && b.Len() > 0 {
+	if value := values[protocolsKey.Name]; value != "" && b.Len() > 0 {
 		b.WriteString(protocolsSeparator + value)
 	}
 	return b.String()
@@ -242,7 +246,7 @@ func (d *document) encode() (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode access rules: %w", err)
 	}
-	values := map[string]string{protocolsKey: d.encodeProtocols()}
+	values := map[string]string{protocolsKey.Name: d.encodeProtocols()}
 	if documentKey.Put(values, base64.RawStdEncoding.EncodeToString(data)) != nil { // setting.ErrTooLarge
 		return nil, apitypes.Errorf(apitypes.Conflict, "access.limit",
 			"The access rules and named networks would exceed their limit of %d KB. Use groups instead of long lists of users.", maxKeys*4)

@@ -71,7 +71,7 @@ func TestLimitsAreNamed(t *testing.T) {
 func (c *company) store(v any) {
 	data, err := cbor.Marshal(v)
 	c.must(err)
-	c.apply(&domain.SetSettings{Values: map[string]string{keyPrefix + "0": "[" + base64.RawStdEncoding.EncodeToString(data) + "]"}})
+	c.apply(&domain.SetSettings{Values: map[string]string{documentKey.Name + "0": "[" + base64.RawStdEncoding.EncodeToString(data) + "]"}})
 }
 
 type fields = map[int]any
@@ -115,7 +115,7 @@ func TestUnreadableDocumentLeavesOnlyTheAdminConsoleOpen(t *testing.T) {
 		}
 		c.expectError("cannot read the access rules", errorOf(c.addRule(t.Context(), newRule{Action: "allow"})))
 		c.must(errorOf(c.removeRule(t.Context(), "1")))
-		if c.expect(true, ""); storedText(c.state.Settings().Values) != "" {
+		if c.expect(true, ""); storedText(c.state) != "" {
 			t.Error("the settings still hold rules")
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 )
@@ -122,7 +123,7 @@ func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e e
 	var isChanged bool
 	_, err = s.h.Company.Update(ctx, func() (_ domain.Body, err error) {
 		p, err = s.plan(e)
-		if isChanged = err == nil && storedText(p.values) != storedText(p.before.state.Settings().Values); !isChanged {
+		if isChanged = err == nil && storedText(setting.Pending(p.values)) != storedText(p.before.state); !isChanged {
 			return nil, err
 		}
 		return &domain.SetSettings{Values: p.values}, nil

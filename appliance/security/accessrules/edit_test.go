@@ -174,7 +174,7 @@ func TestHitsCountSignInsAndSurviveARestart(t *testing.T) {
 func TestVerdictNamesTheRuleAndOtherRefusals(t *testing.T) {
 	c := newCompany(t)
 	c.add(newRule{Name: "Night", Action: "deny", When: when{Times: list("22-6"), ConnectedTo: list("plzen")}})
-	c.apply(&domain.SetSettings{Values: map[string]string{signin.ModeKey: string(signin.External)}})
+	c.apply(&domain.SetSettings{Values: map[string]string{signin.ModeKey.Name: string(signin.External)}})
 	type query = apitypes.AccessTest
 	for _, row := range []struct {
 		q             query

@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/security/signin"
 )
 
 // Protocols, in the order of apitypes.AccessProtocols.
@@ -41,14 +44,17 @@ func (r *rule) protocols() flags {
 
 // An office below level 4 takes a rule with an unknown protocol for unreadable, and applies it to everyone. The document
 // therefore holds each rule as such an office should apply it, and the setting protocolsKey has the real protocols of the
-// rules that name POP3 or LDAP. Its value is unpadded base64 in brackets. Each entry is a rule's ID (4 bytes, big-endian),
-// the protocols of its conditions and those of its exceptions (1 byte each).
+// rules that name POP3 or LDAP.
 const (
-	protocolsKey       = keyPrefix + "protocols"
 	protocolsEntrySize = 6
 	// protocolsSeparator precedes the value of protocolsKey in the result of storedText.
 	protocolsSeparator = "|"
 )
+
+// protocolsKey holds the protocols of the rules that name POP3 or LDAP, as unpadded base64 in brackets. Each entry is a rule's ID (4
+// bytes, big-endian), the protocols of its conditions and those of its exceptions (1 byte each).
+var protocolsKey = setting.Key[string]{Name: "access.rules.protocols", Codec: setting.Text, Level: signin.POP3AndLDAPLevel,
+	Label: setting.Label{Name: "access rules", IsSecondary: true}}
 
 // forDocument returns the protocols of a rule's conditions and exceptions without POP3 and LDAP. A rule that names only
 // these must not become one for all protocols, so it names IMAP and excepts it.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 )
 
 func TestRulesCoverPOP3AndLDAP(t *testing.T) {
@@ -38,7 +39,7 @@ func TestRulesCoverPOP3AndLDAP(t *testing.T) {
 		if got := c.current().export(0); got.Description != added.Description {
 			t.Errorf("%+v was stored as %q", row, got.Description)
 		}
-		older := decodeDocument(c.state.Settings().Values[keyPrefix+"0"]).rules[0]
+		older := decodeDocument(c.state.Settings().Values[documentKey.Name+"0"]).rules[0]
 		got := strings.Join((older.protocols() & documentProtocols).names(apitypes.AccessProtocols), " ")
 		if older.isUnreadable || got != row.older {
 			t.Errorf("%+v: an older office applies the rule to %q; unreadable: %v", row, got, older.isUnreadable)
@@ -55,11 +56,11 @@ func TestStoredProtocolsArePinned(t *testing.T) {
 	// An older office changes the rule and leaves the other value alone.
 	d.rules[0].when.Protocols = webProtocol
 	edited, _ := d.encode()
-	edited[protocolsKey] = values[protocolsKey]
-	if got := decodeDocument(storedText(edited)).rules[0].protocols(); got != webProtocol {
+	edited[protocolsKey.Name] = values[protocolsKey.Name]
+	if got := decodeDocument(storedText(setting.Pending(edited))).rules[0].protocols(); got != webProtocol {
 		t.Errorf("after an older office's edit, the rule covers %07b", got)
 	}
-	if edited[protocolsKey] = "[damaged]"; !decodeDocument(storedText(edited)).isDamaged {
+	if edited[protocolsKey.Name] = "[damaged]"; !decodeDocument(storedText(setting.Pending(edited))).isDamaged {
 		t.Error("a damaged value is ignored")
 	}
 }

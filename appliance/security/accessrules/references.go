@@ -57,7 +57,7 @@ func (s *Service) DescribeOfficeRemoval(office mesh.NodeID) []string {
 // inherit adds a replacement to the rules that name its office. The lost machine stays in them, because older offices
 // still count the users who were failed over for that machine.
 func inherit(s *part.Succession) error {
-	d, isChanged := decodeDocument(storedText(s.Stored)), false
+	d, isChanged := decodeDocument(storedText(s.State)), false
 	for i := range d.rules {
 		for _, c := range d.rules[i].sides() {
 			for _, offices := range []*[]mesh.NodeID{&c.Offices, &c.ConnectedTo} {

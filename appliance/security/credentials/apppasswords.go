@@ -98,7 +98,7 @@ func LooksLikeAppPassword(password string) bool {
 
 // AppPasswordsOf returns a user's app passwords, oldest first. An unreadable list counts as empty.
 func AppPasswordsOf(u *domain.User) []AppPassword {
-	list, _ := decode[[]AppPassword](u.Attributes[AppPasswordsAttribute])
+	list, _ := decode[[]AppPassword](AppPasswordsAttribute.Of(u))
 	return list
 }
 

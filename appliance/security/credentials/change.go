@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/officelevel"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
 
@@ -117,20 +118,20 @@ func (c Change) Command(state *domain.Machine, account Account, now time.Time) (
 	if u.Disabled && c.AddsAccess() {
 		return nil, apitypes.Errorf(apitypes.Conflict, "credentials.disabled", "This account is disabled. Enable it first.")
 	}
-	apps, err := c.editAppPasswords(u.Attributes[AppPasswordsAttribute])
+	apps, err := c.editAppPasswords(AppPasswordsAttribute.Of(u))
 	if err != nil {
 		return nil, err
 	}
-	factors, err := c.editFactors(u.Attributes[FactorsAttribute], now)
+	factors, err := c.editFactors(FactorsAttribute.Of(u), now)
 	if err != nil {
 		return nil, err
 	}
-	changes, count, spare := map[string]string{}, len(u.Attributes), 0
-	for key, value := range map[string]string{AppPasswordsAttribute: apps, FactorsAttribute: factors} {
-		if value != u.Attributes[key] {
-			changes[key] = value
+	changes, count, spare := map[string]string{}, setting.CountAttributes(u), 0
+	for key, value := range map[*setting.Attribute]string{&AppPasswordsAttribute: apps, &FactorsAttribute: factors} {
+		if value != key.Of(u) {
+			changes[key.Name] = value
 		}
-		if u.Attributes[key] == "" {
+		if key.Of(u) == "" {
 			count++ // both need room, or an app password could leave none for signing out or a reset
 		}
 		if value == "" {
@@ -157,13 +158,13 @@ func (c Change) adminCommand(state *domain.Machine, account Account, now time.Ti
 	if _, ok := account.Name(state); !ok || c.AddAppPassword != nil {
 		return nil, errNoAccount()
 	}
-	key := AdminFactorsPrefix + account.ID.String()
-	old := state.Settings().Values[key]
+	key := AdminFactors.For(account.ID.String())
+	old := key.Get(state)
 	value, err := c.editFactors(old, now)
 	if err != nil || value == old {
 		return nil, err
 	}
-	changes := map[string]string{key: value}
+	changes := map[string]string{key.Name: value}
 	if c.IfSignedIn != nil { // the owner's own change, such as an enrollment, must not stop scripts
 		err = keepTokens(state, account.ID, parseFactors(value).NotBefore, changes)
 	}

@@ -12,21 +12,25 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// The keys under which credentials are stored in the company's replicated configuration.
-const (
-	// AppPasswordsAttribute is the user attribute that holds all of a user's app passwords.
-	AppPasswordsAttribute = "signin.apps"
-	// FactorsAttribute is the user attribute that holds a user's Factors.
-	FactorsAttribute = "signin.factors"
-	// AdminFactorsPrefix, followed by an administrator's ID, is the key of the company setting that holds
-	// that administrator's Factors. A setting is used because administrator accounts, unlike users, have
-	// no attributes to store them in. They have no app passwords either.
-	AdminFactorsPrefix = "admin.factors."
+var (
+	// AppPasswordsAttribute holds all of a user's app passwords.
+	AppPasswordsAttribute = setting.Attribute{Name: "signin.apps", Level: 3, Merge: setting.Carry,
+		Label: setting.Label{Name: "app passwords", IsSecondary: true, IsPrivate: true}}
+	// FactorsAttribute holds a user's Factors.
+	FactorsAttribute = setting.Attribute{Name: "signin.factors", Level: 3,
+		Label: setting.Label{Name: "second factors", IsSecondary: true, IsPrivate: true}}
+	// AdminFactors holds an administrator's Factors. It is a value because administrator accounts have no attributes.
+	AdminFactors = setting.Key[string]{Name: "admin.factors.", Codec: setting.Text, Owner: "administrator", Level: 3,
+		Label: setting.Label{Name: "second factors", IsSecondary: true, IsPrivate: true}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(AppPasswordsAttribute, FactorsAttribute, AdminFactors, tokensKey)
 
 const (
 	formatVersion = 1
@@ -45,7 +49,7 @@ type Account struct {
 // or does not exist.
 func (a Account) Factors(state *domain.Machine) Factors {
 	if a.IsAdmin {
-		return parseFactors(state.Settings().Values[AdminFactorsPrefix+a.ID.String()])
+		return parseFactors(AdminFactors.For(a.ID.String()).Get(state))
 	}
 	if u, ok := state.User(a.ID); ok {
 		return FactorsOf(u)

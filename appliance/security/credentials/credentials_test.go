@@ -201,7 +201,7 @@ func TestFactorChanges(t *testing.T) {
 
 func TestUnreadableFactorsCountAsEnrolledUntilReset(t *testing.T) {
 	c := newCompany(t)
-	c.propose(&domain.UpdateUser{User: c.user.ID, Attributes: map[string]string{FactorsAttribute: "ogECAqA"}}) // version 2
+	c.propose(&domain.UpdateUser{User: c.user.ID, Attributes: map[string]string{FactorsAttribute.Name: "ogECAqA"}}) // version 2
 	add, _ := c.newAppPassword("phone")
 	c.want("", c.user, add)
 	c.want("unreadable", c.user, Change{SignOutEverywhere: true})
@@ -238,7 +238,7 @@ func FuzzStoredValues(f *testing.F) {
 	f.Add(storedAppPasswords, "abcd-efgh-jkmn-pqrs-tuvw-xyza")
 	f.Add(storedFactors, strings.Repeat("İ", 12))
 	f.Fuzz(func(t *testing.T, value, password string) {
-		u := &domain.User{Attributes: map[string]string{AppPasswordsAttribute: value, FactorsAttribute: value}}
+		u := &domain.User{Attributes: map[string]string{AppPasswordsAttribute.Name: value, FactorsAttribute.Name: value}}
 		if MatchAppPassword(u, password) != "" && !LooksLikeAppPassword(password) {
 			t.Error("a match that does not look like an app password")
 		}

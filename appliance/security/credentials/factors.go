@@ -72,7 +72,7 @@ type Identity struct {
 }
 
 // FactorsOf returns a user's second factors and sign-in state.
-func FactorsOf(u *domain.User) Factors { return parseFactors(u.Attributes[FactorsAttribute]) }
+func FactorsOf(u *domain.User) Factors { return parseFactors(FactorsAttribute.Of(u)) }
 
 func parseFactors(text string) Factors {
 	f, err := decode[Factors](text)

@@ -19,14 +19,16 @@ const MaxTokens = 100
 // A token is sent as tokenPrefix, its ID, "_" and the letters of an app password. Secret scanners can match the prefix.
 const tokenPrefix = "pht_"
 
-// tokensKey holds the tokens of all administrators, because one value for each would use up the settings.
-var tokensKey = setting.Key[[]Token]{Name: "api-tokens.", Pieces: setting.Numbered(8),
-	Codec: setting.Codec[[]Token]{Decode: decode[[]Token], Encode: func(all []Token) (string, error) {
-		if len(all) == 0 {
-			return "", nil
-		}
-		return encode(all)
-	}}}
+// tokensKey holds the API tokens of all administrators, because one value for each would use up the settings.
+var tokensKey = setting.Key[[]Token]{Name: "api-tokens.", Codec: setting.Codec[[]Token]{Decode: decode[[]Token], Encode: encodeTokens},
+	Pieces: setting.Numbered(8), Level: 5, Label: setting.Label{Name: "API tokens", IsSecondary: true, IsPrivate: true}}
+
+func encodeTokens(all []Token) (string, error) {
+	if len(all) == 0 {
+		return "", nil
+	}
+	return encode(all)
+}
 
 // Token is the stored form of an administrator's API token. Its ID is unique in the company.
 type Token struct {

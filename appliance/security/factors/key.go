@@ -13,14 +13,19 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 )
 
-// KeyName is the name of the company's secret setting from which all authenticator and recovery
-// codes are derived. The secret is 32 random bytes.
-const KeyName = "two-factor.key"
+// companyKey holds 32 random bytes from which all authenticator and recovery codes are derived.
+var companyKey = setting.Secret{Name: "two-factor.key", Level: signin.RequiredLevel,
+	Label:      setting.Label{Name: "key for second factors", IsSecondary: true},
+	AfterTheft: setting.Advice{NoAction: "It is replaced when the theft is reported."}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(companyKey)
 
 const (
 	keyBytes = 32
@@ -82,8 +87,8 @@ func (s *Service) isEnrolled(ref seedRef) bool {
 
 // isCurrent reports whether a nonce was issued under the company's present key.
 func isCurrent(state *domain.Machine, nonce []byte) bool {
-	key, ok := state.Settings().Secrets[KeyName]
-	return ok && len(nonce) > nonceVersionBytes && binary.BigEndian.Uint64(nonce) == key.Version
+	version := companyKey.Version(state)
+	return version != 0 && len(nonce) > nonceVersionBytes && binary.BigEndian.Uint64(nonce) == version
 }
 
 // IsOutdated reports whether an account's authenticator or recovery codes no longer work because the
@@ -94,9 +99,9 @@ func IsOutdated(state *domain.Machine, account credentials.Account) bool {
 
 // derive computes a seed at a candidate.
 func (s *Service) derive(ref seedRef) (seed, error) {
-	key, err := s.state().Secret(KeyName)
+	key, err := companyKey.Open(s.state())
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", KeyName, err)
+		return nil, fmt.Errorf("open %s: %w", companyKey.Name, err)
 	}
 	if len(key) != keyBytes || !isCurrent(s.state(), ref.Nonce) {
 		return nil, errors.New("the key of this enrollment does not exist")
@@ -130,14 +135,14 @@ func (s *Service) storeKey(ctx context.Context, isReplacement bool) error {
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	_, err = s.h.Company.Update(ctx, func() (domain.Body, error) {
-		if _, exists := s.state().Settings().Secrets[KeyName]; exists != isReplacement {
+		if companyKey.IsStored(s.state()) != isReplacement {
 			return nil, nil
 		}
-		sealed, err := s.state().SealSecret(KeyName, key)
+		sealed, err := companyKey.Seal(s.state(), key)
 		if err != nil {
-			return nil, fmt.Errorf("seal %s: %w", KeyName, err)
+			return nil, fmt.Errorf("seal %s: %w", companyKey.Name, err)
 		}
-		return &domain.SetSettings{Secrets: map[string]*domain.Sealed{KeyName: sealed}}, nil
+		return companyKey.Command(sealed), nil
 	})
 	return err
 }
@@ -184,7 +189,7 @@ func (s *Service) serveIssue(ctx context.Context, from peer.Caller, ref seedRef)
 	case !s.mayCheck(from.Office, ref.Account) || ref.Purpose != forAuthenticator && ref.Purpose != forRecovery:
 		return issuedSeed{}, errors.New("the office may not enroll this account")
 	}
-	if _, exists := s.state().Settings().Secrets[KeyName]; !exists {
+	if !companyKey.IsStored(s.state()) {
 		if err := s.storeKey(ctx, false); err != nil {
 			return issuedSeed{}, err
 		}
@@ -193,7 +198,7 @@ func (s *Service) serveIssue(ctx context.Context, from peer.Caller, ref seedRef)
 	if err != nil {
 		return issuedSeed{}, err
 	}
-	ref.Nonce = append(binary.BigEndian.AppendUint64(nil, s.state().Settings().Secrets[KeyName].Version), random...)
+	ref.Nonce = append(binary.BigEndian.AppendUint64(nil, companyKey.Version(s.state())), random...)
 	derived, err := s.derive(ref)
 	return issuedSeed{seedRef: ref, Seed: derived}, err
 }

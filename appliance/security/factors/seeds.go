@@ -121,12 +121,12 @@ func (s *Service) keepSeeds(ctx context.Context) (isDone bool) {
 	return len(fetched) == len(missing)
 }
 
-var usersWithFactors = domain.Select(func(u *domain.User) bool { return u.Attributes[credentials.FactorsAttribute] != "" })
+var usersWithFactors = domain.Select(func(u *domain.User) bool { return credentials.FactorsAttribute.Of(u) != "" })
 
 // hostedRefs returns the valid enrollments of this office's users, if it is branch-only.
 func (s *Service) hostedRefs() (refs []seedRef) {
 	self := s.h.Offices.Self()
-	if _, hasKey := s.state().Settings().Secrets[KeyName]; !hasKey || s.h.Offices.IsCandidate(self) {
+	if !companyKey.IsStored(s.state()) || s.h.Offices.IsCandidate(self) {
 		return nil
 	}
 	for _, u := range s.state().Selected(usersWithFactors) {

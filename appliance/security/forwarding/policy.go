@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
@@ -12,9 +13,14 @@ import (
 	"posthouse/transport/route"
 )
 
-// SettingKey is the key of the company setting that forbids forwarding mail to external addresses.
-// The setting is absent while such forwarding is allowed.
-const SettingKey = "external-forwarding"
+// SettingKey forbids forwarding mail to external addresses. It is absent while such forwarding is allowed.
+var SettingKey = setting.Key[string]{Name: "external-forwarding", Codec: setting.Text, Level: signin.RequiredLevel,
+	Label: setting.Label{Name: "external forwarding setting", Sentences: map[string]string{
+		"forbid": "External forwarding is now forbidden", "none": "External forwarding is now allowed"}},
+	MergeNote: "The company does not allow external forwarding, so rules that forward mail externally will stop working."}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(SettingKey)
 
 // Policy decides which addresses a mailbox may forward to.
 type Policy struct {
@@ -29,7 +35,7 @@ type Policy struct {
 
 // IsForbidden reports whether external forwarding is forbidden. An unknown value of the setting,
 // written by a newer version, counts as forbidden.
-func (p Policy) IsForbidden() bool { return p.State.Settings().Values[SettingKey] != "" }
+func (p Policy) IsForbidden() bool { return SettingKey.Get(p.State) != "" }
 
 // Setting returns the current setting as the API presents it: apitypes.ForwardingAllow or
 // apitypes.ForwardingForbid.

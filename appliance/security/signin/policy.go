@@ -3,19 +3,28 @@ package signin
 import (
 	"time"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
 
-// Keys of the two-factor policy in the company's settings.
-const (
-	// ModeKey is the key of the setting that holds the two-factor Mode. It is absent while the mode is Off.
-	ModeKey = "two-factor"
-	// DeadlineKey is the key of the setting that holds Policy.Deadline, the end of the grace period
-	// for setting up a second factor, in RFC 3339 format.
-	DeadlineKey = "two-factor.deadline"
-	// ExternalDeadlineKey is the key of the setting that holds Policy.ExternalDeadline in RFC 3339 format.
-	ExternalDeadlineKey = "two-factor.deadline.external"
+var (
+	// ModeKey holds the two-factor Mode. It is absent while the mode is Off.
+	ModeKey = setting.Key[string]{Name: "two-factor", Codec: setting.Text, Level: RequiredLevel,
+		Label: setting.Label{Name: "two-factor policy", Sentences: map[string]string{
+			"none": "Turned off two-factor authentication", "optional": "Two-factor authentication is now optional",
+			"required": "Two-factor authentication is now required everywhere",
+			"external": "Two-factor authentication is now required outside the offices' networks"}},
+		MergeNote: "The company's two-factor policy will apply, so mail clients may need app passwords."}
+	// DeadlineKey holds Policy.Deadline, the end of the grace period for setting up a second factor, in RFC 3339 format.
+	DeadlineKey = setting.Key[string]{Name: "two-factor.deadline", Codec: setting.Text, Level: RequiredLevel,
+		Label: setting.Label{Name: "grace period for two-factor authentication"}}
+	// ExternalDeadlineKey holds Policy.ExternalDeadline in RFC 3339 format.
+	ExternalDeadlineKey = setting.Key[string]{Name: "two-factor.deadline.external", Codec: setting.Text, Level: RequiredLevel,
+		Label: setting.Label{Name: "grace period for two-factor authentication", IsSecondary: true}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(ModeKey, DeadlineKey, ExternalDeadlineKey, ProviderLabelKey, ProviderEpochKey)
 
 // Mode determines which accounts need a second factor to sign in.
 type Mode string
@@ -49,8 +58,8 @@ type Policy struct {
 // PolicyOf returns the company's two-factor policy. An unknown mode, written by a newer version,
 // counts as Required.
 func PolicyOf(state *domain.Machine) Policy {
-	values := state.Settings().Values
-	p := Policy{Mode: Mode(values[ModeKey])}
+	stored := setting.Snapshot(state)
+	p := Policy{Mode: Mode(ModeKey.Get(stored))}
 	switch p.Mode {
 	case "", Off:
 		return Policy{Mode: Off}
@@ -58,8 +67,8 @@ func PolicyOf(state *domain.Machine) Policy {
 	default:
 		p.Mode = Required
 	}
-	p.Deadline, _ = time.Parse(time.RFC3339, values[DeadlineKey])
-	p.ExternalDeadline, _ = time.Parse(time.RFC3339, values[ExternalDeadlineKey])
+	p.Deadline, _ = time.Parse(time.RFC3339, DeadlineKey.Get(stored))
+	p.ExternalDeadline, _ = time.Parse(time.RFC3339, ExternalDeadlineKey.Get(stored))
 	return p
 }
 

@@ -25,7 +25,7 @@ func (s *Service) linkedUsers(issuer string) (users []*domain.User) {
 
 func (s *Service) show(context.Context) (apitypes.SingleSignOn, error) {
 	c := s.load()
-	_, hasCA := s.state.Settings().Secrets[caKey]
+	hasCA := caKey.IsStored(s.state)
 	result := apitypes.SingleSignOn{IsOn: c.isOn(), Issuer: c.Issuer, ClientID: c.ClientID, Label: c.label, HasCA: hasCA,
 		TrustsAddresses: c.TrustAddresses, TrustsSecondFactor: c.trustSecondFactor, RedirectURIs: s.redirectURIs(),
 		TrustsUnverified: c.TrustUnverified, Links: []apitypes.SingleSignOnLink{}}

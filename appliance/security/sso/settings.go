@@ -13,23 +13,40 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/sso/provider"
 	"posthouse/mesh/domain"
 )
 
-// Keys in the company's settings, besides signin.ProviderLabelKey and signin.ProviderEpochKey.
-const (
-	issuerKey            = "sso.issuer"
-	clientKey            = "sso.client"
-	trustAddressesKey    = "sso.trust-addresses"     // "yes" or absent
-	trustSecondFactorKey = "sso.trust-second-factor" // "yes" or absent
-	secretKey            = "sso.secret"              // a secret
-	caKey                = "sso.ca"                  // a secret, because a chain may not fit into a value
-	// trustUnverifiedKey holds the issuer that is trusted, or is absent. An older office that changes the issuer leaves
-	// the key as it is, and the trust must not pass to the new issuer.
-	trustUnverifiedKey = "sso.trust-unverified-addresses"
+var (
+	// issuerKey holds the provider's issuer URL while single sign-on is on.
+	issuerKey = setting.Key[string]{Name: "sso.issuer", Codec: setting.Text, Level: signin.RequiredLevel,
+		Label: setting.Label{Name: "single sign-on provider", Sentences: map[string]string{
+			"*": "Single sign-on now uses %s", "none": "Turned off single sign-on"}}}
+	// clientKey holds the client ID.
+	clientKey = setting.Key[string]{Name: "sso.client", Codec: setting.Text, Label: setting.Label{Name: "client ID for single sign-on"}}
+	// trustAddressesKey is "yes" or absent.
+	trustAddressesKey = setting.Key[string]{Name: "sso.trust-addresses", Codec: setting.Text,
+		Label: setting.Label{Name: "setting for trusting the sign-in provider's email addresses"}}
+	// trustSecondFactorKey is "yes" or absent.
+	trustSecondFactorKey = setting.Key[string]{Name: "sso.trust-second-factor", Codec: setting.Text,
+		Label: setting.Label{Name: "setting for trusting the sign-in provider's second factor"}}
+	// trustUnverifiedKey holds the issuer that is trusted, or is absent. An older office that changes the issuer leaves the key as it
+	// is, and the trust must not pass to the new issuer.
+	trustUnverifiedKey = setting.Key[string]{Name: "sso.trust-unverified-addresses", Codec: setting.Text,
+		Label: setting.Label{Name: "sign-in provider whose unverified addresses are trusted"}}
+	// secretKey holds the client secret.
+	secretKey = setting.Secret{Name: "sso.secret", Label: setting.Label{Name: "client secret for single sign-on"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretSingleSignOn, Subject: issuerSubject,
+			Text: "Revoke the client secret for single sign-on at %s, and enter a new one in Posthouse."}}
+	// caKey holds the provider's CA in PEM. It is a secret because a chain may not fit into a value.
+	caKey = setting.Secret{Name: "sso.ca", Label: setting.Label{Name: "CA certificate for single sign-on"},
+		AfterTheft: setting.Advice{NoAction: "A certificate is public."}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(issuerKey, clientKey, trustAddressesKey, trustSecondFactorKey, trustUnverifiedKey, secretKey, caKey)
 
 const (
 	maxIdentifierBytes = 512 // the issuer is also stored with each linked user's factors
@@ -45,25 +62,30 @@ type settings struct {
 	trustSecondFactor bool
 }
 
+func issuerSubject(state *domain.Machine, _ setting.Secret) (url string, isInUse bool) {
+	return issuerKey.Get(state), true
+}
+
 func (c settings) isOn() bool { return c.Issuer != "" }
 
 // load returns the settings without the secret and the CA, as every office can read them.
 func (s *Service) load() settings {
-	v := s.state.Settings().Values
-	return settings{Config: provider.Config{Issuer: v[issuerKey], ClientID: v[clientKey], TrustAddresses: v[trustAddressesKey] == "yes",
-		TrustUnverified: v[trustUnverifiedKey] != "" && v[trustUnverifiedKey] == v[issuerKey]},
-		label: v[signin.ProviderLabelKey], epoch: v[signin.ProviderEpochKey], trustSecondFactor: v[trustSecondFactorKey] == "yes"}
+	v := setting.Snapshot(s.state)
+	config := provider.Config{Issuer: issuerKey.Get(v), ClientID: clientKey.Get(v), TrustAddresses: trustAddressesKey.Get(v) == "yes"}
+	config.TrustUnverified = config.Issuer != "" && trustUnverifiedKey.Get(v) == config.Issuer
+	return settings{Config: config, label: signin.ProviderLabelKey.Get(v), epoch: signin.ProviderEpochKey.Get(v),
+		trustSecondFactor: trustSecondFactorKey.Get(v) == "yes"}
 }
 
 // loadWithSecrets returns the complete settings. It fails at a branch-only office.
 func (s *Service) loadWithSecrets() (settings, error) {
 	for {
 		c := s.load()
-		secret, err := s.state.Secret(secretKey)
+		secret, err := secretKey.Open(s.state)
 		if err != nil {
 			return c, fmt.Errorf("open client secret: %w", err)
 		}
-		ca, err := s.state.Secret(caKey)
+		ca, err := caKey.Open(s.state)
 		if err != nil {
 			return c, fmt.Errorf("open provider's CA: %w", err)
 		}
@@ -93,16 +115,16 @@ func (s *Service) save(ctx context.Context, c settings, ifStored *settings) erro
 func (s *Service) command(old, c settings) (_ domain.Body, err error) {
 	yes := map[bool]string{true: "yes"}
 	command := &domain.SetSettings{Secrets: map[string]*domain.Sealed{}, Values: map[string]string{
-		issuerKey: c.Issuer, clientKey: c.ClientID, signin.ProviderLabelKey: c.label, signin.ProviderEpochKey: c.epoch,
-		trustAddressesKey: yes[c.TrustAddresses], trustSecondFactorKey: yes[c.trustSecondFactor],
-		trustUnverifiedKey: map[bool]string{true: c.Issuer}[c.TrustUnverified]}}
-	for key, text := range map[string][2]string{secretKey: {old.Secret, c.Secret}, caKey: {old.CA, c.CA}} {
+		issuerKey.Name: c.Issuer, clientKey.Name: c.ClientID, signin.ProviderLabelKey.Name: c.label, signin.ProviderEpochKey.Name: c.epoch,
+		trustAddressesKey.Name: yes[c.TrustAddresses], trustSecondFactorKey.Name: yes[c.trustSecondFactor],
+		trustUnverifiedKey.Name: map[bool]string{true: c.Issuer}[c.TrustUnverified]}}
+	for key, text := range map[*setting.Secret][2]string{&secretKey: {old.Secret, c.Secret}, &caKey: {old.CA, c.CA}} {
 		switch {
 		case text[0] == text[1]:
 		case text[1] == "":
-			command.Secrets[key] = nil
+			command.Secrets[key.Name] = nil
 		default:
-			if command.Secrets[key], err = s.state.SealSecret(key, []byte(text[1])); err != nil {
+			if command.Secrets[key.Name], err = key.Seal(s.state, []byte(text[1])); err != nil {
 				return nil, err
 			}
 		}

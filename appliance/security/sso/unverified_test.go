@@ -50,7 +50,7 @@ func TestTrustingUnverifiedAddresses(t *testing.T) {
 	if _, _, err := s.prepare(public); err == nil || !strings.Contains(err.Error(), "Anyone can create an account") {
 		t.Errorf("a public issuer: %v", err)
 	}
-	c.apply(&domain.SetSettings{Values: map[string]string{issuerKey: issuer + "/other"}}) // as an older office saves
+	c.apply(&domain.SetSettings{Values: map[string]string{issuerKey.Name: issuer + "/other"}}) // as an older office saves
 	if s.load().TrustUnverified {
 		t.Error("the trust passed to another issuer")
 	}

@@ -86,7 +86,7 @@ func TestTheftCoversAUserWhoHasMovedAway(t *testing.T) {
 func TestTheftEndsEnrollmentFromAnywhere(t *testing.T) {
 	p := newProtectedUser(t)
 	state := p.s.state
-	p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey: string(signin.Required)}})
+	p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey.Name: string(signin.Required)}})
 	other, _ := state.Login("anna@company.test")
 	exposed, elsewhere := credentials.Account{ID: p.id}, credentials.Account{ID: other.ID}
 	for _, account := range []credentials.Account{exposed, elsewhere} {
@@ -107,7 +107,7 @@ func TestTheftRemovesExposedCredentials(t *testing.T) {
 	for _, wasCandidate := range []bool{false, true} {
 		p := newProtectedUser(t)
 		p.fillAttributes()
-		p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey: string(signin.Required)}})
+		p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey.Name: string(signin.Required)}})
 		state, isKeyReplaced := p.s.state, false
 		p.s.d.ReplaceCodeKey = func(context.Context) error { isKeyReplaced = true; return nil }
 		rotate := api.RotateDKIMKeys.Handle(func(context.Context, api.None) ([]apitypes.DKIMKey, error) { return nil, nil })

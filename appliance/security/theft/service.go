@@ -48,15 +48,6 @@ type Deps struct {
 	IsLost func(*domain.Machine, mesh.NodeID) bool
 	// MachineOf returns a node's ID if another current or former node has the same name, and otherwise "".
 	MachineOf func(*domain.Machine, mesh.NodeID) string
-
-	// RouteHosts returns the smart hosts of the routes that have credentials.
-	RouteHosts func(*domain.Machine) []string
-	// RouteSecretVersion returns the version of the oldest secret for one of those hosts.
-	RouteSecretVersion func(state *domain.Machine, host string) uint64
-	// BucketURL returns the bucket for off-site backups, or "".
-	BucketURL func(*domain.Machine) string
-	// WebhookHost returns the host of the webhook for alerts, or "".
-	WebhookHost func(*domain.Machine) string
 }
 
 // Service implements the operations on stolen machines. It is safe for concurrent use.

@@ -8,11 +8,17 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/migration"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/outbound"
+	"posthouse/appliance/mailflow/reputation"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/monitor/webhook"
 	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/security/sso"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/ldapsync"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -36,12 +42,12 @@ func companyOf(s *Service) *interceptedCompany { return s.h.Company.(*intercepte
 
 // newService returns the service of an office. A test that needs them sets Deps.APIClient and Deps.ReplaceCodeKey.
 func newService(hq *parttest.Office) *Service {
+	hq.Declare(Declared, migration.Declared, ldapsync.Declared, sso.Declared, backup.Declared, outbound.Declared, webhook.Declared,
+		reputation.Declared, signing.Declared, routing.Declared)
 	h := hq.Host()
 	h.Company = &interceptedCompany{h.Company, h.Company.Propose}
 	return New(h, Deps{Accounts: accounts.New(h, accounts.Deps{SourceOf: func(mesh.ID) accounts.Source { return accounts.Source{} }}),
 		Archives: noCopies{}, Backups: noCopies{}, ReplicasAt: replicas.StoredAt, IsLost: replicas.IsLost, MachineOf: backup.MachineOf,
-		RouteHosts: outbound.SignInHosts, RouteSecretVersion: outbound.OldestSecretVersion, BucketURL: backup.BucketURL,
-		WebhookHost: webhook.Host,
 		EditCredentials: func(_ context.Context, account credentials.Account, c credentials.Change) error {
 			command, err := c.Command(hq.State, account, time.Now())
 			if command != nil {

@@ -16,19 +16,24 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/officelevel"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
 )
 
-// The thief of an office's machine can try to crack the password hashes on it. theftValue, followed by the office's
-// node ID, is the settings key of the theft as JSON.
 const (
-	theftValue    = "stolen."
 	marksAtOnce   = 16
 	maxTheftBytes = 4 << 10 // the limit of a setting
 )
+
+// theftKey holds the record of a theft as JSON.
+var theftKey = setting.Key[string]{Name: "stolen.", Codec: setting.Text, Owner: setting.Machine, IsReserved: true,
+	Label: setting.Label{Name: "theft report", IsSecondary: true, Sentences: map[string]string{"set": "%s was reported stolen"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(theftKey)
 
 // record is the stored form of a theft.
 type record struct {
@@ -66,7 +71,7 @@ func (s *Service) theftOf(x *domain.Node) (t record) {
 	if unrecorded, ok := s.unrecorded.Load(x.ID); ok && !x.Member() {
 		return unrecorded.(record)
 	}
-	err := json.Unmarshal([]byte(s.state.Settings().Values[theftValue+x.ID.String()]), &t)
+	err := json.Unmarshal([]byte(theftKey.For(x.ID.String()).Get(s.state)), &t)
 	if err != nil || t.Version != 1 || x.Member() { // it has joined again with a new key
 		return record{}
 	}
@@ -103,7 +108,7 @@ func (s *Service) TheftReport(_ context.Context, name string) (apitypes.TheftRep
 			if !slices.Contains(out.Directories, from) {
 				out.Directories = append(out.Directories, from)
 			}
-		} else if known, err := strconv.ParseUint(u.Attributes[accounts.StolenPasswordAttribute], 10, 64); u.Verifier != nil &&
+		} else if known, err := strconv.ParseUint(accounts.StolenPasswordAttribute.Of(u), 10, 64); u.Verifier != nil &&
 			(t.Since.IsZero() || t.IsPending || err == nil && u.CredVersion <= known) {
 			out.Users = append(out.Users, u.Address)
 		}
@@ -117,14 +122,9 @@ func (s *Service) TheftReport(_ context.Context, name string) (apitypes.TheftRep
 				out.Administrators = append(out.Administrators, a.Name)
 			}
 		}
-		if settings := s.state.Settings(); settings.Values["smarthost.user"] != "" {
-			out.Smarthost = settings.Smarthost
-		}
-		out.RouteHosts = s.d.RouteHosts(s.state)
-		out.Bucket = s.d.BucketURL(s.state)
-		out.Webhook = s.d.WebhookHost(s.state)
 	}
-	out.Secrets = s.exposedSecrets(x, t, &out)
+	out.Secrets = s.exposedSecrets(x, t, out.WasCandidate)
+	s.addOlderFields(&out)
 	return out, nil
 }
 
@@ -224,7 +224,7 @@ func (s *Service) noteTheft(ctx context.Context, x *domain.Node, t *record) erro
 	} else {
 		s.unrecorded.Delete(x.ID)
 	}
-	result, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
+	result, err := s.h.Company.Propose(ctx, theftKey.For(x.ID.String()).Command(value))
 	if _, isUnrecorded := s.unrecorded.Load(x.ID); err == nil {
 		s.unrecorded.Delete(x.ID)
 	} else if t != nil && (isUnrecorded || result.Code == domain.Limit) {
@@ -270,7 +270,7 @@ func (s *Service) markStolen(ctx context.Context, x *domain.Node, wasCandidate b
 		turns <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turns }()
-			mark := map[string]string{accounts.StolenPasswordAttribute: strconv.FormatUint(u.CredVersion, 10)}
+			mark := map[string]string{accounts.StolenPasswordAttribute.Name: strconv.FormatUint(u.CredVersion, 10)}
 			accounts.MakeRoom(s.state, u, mark)
 			err := panics.Catch(s.h.Log, "theft follow-up", func() error {
 				_, err := s.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: mark})
@@ -289,11 +289,10 @@ func (s *Service) markStolen(ctx context.Context, x *domain.Node, wasCandidate b
 
 // conditions adds notices for each stolen office that had a credential, or the hash of a password, that is still in use.
 func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
-	for key := range s.state.Settings().Values {
-		of, ok := strings.CutPrefix(key, theftValue)
+	for of := range theftKey.All(s.state) {
 		id, err := mesh.ParseNodeID(of)
 		x, known := s.state.Node(id)
-		if !ok || err != nil || !known || s.theftOf(x).Since.IsZero() {
+		if err != nil || !known || s.theftOf(x).Since.IsZero() {
 			continue
 		}
 		selector := cmp.Or(s.d.MachineOf(s.state, id), x.Name) // the name alone would select a replacement

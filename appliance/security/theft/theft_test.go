@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
@@ -22,12 +23,12 @@ func TestWhoHasTheOldPasswordAfterATheftIsKnown(t *testing.T) {
 	}
 	do(&domain.RevokeNode{Node: 2})
 	const first = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
-	do(&domain.SetSettings{Values: map[string]string{theftValue + mesh.NodeID(2).String(): first}})
-	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{accounts.StolenPasswordAttribute: "1"}})
+	do(&domain.SetSettings{Values: map[string]string{theftKey.Name + mesh.NodeID(2).String(): first}})
+	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{accounts.StolenPasswordAttribute.Name: "1"}})
 	if now, err := s.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 1 || now.Since.IsZero() {
 		t.Errorf("after: %+v, %v", now, err)
 	}
-	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{accounts.StolenPasswordAttribute: "0"}}) // the password is a later one
+	do(accounts.StolenPasswordAttribute.Command(eva.ID, "0")) // the password is a later one
 	if now, err := s.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 0 {
 		t.Errorf("with a new password: %+v, %v", now, err)
 	}
@@ -35,7 +36,12 @@ func TestWhoHasTheOldPasswordAfterATheftIsKnown(t *testing.T) {
 
 func TestTheftOfACandidateNamesTheBucket(t *testing.T) {
 	s, _, do := withBranch(t)
-	do(&domain.SetSettings{Values: map[string]string{"backup.bucket": `{"url":"s3://offsite/mail"}`}})
+	box, err := s.state.SealSecret("backup.credentials", []byte("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	do(&domain.SetSettings{Values: map[string]string{"backup.bucket": `{"url":"s3://offsite/mail"}`},
+		Secrets: map[string]*domain.Sealed{"backup.credentials": box}})
 	for office, isNamed := range map[string]bool{"hq": true, "plzen": false} {
 		report, err := s.TheftReport(t.Context(), office)
 		if text := fmt.Sprint(report.Describe()); err != nil || strings.Contains(text, "s3://offsite/mail") != isNamed {
@@ -91,6 +97,7 @@ func TestWhatFollowsFromATheftIsDoneAlsoAfterAFailure(t *testing.T) {
 func TestTheftIsHandledWithFullSettings(t *testing.T) {
 	hq := parttest.NewOffice(t)
 	plzen := hq.AddOffice("plzen", true)
+	hq.Declare(maintenance.Declared)
 	c := hq.Host().Company
 	filler := map[string]string{}
 	for i := range domain.MaxValues - hq.State.ValueCount() {
@@ -137,7 +144,7 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 		}
 		hq.Apply(&domain.SetSettings{Values: map[string]string{fmt.Sprint("maintenance.", free): ""}})
 	}
-	if todo, _ := s.due(); len(todo) > 0 || hq.State.Settings().Values[theftValue+plzen.ID.String()] == "" {
+	if todo, _ := s.due(); len(todo) > 0 || hq.State.Settings().Values[theftKey.Name+plzen.ID.String()] == "" {
 		t.Errorf("the theft was not recorded; %d steps are due", len(todo))
 	}
 }

@@ -14,11 +14,18 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/scheduler"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(roles, AdministratorAttribute, PushDevices, decisionAttribute, defaultsKey, RSAKeyExchange, GroupScope,
+	CatchAll, lastDayAttribute, chosenAttribute, answerAttribute, SetupLinkAttribute, ListAttribute, DeleteDateAttribute, FailoverAttribute,
+	deletedOfficesKey, ownedGroupsAttribute, roomType, roomCapacity, roomHorizon, roomGroup, HiddenAttribute, ShowEventTitlesAttribute,
+	JobTitleAttribute, PhoneAttribute, MobileAttribute, LocationAttribute, ConvertingAddressKey, StolenPasswordAttribute)
 
 // Deps holds what Accounts needs from other features.
 type Deps struct {
@@ -82,7 +89,7 @@ func New(h part.Host, d Deps) *Accounts {
 
 // Part returns the operations, health conditions and scheduled tasks to register with the node.
 func (acc *Accounts) Part() part.Part {
-	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(), Inherit: inherit,
+	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(),
 		Conditions: acc.alertUnread,
 		Tasks:      []task.Task{{Name: "scheduled account changes", Wake: &acc.dueWork.changed, Step: scheduler.Step(acc.h, acc.due)}}}
 }
@@ -110,12 +117,4 @@ func (acc *Accounts) ops() []api.Route {
 		api.ChangeAdministrator.Handle(api.NoResult(acc.ChangeAdministrator)), api.ChangeOwnPassword.Handle(api.NoResult(acc.ChangeOwnPassword)),
 		api.DeleteAdministrator.HandleWithConfirmation(acc.deletingAdministrator, api.NoResult(acc.DeleteAdministrator)),
 	}
-}
-
-// inherit passes on an office's defaults for new users, its automatic groups and its administrators.
-func inherit(s *part.Succession) error {
-	s.MoveKey(defaultsKey.Name)
-	s.ReplaceID(fillsValue)
-	s.ReplaceID(rolePrefix)
-	return nil
 }

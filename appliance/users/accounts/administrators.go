@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -35,16 +36,28 @@ func (acc *Accounts) Administrators(context.Context) ([]apitypes.Administrator, 
 	return out, nil
 }
 
-const rolePrefix = "admin.role."
+// roles holds an administrator's role and, for an office administrator, a space and the office's node ID. An absent key means a
+// company administrator, so the key is written before the account is created.
+var roles = setting.Key[string]{Name: "admin.role.", Codec: setting.Text, Owner: "administrator", HoldsOfficeIDs: true,
+	Label: setting.Label{Name: "role", IsSecondary: true, Show: showRole, Sentences: map[string]string{
+		"mesh": "%s is now a company administrator", "domain": "%s is now a domain administrator", "auditor": "%s is now an auditor",
+		"*": "%s is now an office administrator", "none": "%s is now a company administrator"}}}
 
-// roleKey returns the settings key of an administrator's role and, for an office administrator, the office's node ID. An absent
-// key means a company administrator, so the key is written before the account is created.
-func roleKey(a mesh.ID) string { return rolePrefix + a.String() }
+func roleKey(a mesh.ID) setting.Key[string] { return roles.For(a.String()) }
+
+// showRole is the setting.Label.Show of roles.
+func showRole(text string) string {
+	role, office, hasOffice := strings.Cut(text, " ")
+	if hasOffice {
+		return "administrator of the office " + office
+	}
+	return apitypes.Role(role).DisplayName()
+}
 
 // Actor returns the identity with which an administrator calls the API: the name, role and office.
 // For an identity that becomes invalid when the account changes, use SessionActor.
 func (acc *Accounts) Actor(a *domain.Admin) apitypes.Actor {
-	role, office, _ := strings.Cut(acc.state.Settings().Values[roleKey(a.ID)], " ")
+	role, office, _ := strings.Cut(roleKey(a.ID).Get(acc.state), " ")
 	x := apitypes.Actor{Name: a.Name, Role: cmp.Or(apitypes.Role(role), apitypes.CompanyAdmin)}
 	if x.Role == apitypes.OfficeAdmin {
 		x.Office, _ = mesh.ParseNodeID(office) // on an error it is 0, which matches no office
@@ -142,10 +155,10 @@ func (acc *Accounts) CreateAdministrator(ctx context.Context, r apitypes.Adminis
 
 func (acc *Accounts) setRole(ctx context.Context, a mesh.ID, role string) error {
 	key := roleKey(a)
-	if acc.state.Settings().Values[key] == role {
+	if key.Get(acc.state) == role {
 		return nil
 	}
-	_, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: role}})
+	_, err := acc.h.Company.Propose(ctx, key.Command(role))
 	return err
 }
 
@@ -233,8 +246,8 @@ func (acc *Accounts) DeleteAdministrator(ctx context.Context, name string) error
 	if _, err := acc.h.Company.Propose(ctx, &domain.DeleteAdmin{ID: a.ID}); err != nil {
 		return err
 	}
-	if key := credentials.AdminFactorsPrefix + a.ID.String(); acc.state.Settings().Values[key] != "" {
-		if _, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: ""}}); err != nil {
+	if key := credentials.AdminFactors.For(a.ID.String()); key.Get(acc.state) != "" {
+		if _, err := acc.h.Company.Propose(ctx, key.Command("")); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -17,11 +18,12 @@ import (
 // administrator's password; the first alone grants no rights. So the link is not secret, and only a caller who may change the
 // company can create one.
 
-// AdministratorAttribute is the user attribute that links a user to an administrator account. Its
-// value is "1 ID VERSION", where 1 is the format and ID identifies the account. VERSION is the
-// Admin.CredVersion of a temporary password, or 0 if none was assigned. A temporary password is one
-// that another administrator assigned; it must be changed before use.
-const AdministratorAttribute = "administrator"
+// AdministratorAttribute links a user to an administrator account. It holds "1 ID VERSION", where 1 is the format and ID identifies
+// the account. VERSION is the Admin.CredVersion of a temporary password, or 0 if none was assigned. A temporary password is one that
+// another administrator assigned; it must be changed before use.
+var AdministratorAttribute = setting.Attribute{Name: "administrator",
+	Label: setting.Label{Name: "administrator account", IsSecondary: true, Sentences: map[string]string{
+		"set": "%s is now an administrator", "none": "%s is no longer an administrator"}}}
 
 // LinkedAdminID returns the ID of the administrator account linked to u, or zero if there is none.
 // If another administrator gave that account a temporary password, tempPasswordVersion is that
@@ -29,7 +31,7 @@ const AdministratorAttribute = "administrator"
 func LinkedAdminID(u *domain.User) (account mesh.ID, tempPasswordVersion uint64) {
 	var version int
 	var id string
-	if n, _ := fmt.Sscanf(u.Attributes[AdministratorAttribute], "%d %s %d", &version, &id, &tempPasswordVersion); n != 3 || version != 1 {
+	if n, _ := fmt.Sscanf(AdministratorAttribute.Of(u), "%d %s %d", &version, &id, &tempPasswordVersion); n != 3 || version != 1 {
 		return mesh.ID{}, 0
 	}
 	account, err := mesh.ParseID(id)
@@ -43,10 +45,10 @@ func LinkedAdminID(u *domain.User) (account mesh.ID, tempPasswordVersion uint64)
 // tempPasswordVersion argument is the Admin.CredVersion of the account's temporary password, or 0 if
 // it has none.
 func AdminLinkAttributes(account mesh.ID, tempPasswordVersion uint64) map[string]string {
-	return map[string]string{AdministratorAttribute: fmt.Sprintf("1 %s %d", account, tempPasswordVersion)}
+	return map[string]string{AdministratorAttribute.Name: fmt.Sprintf("1 %s %d", account, tempPasswordVersion)}
 }
 
-var linkedUsers = domain.Select(func(u *domain.User) bool { return u.Attributes[AdministratorAttribute] != "" })
+var linkedUsers = domain.Select(func(u *domain.User) bool { return AdministratorAttribute.Of(u) != "" })
 
 // LinkedUser returns the user linked to an administrator account, or nil.
 func (acc *Accounts) LinkedUser(account mesh.ID) *domain.User {
@@ -127,7 +129,7 @@ func (acc *Accounts) changePerson(ctx context.Context, a *domain.Admin, to *doma
 		return nil
 	}
 	if was != nil {
-		none := map[string]string{AdministratorAttribute: ""}
+		none := map[string]string{AdministratorAttribute.Name: ""}
 		if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: was.ID, Attributes: none}); err != nil {
 			return err
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -17,12 +17,12 @@ import (
 
 // HasCredentials reports whether a user has an app password or a second factor.
 func HasCredentials(u *domain.User) bool {
-	return u.Attributes[credentials.AppPasswordsAttribute] != "" || credentials.FactorsOf(u).IsEnrolled()
+	return credentials.AppPasswordsAttribute.Of(u) != "" || credentials.FactorsOf(u).IsEnrolled()
 }
 
 // noCredentials returns the attribute changes that remove all of a user's credentials.
 func noCredentials() map[string]string {
-	return map[string]string{credentials.AppPasswordsAttribute: "", credentials.FactorsAttribute: ""}
+	return map[string]string{credentials.AppPasswordsAttribute.Name: "", credentials.FactorsAttribute.Name: ""}
 }
 
 func describeRevocation(appPasswords int) string {
@@ -111,7 +111,7 @@ func (acc *Accounts) finishPasswordReset(ctx context.Context, id mesh.ID) error 
 
 // revokeAppPasswords revokes a user's app passwords, if there are any.
 func (acc *Accounts) revokeAppPasswords(ctx context.Context, u *domain.User) error {
-	if u.Attributes[credentials.AppPasswordsAttribute] == "" {
+	if credentials.AppPasswordsAttribute.Of(u) == "" {
 		return nil
 	}
 	return acc.d.EditCredentials(ctx, credentials.Account{ID: u.ID}, credentials.Change{RevokeAllAppPasswords: true})
@@ -133,23 +133,21 @@ func (acc *Accounts) prepareDeletion(ctx context.Context, u *domain.User) error 
 // administrators. They remain if the master was editing them at that moment, or an older office closed the account.
 func (acc *Accounts) leftoverCredentials(users []*domain.User) (commands []domain.Body) {
 	for _, u := range users {
-		if u.Disabled && u.Attributes[credentials.AppPasswordsAttribute]+u.Attributes[credentials.FactorsAttribute] != "" && gone(u) {
+		if u.Disabled && credentials.AppPasswordsAttribute.Of(u)+credentials.FactorsAttribute.Of(u) != "" && gone(u) {
 			commands = append(commands, &domain.UpdateUser{User: u.ID, Attributes: noCredentials()})
 		}
 	}
-	for key := range acc.state.Settings().Values {
-		if text, ok := strings.CutPrefix(key, credentials.AdminFactorsPrefix); ok {
-			id, err := mesh.ParseID(text)
-			if _, exists := (credentials.Account{ID: id, IsAdmin: true}).Name(acc.state); err == nil && !exists {
-				commands = append(commands, &domain.SetSettings{Values: map[string]string{key: ""}})
-			}
+	for text := range credentials.AdminFactors.All(acc.state) {
+		id, err := mesh.ParseID(text)
+		if _, exists := (credentials.Account{ID: id, IsAdmin: true}).Name(acc.state); err == nil && !exists {
+			commands = append(commands, credentials.AdminFactors.For(text).Command(""))
 		}
 	}
 	return commands
 }
 
-// pushDevicePrefix starts the attributes that hold a user's devices for notifications (package push).
-const pushDevicePrefix = "push.device."
+// PushDevices holds a device for notifications, in the format of package push. The suffix is the device's ID.
+var PushDevices = setting.Attribute{Name: "push.device.", Label: setting.Label{Name: "notification devices", IsPrivate: true}}
 
 // devicesRemoved is the warning for a user who lost devices to MakeRoom.
 const devicesRemoved = "To make room in the account's settings, notifications were turned off on some of the user's devices."
@@ -159,17 +157,18 @@ const devicesRemoved = "To make room in the account's settings, notifications we
 // version has added more.
 func MakeRoom(state *domain.Machine, u *domain.User, changes map[string]string) (removed int, fits bool) {
 	limit := state.Limits().Attributes
-	count := len(u.Attributes)
+	stored := maps.Collect(setting.EveryAttribute(u))
+	count := len(stored)
 	for key, value := range changes {
-		if had := u.Attributes[key] != ""; had && value == "" {
+		if had := stored[key] != ""; had && value == "" {
 			count--
 		} else if !had && value != "" {
 			count++
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(u.Attributes)) {
-		if count-removed > limit && strings.HasPrefix(key, pushDevicePrefix) {
-			changes[key] = ""
+	for id := range PushDevices.All(u) {
+		if count-removed > limit {
+			changes[PushDevices.For(id).Name] = ""
 			removed++
 		}
 	}

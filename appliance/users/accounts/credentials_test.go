@@ -5,8 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
-	"path"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -197,7 +195,7 @@ func TestOffboardingWithoutRoom(t *testing.T) {
 		filler       string
 		r            apitypes.Offboarding
 		isHandedOver bool
-	}{{"unknown.", apitypes.Offboarding{Address: evaAddress}, true}, {pushDevicePrefix, handover, true}, {"unknown.", handover, false}} {
+	}{{"unknown.", apitypes.Offboarding{Address: evaAddress}, true}, {PushDevices.Name, handover, true}, {"unknown.", handover, false}} {
 		p := newProtectedUser(t)
 		p.fill(c.filler)
 		_, err := p.acc.OffboardUser(p.ctx, c.r)
@@ -207,34 +205,10 @@ func TestOffboardingWithoutRoom(t *testing.T) {
 	}
 }
 
-// MakeRoom relies on this.
-func TestKnownAttributesFitWithoutDevices(t *testing.T) {
-	var keys []string
-	for _, label := range apitypes.UserLabels {
-		isField := strings.Contains(" address aliases name send-as addresses log-in quota ", " "+label.Key+" ")
-		if !isField && label.Key != pushDevicePrefix && !strings.HasPrefix(label.Key, "room.") {
-			keys = append(keys, label.Key)
-		}
-	}
-	// Offboarding removes the credentials, and a mailing list can neither sign in nor be offboarded.
-	for account, neverHas := range map[string][]string{
-		"an active user":     {"mailinglist*", "left", "delete.on"}, // the deletion date is set and removed together with "left"
-		"an offboarded user": {"mailinglist*", "signin.*"},
-		"a mailing list":     {"signin.*", "left*", "leave.*"},
-	} {
-		possible := slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-			return slices.ContainsFunc(neverHas, func(pattern string) bool { ok, _ := path.Match(pattern, key); return ok })
-		})
-		if len(possible) > domain.MaxAttributes {
-			t.Errorf("%s can have %d attributes: %v", account, len(possible), possible)
-		}
-	}
-}
-
 func TestSignOutWithoutRoomIsRefusedClearly(t *testing.T) {
 	p := newProtectedUser(t)
 	p.do(&domain.UpdateUser{User: p.id, Attributes: noCredentials()})
-	p.fill(pushDevicePrefix)
+	p.fill(PushDevices.Name)
 	err := p.acc.d.EditCredentials(p.ctx, credentials.Account{ID: p.id}, credentials.Change{SignOutEverywhere: true})
 	if err == nil || !strings.Contains(err.Error(), "not enough space") {
 		t.Errorf("got %v", err)
@@ -247,7 +221,7 @@ func TestLeftoverCredentialsAreRemoved(t *testing.T) {
 	_, err := p.acc.OffboardUser(p.ctx, apitypes.Offboarding{Address: evaAddress})
 	p.check(err)
 	p.do(lateEdit)
-	deleted := credentials.AdminFactorsPrefix + mesh.ID{7}.String()
+	deleted := credentials.AdminFactors.Name + mesh.ID{7}.String()
 	p.do(&domain.SetSettings{Values: map[string]string{deleted: "x"}})
 	karla := credentials.Account{ID: p.acc.state.Admins()[0].ID, IsAdmin: true}
 	p.protect(karla)
@@ -263,8 +237,8 @@ func TestLeftoverCredentialsAreRemoved(t *testing.T) {
 
 func TestEndingSessionsKeepsAStolenPasswordListed(t *testing.T) {
 	p := newProtectedUser(t)
-	p.do(&domain.UpdateUser{User: p.id, Attributes: map[string]string{StolenPasswordAttribute: fmt.Sprint(p.user().CredVersion)}})
-	if p.check(p.acc.endSessions(p.ctx, p.user())); p.user().Attributes[StolenPasswordAttribute] != fmt.Sprint(p.user().CredVersion) {
-		t.Errorf("version %d is marked as %s", p.user().CredVersion, p.user().Attributes[StolenPasswordAttribute])
+	p.do(&domain.UpdateUser{User: p.id, Attributes: map[string]string{StolenPasswordAttribute.Name: fmt.Sprint(p.user().CredVersion)}})
+	if p.check(p.acc.endSessions(p.ctx, p.user())); p.user().Attributes[StolenPasswordAttribute.Name] != fmt.Sprint(p.user().CredVersion) {
+		t.Errorf("version %d is marked as %s", p.user().CredVersion, p.user().Attributes[StolenPasswordAttribute.Name])
 	}
 }

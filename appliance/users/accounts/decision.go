@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 )
 
-// decisionAttribute is the user attribute that holds a MailDecision as JSON.
-const decisionAttribute = "left.mail"
+// decisionAttribute holds a MailDecision as JSON: the forwarding and automatic reply set by offboarding or its undoing.
+var decisionAttribute = setting.Attribute{Name: "left.mail", Merge: setting.Carry,
+	Label: setting.Label{Name: "offboarding choices", IsSecondary: true}}
 
 // MailDecision is the forwarding and automatic reply that an administrator last set by offboarding
 // a user or undoing an offboarding. The settings themselves are stored at the user's home office.
@@ -34,7 +36,7 @@ type MailDecision struct {
 }
 
 func storedDecision(u *domain.User) (d MailDecision, ok bool) {
-	text := u.Attributes[decisionAttribute]
+	text := decisionAttribute.Of(u)
 	return d, text != "" && json.Unmarshal([]byte(text), &d) == nil && d.Version == 1
 }
 
@@ -79,7 +81,6 @@ func (acc *Accounts) RecordMailSettings(ctx context.Context, r apitypes.MailRule
 		(d.AutoReply == nil || *d.AutoReply == r.AutoReply) {
 		return nil
 	}
-	_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID,
-		Attributes: map[string]string{decisionAttribute: acc.newDecision(r, false)}})
+	_, err := acc.h.Company.Propose(ctx, decisionAttribute.Command(u.ID, acc.newDecision(r, false)))
 	return err
 }

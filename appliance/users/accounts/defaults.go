@@ -13,8 +13,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// defaultsKey, followed by an office's node ID, holds the defaults for new users at that office.
-var defaultsKey = setting.Key[beginning]{Name: "newcomers.", Codec: setting.JSON[beginning]()}
+// defaultsKey holds the defaults for new users at an office, as JSON.
+var defaultsKey = setting.Key[beginning]{Name: "newcomers.", Codec: setting.JSON[beginning](), Owner: setting.Office,
+	Label: setting.Label{Name: "defaults for new users"}}
 
 // maxBeginningGroups keeps the value below its 4 KiB.
 const maxBeginningGroups = 50

@@ -15,7 +15,7 @@ func TestNewPeopleBeginWithWhatTheirOfficeSays(t *testing.T) {
 	own := domain.Group{ID: identity.NewID(), Address: "everybody@company.test"}
 	first := `{"version":1,"quota":5368709120,"groups":["` + g.ID.String() + `","` + own.ID.String() + `"]}`
 	for _, b := range []domain.Body{&domain.PutGroup{Group: g}, &domain.PutGroup{Group: own}, &domain.SetSettings{Values: map[string]string{
-		"newcomers." + mesh.NodeID(1).String(): first, fillsValue + own.ID.String(): fillsAll}}} {
+		"newcomers." + mesh.NodeID(1).String(): first, GroupScope.Name + own.ID.String(): fillsAll}}} {
 		if _, err := acc.h.Company.Propose(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}

@@ -7,17 +7,23 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 // A dynamic group contains all users of the company or of one office. Its members are stored in the domain state like those of
-// any group, so that offices of every version deliver to them, and scheduler.go keeps them current. Its scope is a setting: the
-// key is fillsValue and the group's ID, and the value is fillsAll or the office's node ID.
-const (
-	fillsValue = "group.everybody."
-	fillsAll   = "all"
-)
+// any group, so that offices of every version deliver to them, and scheduler.go keeps them current.
+
+// fillsAll is the GroupScope of a group with all users of the company.
+const fillsAll = "all"
+
+// GroupScope holds the scope of a dynamic group: "all", or an office's node ID.
+var GroupScope = setting.Key[string]{Name: "group.everybody.", Codec: setting.Text, Owner: "dynamic group", Merge: setting.Convert,
+	HoldsOfficeIDs: true,
+	Label: setting.Label{Name: "dynamic groups", Sentences: map[string]string{
+		"all": "A group now includes all users in the company", "*": "A group now includes all users at one office",
+		"none": "A group's members are now managed manually"}}}
 
 // filling is the scope of a dynamic group. The zero value is a group with manual membership.
 type filling struct {
@@ -44,7 +50,7 @@ func fillingOf(value string) filling {
 }
 
 func (acc *Accounts) filling(group mesh.ID) filling {
-	return fillingOf(acc.state.Settings().Values[fillsValue+group.String()])
+	return fillingOf(GroupScope.For(group.String()).Get(acc.state))
 }
 
 // has reports whether a user belongs in the group, which requires being able to sign in.
@@ -81,9 +87,8 @@ func (f filling) isObsolete(state *domain.Machine, g *domain.Group) bool {
 
 // OfficeGroups returns the groups that automatically contain all users at an office.
 func OfficeGroups(state *domain.Machine, office mesh.NodeID) []*domain.Group {
-	values := state.Settings().Values
 	return slices.DeleteFunc(state.Groups(), func(g *domain.Group) bool {
-		return fillingOf(values[fillsValue+g.ID.String()]) != filling{on: true, office: office}
+		return fillingOf(GroupScope.For(g.ID.String()).Get(state)) != filling{on: true, office: office}
 	})
 }
 
@@ -156,7 +161,7 @@ func (acc *Accounts) setFilling(ctx context.Context, group mesh.ID, f filling) e
 	if acc.filling(group) == f {
 		return nil
 	}
-	_, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{fillsValue + group.String(): f.value()}})
+	_, err := acc.h.Company.Propose(ctx, GroupScope.For(group.String()).Command(f.value()))
 	return err
 }
 

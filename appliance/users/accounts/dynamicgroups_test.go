@@ -20,7 +20,7 @@ func TestAGroupThatFillsItselfHasThoseWhoMayLogIn(t *testing.T) {
 	people := []*domain.User{
 		person(1, hq, nil), person(2, plzen, nil),
 		person(3, hq, func(u *domain.User) { u.Disabled = true }),
-		person(4, hq, func(u *domain.User) { u.Attributes[roomType] = "ROOM" }),
+		person(4, hq, func(u *domain.User) { u.Attributes[roomType.Name] = "ROOM" }),
 		person(5, plzen, func(u *domain.User) { u.Attributes["shared"] = "yes" }),
 	}
 	// 1 is in it, 3 has left, 9 is deleted and can be restored, and somebody outside came in by hand at an older office.

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -19,8 +21,10 @@ import (
 // The commands of package domain leave them alone, and cannot be changed without diverging from
 // older offices. So the office that changes an address proposes the corrections itself.
 
-// CatchAllKey, followed by a domain's ID, is the settings key of that domain's catch-all address.
-const CatchAllKey = "domain.catch-all."
+// CatchAll holds the address in the company that gets the mail for a domain's unknown addresses.
+var CatchAll = setting.Key[string]{Name: "domain.catch-all.", Codec: setting.Text, Owner: setting.Domain, Merge: setting.Convert,
+	Label: setting.Label{Name: "routing for unknown addresses", Sentences: map[string]string{
+		"*": "Mail for unknown addresses at %s is now delivered to %s", "none": "Removed the catch-all address for %s"}}}
 
 // ProposeAndFollow submits a configuration command through propose and makes stored addresses follow
 // the change. If the command renames or removes an address, the settings that use it are updated to
@@ -240,9 +244,9 @@ func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []correction) {
 	}
 	for _, d := range state.LocalDomains() {
 		fixes = append(fixes, ifNeeded(d, d.ID, state.Domain, func(d *domain.Domain) domain.Body {
-			key := CatchAllKey + d.ID.String()
-			if was := state.Settings().Values[key]; f(was, false) != was {
-				return &domain.SetSettings{Values: map[string]string{key: f(was, false)}}
+			key := CatchAll.For(d.ID.String())
+			if was := key.Get(state); f(was, false) != was {
+				return key.Command(f(was, false))
 			}
 			return nil
 		})...)
@@ -307,31 +311,31 @@ func rewriteAttributes(u *domain.User, f rewriter) map[string]string {
 		}
 		isChanged = false
 	}
-	if group := u.Attributes[roomGroup]; group != "" {
+	if group := roomGroup.Of(u); group != "" {
 		address(&group)
-		store(roomGroup, strings.ToLower(group))
+		store(roomGroup.Name, strings.ToLower(group))
 	}
-	if answer := u.Attributes[answerAttribute]; answer != "" {
+	if answer := answerAttribute.Of(u); answer != "" {
 		text(&answer)
-		store(answerAttribute, answer)
+		store(answerAttribute.Name, answer)
 	}
 	if c, ok := chosenFor(u); ok {
 		address(&c.MailTo)
 		b, _ := json.Marshal(c) // it was decoded from JSON
-		store(chosenAttribute, string(b))
+		store(chosenAttribute.Name, string(b))
 	}
 	if was, ok := formerOf(u); ok && was.Rules != nil {
 		address(&was.Rules.ForwardTo)
 		text(&was.Rules.AutoReply)
 		text(&was.Rules.InternalAutoReply)
 		encoded, _, _ := was.text()
-		store(OffboardedAttribute, encoded)
+		store(sharing.OffboardedAttribute.Name, encoded)
 	}
 	if d, ok := storedDecision(u); ok {
 		if address(&d.ForwardTo); d.AutoReply != nil {
 			text(d.AutoReply)
 		}
-		store(decisionAttribute, d.encode())
+		store(decisionAttribute.Name, d.encode())
 	}
 	return changed
 }

@@ -92,10 +92,10 @@ func TestSettingsFollowARenamedDomain(t *testing.T) {
 	older(&domain.PutGroup{Group: group})
 	older(&domain.PutDevice{Device: domain.Device{ID: identity.NewID(), Name: "copier", CIDR: "10.0.0.9/32",
 		Senders: []string{"scanner@company.test"}}})
-	older(&domain.SetSettings{Values: map[string]string{CatchAllKey + d.ID.String(): "person2@company.test"}})
-	older(&domain.UpdateUser{User: leaver.ID, Attributes: map[string]string{roomGroup: "team@company.test",
-		chosenAttribute: `{"version":1,"mail_to":"person2@company.test"}`, answerAttribute: "Write to person2@company.test.",
-		decisionAttribute: `{"version":1,"stamp":"1","forward_to":"person2@company.test","reply":"Ask person2@company.test"}`}})
+	older(&domain.SetSettings{Values: map[string]string{CatchAll.Name + d.ID.String(): "person2@company.test"}})
+	older(&domain.UpdateUser{User: leaver.ID, Attributes: map[string]string{roomGroup.Name: "team@company.test",
+		chosenAttribute.Name: `{"version":1,"mail_to":"person2@company.test"}`, answerAttribute.Name: "Write to person2@company.test.",
+		decisionAttribute.Name: `{"version":1,"stamp":"1","forward_to":"person2@company.test","reply":"Ask person2@company.test"}`}})
 	stale := func() (out []string) {
 		acc.rewriteAddresses(func(address string, _ bool) string {
 			if strings.HasSuffix(address, "@company.test") || binding.IsPlaceholder(address) {

@@ -21,12 +21,17 @@ import (
 
 // The choices for an offboarding are stored until they have been carried out: until the end of the last day, and then until the
 // user's home responds, because only it can change how the mail is handled.
-const (
-	// lastDayAttribute is the last day, as 2027-01-31 in the company's time zone.
-	lastDayAttribute = "leave.on"
-	// chosenAttribute holds a chosen as JSON. answerAttribute holds a custom automatic reply.
-	chosenAttribute = "leave.chosen"
-	answerAttribute = "leave.answer"
+var (
+	// lastDayAttribute holds a user's last day, as 2027-01-31 in the company's time zone.
+	lastDayAttribute = setting.Attribute{Name: "leave.on", Merge: setting.Carry,
+		Label: setting.Label{Name: "last working day", Unless: "left", Sentences: map[string]string{
+			"*": "%s leaves the company on %v", "none": "%s is no longer scheduled to leave the company"}}}
+	// chosenAttribute holds the choices for an offboarding, as a chosen in JSON.
+	chosenAttribute = setting.Attribute{Name: "leave.chosen", Merge: setting.Carry,
+		Label: setting.Label{Name: "offboarding choices", IsSecondary: true}}
+	// answerAttribute holds a custom automatic reply for an offboarding.
+	answerAttribute = setting.Attribute{Name: "leave.answer", Merge: setting.Carry,
+		Label: setting.Label{Name: "offboarding choices", IsSecondary: true}}
 )
 
 // tellAfter is the time that the office which closes an account has to update the user's home, and the interval between
@@ -45,7 +50,7 @@ type chosen struct {
 }
 
 func chosenFor(u *domain.User) (c chosen, ok bool) {
-	err := json.Unmarshal([]byte(u.Attributes[chosenAttribute]), &c)
+	err := json.Unmarshal([]byte(chosenAttribute.Of(u)), &c)
 	return c, err == nil && c.Version == 1
 }
 
@@ -57,14 +62,14 @@ func gone(u *domain.User) bool {
 
 // lastDay returns the end of a user's last day, while the offboarding is still scheduled.
 func (acc *Accounts) lastDay(u *domain.User) (end time.Time, ok bool) {
-	day, err := acc.day(u.Attributes[lastDayAttribute])
+	day, err := acc.day(lastDayAttribute.Of(u))
 	_, planned := chosenFor(u)
 	return day.AddDate(0, 0, 1), err == nil && planned && !gone(u) && mayLeave(u)
 }
 
 // notChosen returns the attributes of a user with no pending offboarding steps.
 func notChosen() map[string]string {
-	return map[string]string{lastDayAttribute: "", chosenAttribute: "", answerAttribute: ""}
+	return map[string]string{lastDayAttribute.Name: "", chosenAttribute.Name: "", answerAttribute.Name: ""}
 }
 
 // choice returns the attributes that keep what was chosen.
@@ -73,11 +78,11 @@ func (acc *Accounts) choice(r *apitypes.Offboarding, members []mesh.ID, by strin
 		Members:  members,
 		DeleteOn: r.DeleteOn}
 	out := notChosen()
-	if out[lastDayAttribute] = r.LastDay; r.AutoReply != nil {
-		c.NoAutoReply, out[answerAttribute] = *r.AutoReply == "", *r.AutoReply
+	if out[lastDayAttribute.Name] = r.LastDay; r.AutoReply != nil {
+		c.NoAutoReply, out[answerAttribute.Name] = *r.AutoReply == "", *r.AutoReply
 	}
 	text, err := json.Marshal(c)
-	if out[chosenAttribute] = string(text); err == nil && len(text) > maxFormer {
+	if out[chosenAttribute.Name] = string(text); err == nil && len(text) > maxFormer {
 		err = apitypes.Errorf(apitypes.Usage, "leaving.members", "Too many members. Add them to a group and specify the group instead.")
 	}
 	return out, err
@@ -101,9 +106,9 @@ func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 	c.MailTo = acc.unparked(c.MailTo)
 	r := &apitypes.Offboarding{Address: u.Address, ForwardTo: c.MailTo, ForwardOnly: c.ForwardOnly, DeleteOn: c.DeleteOn}
 	if !gone(u) {
-		r.LastDay = u.Attributes[lastDayAttribute]
+		r.LastDay = lastDayAttribute.Of(u)
 	}
-	if answer := u.Attributes[answerAttribute]; answer != "" || c.NoAutoReply {
+	if answer := answerAttribute.Of(u); answer != "" || c.NoAutoReply {
 		answer = rules.ReplaceAddressesInText(answer, acc.unparked)
 		r.AutoReply = &answer
 	}
@@ -126,12 +131,12 @@ func (acc *Accounts) departure(u *domain.User) (at time.Time, do func(context.Co
 	switch {
 	case planned:
 		return end, func(ctx context.Context) error { return acc.leaveOnDay(ctx, u, end) }
-	case ok && gone(u) && u.Attributes[lastDayAttribute] == "":
+	case ok && gone(u) && lastDayAttribute.Of(u) == "":
 		if at = c.At.Add(tellAfter); !acc.h.Offices.IsOnline(u.Home) && !at.After(acc.h.Company.Now()) {
 			at = acc.h.Company.Now().Add(tellAfter)
 		}
 		return at, func(ctx context.Context) error { return acc.tellHome(ctx, u) }
-	case ok || u.Attributes[lastDayAttribute] != "": // an older version has closed the account, or opened it again
+	case ok || lastDayAttribute.Of(u) != "": // an older version has closed the account, or opened it again
 		return at, func(ctx context.Context) error {
 			_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()})
 			return err
@@ -176,7 +181,7 @@ func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 			}
 			current, _ := formerOf(u)
 			current.Rules = cmp.Or(current.Rules, was.Rules)
-			changes[OffboardedAttribute], _, err = current.text()
+			changes[sharing.OffboardedAttribute.Name], _, err = current.text()
 			return err
 		})
 		if err != nil {
@@ -208,7 +213,7 @@ func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.Offbo
 	applied, err := acc.setRules(limited, rulesFor(l, was))
 	if err == nil {
 		attributes := notChosen()
-		attributes[decisionAttribute] = acc.newDecision(applied, false)
+		attributes[decisionAttribute.Name] = acc.newDecision(applied, false)
 		_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: attributes})
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh/domain"
@@ -23,14 +24,16 @@ import (
 // creation, and the SHA-256 of the code in hexadecimal. The code is derived from the key of the office that created it, so only
 // that office can print the letter again.
 
-// SetupLinkAttribute is the user attribute that holds a password setup link.
-const SetupLinkAttribute = "password.link"
+// SetupLinkAttribute holds a password setup link.
+var SetupLinkAttribute = setting.Attribute{Name: "password.link",
+	Label: setting.Label{Name: "password setup link", IsSecondary: true, IsPrivate: true, Sentences: map[string]string{
+		"set": "%s now has a password setup link", "*": "%s now has a new password setup link"}}}
 
 // InvitedCount returns the number of enabled users who were given a password setup link and have no
 // password yet.
 func (acc *Accounts) InvitedCount() (n int) {
 	for _, u := range acc.state.Users() {
-		if u.Verifier == nil && u.Attributes[SetupLinkAttribute] != "" && !u.Disabled {
+		if u.Verifier == nil && SetupLinkAttribute.Of(u) != "" && !u.Disabled {
 			n++
 		}
 	}
@@ -103,7 +106,7 @@ func (acc *Accounts) SetPasswordByLink(ctx context.Context, u *domain.User, pass
 // link parses a user's link attribute. hash is "" if there is no valid link.
 func link(u *domain.User, now time.Time) (until int64, hash string) {
 	var version, password uint64
-	if n, _ := fmt.Sscanf(u.Attributes[SetupLinkAttribute], "%d %d %d %s", &version, &until, &password, &hash); n != 4 || version != 1 ||
+	if n, _ := fmt.Sscanf(SetupLinkAttribute.Of(u), "%d %d %d %s", &version, &until, &password, &hash); n != 4 || version != 1 ||
 		now.Unix() >= until || password != u.CredVersion || u.Disabled || u.Deleted != 0 {
 		return 0, ""
 	}

@@ -6,17 +6,18 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// ListAttribute is the user attribute that marks an account as a mailing list and holds its List-Id
-// (RFC 2919). A list is also a shared mailbox, whose readers are the moderators; see package
-// mailinglists.
-const ListAttribute = "mailinglist"
+// ListAttribute marks an account as a mailing list and holds its List-Id (RFC 2919). A list is also a shared mailbox, whose readers
+// are the moderators; see package mailinglists.
+var ListAttribute = setting.Attribute{Name: "mailinglist", Level: 4, Merge: setting.Carry,
+	Label: setting.Label{Name: "mailing list ID", IsSecondary: true, Sentences: map[string]string{"set": "%s is now a mailing list"}}}
 
 // IsList reports whether u is a mailing list.
-func IsList(u *domain.User) bool { return u.Attributes[ListAttribute] != "" }
+func IsList(u *domain.User) bool { return ListAttribute.Of(u) != "" }
 
 // maxListLocalBytes leaves room in a list's local part for its longest subaddress: a prefix and a member's secret.
 const maxListLocalBytes = mesh.MaxLocalLen - len("+b-") - 16

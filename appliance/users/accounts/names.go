@@ -73,7 +73,7 @@ func (acc *Accounts) named() (all []named) {
 	for _, u := range acc.state.Users() {
 		if _, room := RoomOf(u); !room {
 			about := acc.state.OfficeName(u.Home)
-			if title := u.Attributes[JobTitleAttribute]; title != "" {
+			if title := JobTitleAttribute.Of(u); title != "" {
 				about = title + ", " + about
 			}
 			all = append(all, named{u.Name, u.Address, about})

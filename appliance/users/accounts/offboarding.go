@@ -13,19 +13,18 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// OffboardedAttribute is the user attribute that marks a user as offboarded. Its JSON value holds
-// the time of the offboarding and the account's earlier settings.
-const OffboardedAttribute = sharing.OffboardedAttribute
-
-// DeleteDateAttribute is the user attribute that holds the date on which an offboarded user's
-// account is deleted, such as 2027-01-31, in the company's time zone. It has no effect on sign-in.
-const DeleteDateAttribute = "delete.on"
+// DeleteDateAttribute holds the date on which an offboarded user's account is deleted, such as 2027-01-31, in the company's time
+// zone. It has no effect on sign-in.
+var DeleteDateAttribute = setting.Attribute{Name: "delete.on", Merge: setting.Carry,
+	Label: setting.Label{Name: "mailbox deletion date", Sentences: map[string]string{
+		"*": "The mailbox for %s will be deleted on %v", "none": "Canceled the scheduled deletion of the mailbox for %s"}}}
 
 const (
 	maxFormer = 4 << 10 // bytes of an attribute
@@ -72,7 +71,7 @@ func (acc *Accounts) backInGroups(ctx context.Context, u *domain.User, was []mes
 }
 
 func formerOf(u *domain.User) (f former, ok bool) {
-	err := json.Unmarshal([]byte(u.Attributes[OffboardedAttribute]), &f)
+	err := json.Unmarshal([]byte(sharing.OffboardedAttribute.Of(u)), &f)
 	return f, err == nil && f.Version == 1
 }
 
@@ -268,7 +267,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apityp
 		return l, err
 	}
 	maps.Copy(handover, noCredentials())
-	handover[DeleteDateAttribute] = r.DeleteOn
+	handover[DeleteDateAttribute.Name] = r.DeleteOn
 	var groups []*domain.Group
 	var removedDevices int
 	var whole, fits bool
@@ -292,7 +291,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apityp
 			attributes = sharing.Mailbox{Members: members}.Attributes()
 		}
 		maps.Copy(attributes, handover)
-		attributes[OffboardedAttribute], whole, err = was.text()
+		attributes[sharing.OffboardedAttribute.Name], whole, err = was.text()
 		if removedDevices, fits = MakeRoom(acc.state, current, attributes); !fits {
 			attributes = noCredentials() // sign-in must end even so
 		}
@@ -361,7 +360,7 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 	var isOutdated bool
 	_, err = acc.h.Company.Update(ctx, func() (domain.Body, error) {
 		current, exists := acc.state.User(u.ID)
-		if isOutdated = exists && current.Attributes[OffboardedAttribute] != u.Attributes[OffboardedAttribute]; isOutdated {
+		if isOutdated = exists && sharing.OffboardedAttribute.Of(current) != sharing.OffboardedAttribute.Of(u); isOutdated {
 			return nil, nil
 		}
 		return change, nil
@@ -392,7 +391,7 @@ func (acc *Accounts) prepareReturn(ctx context.Context, u *domain.User, change *
 		return nil, err
 	}
 	attributes := change.Attributes
-	change.Disabled, attributes[decisionAttribute] = &was.Disabled, ""
+	change.Disabled, attributes[decisionAttribute.Name] = &was.Disabled, ""
 	if was.Rules != nil {
 		own, err := acc.setRules(ctx, acc.rulesBefore(u, was.Rules))
 		if e, refused := errors.AsType[*apitypes.Error](err); refused && (e.Kind == apitypes.Usage || e.Kind == apitypes.NotFound) {
@@ -402,10 +401,10 @@ func (acc *Accounts) prepareReturn(ctx context.Context, u *domain.User, change *
 		if err != nil {
 			return nil, err
 		}
-		attributes[decisionAttribute] = acc.newDecision(own, true)
+		attributes[decisionAttribute.Name] = acc.newDecision(own, true)
 	}
 	maps.Copy(attributes, sharing.UnsharedAttributes())
-	attributes[OffboardedAttribute], attributes[DeleteDateAttribute] = "", ""
+	attributes[sharing.OffboardedAttribute.Name], attributes[DeleteDateAttribute.Name] = "", ""
 	if gone(u) {
 		// An empty change waits for an edit that the master began before the account was closed.
 		if err := acc.d.EditCredentials(ctx, credentials.Account{ID: u.ID}, credentials.Change{}); err != nil {
@@ -448,17 +447,17 @@ func (acc *Accounts) day(day string) (time.Time, error) {
 
 // deletedOn returns when an offboarded user is to be deleted, or false if no date is set or the user has returned.
 func (acc *Accounts) deletedOn(u *domain.User) (time.Time, bool) {
-	if _, left := formerOf(u); !left || !u.Disabled || u.Attributes[DeleteDateAttribute] == "" {
+	if _, left := formerOf(u); !left || !u.Disabled || DeleteDateAttribute.Of(u) == "" {
 		return time.Time{}, false
 	}
-	day, err := acc.day(u.Attributes[DeleteDateAttribute])
+	day, err := acc.day(DeleteDateAttribute.Of(u))
 	return day, err == nil
 }
 
 // deleteOnDay deletes a user whose date has come. It clears the date first, so that a restored user is not deleted again.
 func (acc *Accounts) deleteOnDay(ctx context.Context, u *domain.User) error {
 	day := func(v string) error {
-		_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{DeleteDateAttribute: v}})
+		_, err := acc.h.Company.Propose(ctx, DeleteDateAttribute.Command(u.ID, v))
 		return err
 	}
 	if err := day(""); err != nil {
@@ -466,7 +465,7 @@ func (acc *Accounts) deleteOnDay(ctx context.Context, u *domain.User) error {
 	}
 	err := acc.remove(ctx, u)
 	if err != nil {
-		return errors.Join(err, day(u.Attributes[DeleteDateAttribute]))
+		return errors.Join(err, day(DeleteDateAttribute.Of(u)))
 	}
 	acc.h.Log.Info("deleted account on its scheduled date", "user", u.Address)
 	return nil

@@ -19,7 +19,7 @@ import (
 
 func TestWhatSomebodyWasBeforeLeavingIsReadLater(t *testing.T) {
 	const first = `{"version":1,"since":"2026-12-24T10:00:00Z","disabled":true,"rules":{"address":"","forward_to":"ida@company.test"}}`
-	f, ok := formerOf(&domain.User{Attributes: map[string]string{OffboardedAttribute: first}})
+	f, ok := formerOf(&domain.User{Attributes: map[string]string{sharing.OffboardedAttribute.Name: first}})
 	if !ok || !f.Disabled || !f.Since.Equal(time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)) || f.Rules.ForwardTo != "ida@company.test" {
 		t.Errorf("%+v, %v", f, ok)
 	}
@@ -49,7 +49,8 @@ func TestOnlyWhoHasLeftIsDeletedOnADay(t *testing.T) {
 	prague := time.FixedZone("", 3600)
 	acc := accountsAt(time.Date(2027, 1, 10, 0, 0, 0, 0, prague))
 	const left = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
-	u := &domain.User{Disabled: true, Attributes: map[string]string{OffboardedAttribute: left, DeleteDateAttribute: "2027-01-31"}}
+	u := &domain.User{Disabled: true, Attributes: map[string]string{sharing.OffboardedAttribute.Name: left,
+		DeleteDateAttribute.Name: "2027-01-31"}}
 	if day, ok := acc.deletedOn(u); !ok || !day.Equal(time.Date(2027, 1, 30, 23, 0, 0, 0, time.UTC)) {
 		t.Errorf("%v, %v", day, ok)
 	}
@@ -57,7 +58,7 @@ func TestOnlyWhoHasLeftIsDeletedOnADay(t *testing.T) {
 	if _, ok := acc.deletedOn(u); ok {
 		t.Error("somebody who may log in is deleted")
 	}
-	u.Disabled, u.Attributes[OffboardedAttribute] = true, ""
+	u.Disabled, u.Attributes[sharing.OffboardedAttribute.Name] = true, ""
 	if _, ok := acc.deletedOn(u); ok {
 		t.Error("somebody whose log-in is off, but who has not left, is deleted")
 	}
@@ -67,8 +68,9 @@ func TestWhatWasChosenForTheLastDayIsReadLater(t *testing.T) {
 	acc := company(t, 0)
 	officesOf(acc).isOnline = true
 	anna, _ := acc.state.Login("person1@company.test")
-	u := &domain.User{Address: "karel@company.test", Attributes: map[string]string{lastDayAttribute: "2027-01-31", answerAttribute: "Bye",
-		chosenAttribute: `{"version":1,"at":"2026-12-24T10:00:00Z","by":"karla","mail_to":"person1@company.test","members":["` +
+	u := &domain.User{Address: "karel@company.test", Attributes: map[string]string{lastDayAttribute.Name: "2027-01-31",
+		answerAttribute.Name: "Bye",
+		chosenAttribute.Name: `{"version":1,"at":"2026-12-24T10:00:00Z","by":"karla","mail_to":"person1@company.test","members":["` +
 			anna.ID.String() + `","09000000000000000000000000000000"]}`}} // one was deleted
 	want := &apitypes.Offboarding{Address: u.Address, LastDay: "2027-01-31", ForwardTo: anna.Address, Members: []string{anna.Address},
 		AutoReply: new("Bye")}
@@ -79,7 +81,8 @@ func TestWhatWasChosenForTheLastDayIsReadLater(t *testing.T) {
 	if at, do := acc.departure(u); !planned || !at.Equal(end) || do == nil || !end.Equal(time.Date(2027, 2, 1, 0, 0, 0, 0, time.Local)) {
 		t.Errorf("ends at %v, %v", end, planned)
 	}
-	u.Disabled, u.Attributes[OffboardedAttribute] = true, `{"version":1,"since":"2026-12-24T10:00:00Z"}` // by an older version, at once
+	// by an older version, at once
+	u.Disabled, u.Attributes[sharing.OffboardedAttribute.Name] = true, `{"version":1,"since":"2026-12-24T10:00:00Z"}`
 	if _, planned := acc.lastDay(u); planned {
 		t.Error("who has left leaves again")
 	}
@@ -89,13 +92,14 @@ func TestWhatWasChosenForTheLastDayIsReadLater(t *testing.T) {
 }
 
 func TestPeopleAreCounted(t *testing.T) {
-	for name, attributes := range map[string]map[string]string{"a room": {roomType: "ROOM"}, "a leaver": {OffboardedAttribute: "{}"},
+	for name, attributes := range map[string]map[string]string{"a room": {roomType.Name: "ROOM"},
+		"a leaver":         {sharing.OffboardedAttribute.Name: "{}"},
 		"a shared mailbox": sharing.Mailbox{EveryoneCanRead: true}.Attributes()} {
 		if works(&domain.User{Attributes: attributes}) {
 			t.Errorf("%s is a person", name)
 		}
 	}
-	if !works(&domain.User{Attributes: map[string]string{JobTitleAttribute: "cook"}}) {
+	if !works(&domain.User{Attributes: map[string]string{JobTitleAttribute.Name: "cook"}}) {
 		t.Error("a cook is none")
 	}
 }
@@ -104,7 +108,7 @@ func TestWhoUsesTheMailboxOfSomebodyWhoHasLeftIsKnown(t *testing.T) {
 	acc := company(t, 0)
 	anna, _ := acc.state.Login("person1@company.test")
 	u := &domain.User{Disabled: true, Attributes: sharing.Mailbox{Members: []mesh.ID{anna.ID, {9}}}.Attributes()} // one was deleted
-	u.Attributes[OffboardedAttribute] = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
+	u.Attributes[sharing.OffboardedAttribute.Name] = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
 	officesOf(acc).isOnline, acc.d.IsOverQuota = true, func(mesh.NodeID, mesh.MailboxID) bool { return false }
 	if got := acc.apiUser(u).SharedWith; !slices.Equal(got, []string{anna.Address}) {
 		t.Errorf("open to %q", got)
@@ -154,7 +158,7 @@ func TestLateHandoverDoesNotOverwriteAnUndo(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := p.acc.tellHome(p.ctx, p.user()); err == nil || p.user().Attributes[OffboardedAttribute] != "" {
+	if err := p.acc.tellHome(p.ctx, p.user()); err == nil || p.user().Attributes[sharing.OffboardedAttribute.Name] != "" {
 		t.Errorf("got %v, with the attributes %v", err, p.user().Attributes)
 	}
 }

@@ -9,13 +9,21 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// FailoverAttribute is the user attribute that names the user's own office while a failover has
-// moved the mailbox to another one. See FailoverValue.
-const FailoverAttribute = domain.FailoverAttribute
+var (
+	// FailoverAttribute names the user's own office while a failover has moved the mailbox; see domain.FailoverAttribute.
+	FailoverAttribute = setting.Attribute{Name: domain.FailoverAttribute,
+		Label: setting.Label{Name: "office before the failover", IsSecondary: true, Show: setting.FirstWord}}
+	// deletedOfficesKey is written by KeepDeletedOffices. Each value is a list of entries, separated by spaces. An entry is a
+	// deletionTag, "=", and the ID of that user's office.
+	deletedOfficesKey = setting.Key[string]{Name: "failover.deleted.", Codec: setting.Text,
+		Owner: "100 deleted users in a failover without replicas", IsReserved: true,
+		Label: setting.Label{Name: "deleted users' offices", IsSecondary: true}}
+)
 
 // FailoverValue returns the FailoverAttribute value that records a user's own office when a failover
 // moves the mailbox away from it. The homeVersion argument is the User.HomeVersion after the
@@ -28,8 +36,8 @@ func FailoverValue(office mesh.NodeID, homeVersion uint64) string {
 // succeed before a change that is not an administrator's choice of office, such as a failover.
 // If the user's attributes are full, the note replaces a notification device, as in an offboarding.
 func KeepOffice(ctx context.Context, company part.Company, u *domain.User) error {
-	note := map[string]string{FailoverAttribute: FailoverValue(u.OwnNode(), u.HomeVersion+1)}
-	if u.Attributes[FailoverAttribute] == note[FailoverAttribute] {
+	note := map[string]string{FailoverAttribute.Name: FailoverValue(u.OwnNode(), u.HomeVersion+1)}
+	if FailoverAttribute.Of(u) == note[FailoverAttribute.Name] {
 		return nil
 	}
 	MakeRoom(company.State(), u, note)
@@ -39,26 +47,23 @@ func KeepOffice(ctx context.Context, company part.Company, u *domain.User) error
 
 // noteOffice returns the command, if one is needed, that sets a user's FailoverAttribute.
 func noteOffice(u *domain.User, value string) []domain.Body {
-	if u.Attributes[FailoverAttribute] == value {
+	if FailoverAttribute.Of(u) == value {
 		return nil
 	}
-	return []domain.Body{&domain.UpdateUser{User: u.ID, Attributes: map[string]string{FailoverAttribute: value}}}
+	return []domain.Body{FailoverAttribute.Command(u.ID, value)}
 }
 
 // recordOffice is KeepOffice for a user whom body deletes. A deleted user's mailbox can still follow its
 // replica, but the attributes can no longer be changed.
 func (acc *Accounts) recordOffice(body domain.Body) []domain.Body {
 	if c, ok := body.(*domain.DeleteUser); ok && acc.d.HasReplicas(acc.state) {
-		if u, ok := acc.state.User(c.User); ok && len(u.Attributes) < acc.state.Limits().Attributes-1 { // one is for recordOwnedGroups
+		room := acc.state.Limits().Attributes - 1 // one is for recordOwnedGroups
+		if u, ok := acc.state.User(c.User); ok && setting.CountAttributes(u) < room {
 			return noteOffice(u, FailoverValue(u.OwnNode(), u.HomeVersion+1))
 		}
 	}
 	return nil
 }
-
-// deletedOfficesKey begins the keys of the settings that KeepDeletedOffices writes. Each value is a list of entries,
-// separated by spaces. An entry is a deletionTag, "=", and the ID of that user's office.
-const deletedOfficesKey = "failover.deleted."
 
 // deletedPerValue is the number of entries, of 40 bytes each, that fit into one setting.
 const deletedPerValue = 100
@@ -72,15 +77,14 @@ func KeepDeletedOffices(ctx context.Context, state *domain.Machine, lost mesh.No
 	propose func(context.Context, domain.Body) (domain.Result, error)) error {
 	var entries []string
 	for _, u := range state.DeletedUsers(0) {
-		isNoted := u.Attributes[FailoverAttribute] == FailoverValue(u.OwnNode(), u.HomeVersion+1)
+		isNoted := FailoverAttribute.Of(u) == FailoverValue(u.OwnNode(), u.HomeVersion+1)
 		if u.Home == lost && !isNoted && keptOffice(state, u) == 0 {
 			entries = append(entries, deletionTag(u)+"="+u.OwnNode().String())
 		}
 	}
 	for chunk := range slices.Chunk(entries, deletedPerValue) {
 		tag, _, _ := strings.Cut(chunk[0], "=")
-		values := map[string]string{deletedOfficesKey + tag: strings.Join(chunk, " ")}
-		if _, err := propose(ctx, &domain.SetSettings{Values: values}); err != nil {
+		if _, err := propose(ctx, deletedOfficesKey.For(tag).Command(strings.Join(chunk, " "))); err != nil {
 			return fmt.Errorf("record the offices of deleted users: %w", err)
 		}
 	}
@@ -89,10 +93,7 @@ func KeepDeletedOffices(ctx context.Context, state *domain.Machine, lost mesh.No
 
 // keptOffice returns the office that KeepDeletedOffices recorded for a deleted user, or 0.
 func keptOffice(state *domain.Machine, u *domain.User) mesh.NodeID {
-	for key, value := range state.Settings().Values {
-		if !strings.HasPrefix(key, deletedOfficesKey) {
-			continue
-		}
+	for _, value := range deletedOfficesKey.All(state) {
 		if _, rest, ok := strings.Cut(value, deletionTag(u)+"="); ok {
 			id, _, _ := strings.Cut(rest, " ")
 			office, _ := mesh.ParseNodeID(id)
@@ -106,10 +107,8 @@ func keptOffice(state *domain.Machine, u *domain.User) mesh.NodeID {
 // can be restored. The time is zero if none of them is a deleted user anymore.
 func deletedOfficesExpiry(state *domain.Machine) map[string]time.Time {
 	expiry := map[string]time.Time{}
-	for key, value := range state.Settings().Values {
-		if !strings.HasPrefix(key, deletedOfficesKey) {
-			continue
-		}
+	for tag, value := range deletedOfficesKey.All(state) {
+		key := deletedOfficesKey.For(tag).Name
 		expiry[key] = time.Time{}
 		for _, u := range state.DeletedUsers(0) {
 			if at := (u.Deleted + domain.DeletedLife).Std(); at.After(expiry[key]) && strings.Contains(value, deletionTag(u)+"=") {
@@ -161,7 +160,7 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 	if acc.joinsHost(u, to) {
 		err := acc.h.Company.CheckUserAccess(ctx, u)
 		if err == nil {
-			_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{FailoverAttribute: ""}})
+			_, err = acc.h.Company.Propose(ctx, FailoverAttribute.Command(u.ID, ""))
 		}
 		return err
 	}

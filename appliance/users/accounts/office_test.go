@@ -95,9 +95,9 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 
 func TestKeepOfficeReplacesADeviceIfAttributesAreFull(t *testing.T) {
 	p := newProtectedUser(t)
-	p.fill(pushDevicePrefix)
+	p.fill(PushDevices.Name)
 	p.check(KeepOffice(p.ctx, p.acc.h.Company, p.user()))
-	if u := p.user(); u.Attributes[FailoverAttribute] == "" || len(u.Attributes) != domain.MaxAttributes || !HasCredentials(u) {
+	if u := p.user(); FailoverAttribute.Of(u) == "" || len(u.Attributes) != domain.MaxAttributes || !HasCredentials(u) {
 		t.Errorf("the attributes are %v", u.Attributes)
 	}
 }

@@ -3,13 +3,15 @@ package accounts
 import (
 	"strings"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// ownedGroupsAttribute lists the IDs of the groups that a deleted user owned, separated by spaces. A
-// group cannot keep a placeholder as its owner, because the owner is the envelope sender of its mail.
-const ownedGroupsAttribute = "deleted.owned"
+// ownedGroupsAttribute lists the IDs of the groups that a deleted user owned, separated by spaces. A group cannot keep a placeholder
+// as its owner, because the owner is the envelope sender of its mail.
+var ownedGroupsAttribute = setting.Attribute{Name: "deleted.owned", Merge: setting.Carry,
+	Label: setting.Label{Name: "owned groups", IsSecondary: true}}
 
 // maxOwnedGroups is how many IDs fit into an attribute.
 const maxOwnedGroups = 120
@@ -33,7 +35,7 @@ func (acc *Accounts) recordOwnedGroups(body domain.Body) []domain.Body {
 	if len(ids) == 0 {
 		return nil
 	}
-	return []domain.Body{&domain.UpdateUser{User: c.User, Attributes: map[string]string{ownedGroupsAttribute: strings.Join(ids, " ")}}}
+	return []domain.Body{ownedGroupsAttribute.Command(c.User, strings.Join(ids, " "))}
 }
 
 // restoreOwnedGroups returns the corrections that give a restored user back the groups that have no new owner.
@@ -43,10 +45,10 @@ func (acc *Accounts) restoreOwnedGroups(body domain.Body) (fixes []correction) {
 		return nil
 	}
 	u, ok := acc.state.User(c.User)
-	if !ok || u.Attributes[ownedGroupsAttribute] == "" {
+	if !ok || ownedGroupsAttribute.Of(u) == "" {
 		return nil
 	}
-	for field := range strings.FieldsSeq(u.Attributes[ownedGroupsAttribute]) {
+	for field := range strings.FieldsSeq(ownedGroupsAttribute.Of(u)) {
 		id, _ := mesh.ParseID(field) // a damaged ID matches no group
 		if g, ok := acc.state.Group(id); ok {
 			fixes = append(fixes, ifNeeded(g, id, acc.state.Group, func(old *domain.Group) domain.Body {
@@ -60,6 +62,6 @@ func (acc *Accounts) restoreOwnedGroups(body domain.Body) (fixes []correction) {
 		}
 	}
 	return append(fixes, func() domain.Body {
-		return &domain.UpdateUser{User: u.ID, Attributes: map[string]string{ownedGroupsAttribute: ""}}
+		return ownedGroupsAttribute.Command(u.ID, "")
 	})
 }

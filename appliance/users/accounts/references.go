@@ -81,7 +81,7 @@ func (acc *Accounts) listReferences() (all []part.Reference) {
 		}
 	}
 	for _, d := range state.LocalDomains() {
-		if address := state.Settings().Values[CatchAllKey+d.ID.String()]; address != "" {
+		if address := CatchAll.For(d.ID.String()).Get(state); address != "" {
 			r := toAddress(apitypes.RefCatchAll, mesh.ID{}, address)
 			r.ID, r.Label, r.IsSolelyResponsible, r.CanTransfer = d.ID.String(), d.Name, true, true
 			all = append(all, r)
@@ -106,7 +106,7 @@ func (acc *Accounts) userReferences(u *domain.User) (all []part.Reference) {
 		r.Paused = u.Disabled
 		all = append(all, r)
 	}
-	if group := u.Attributes[roomGroup]; group != "" {
+	if group := roomGroup.Of(u); group != "" {
 		all = append(all, toAddress(apitypes.RefRoomGroup, u.ID, group))
 	}
 	if c, ok := chosenFor(u); ok && c.MailTo != "" {
@@ -223,7 +223,7 @@ func (acc *Accounts) referenceCommand(r part.Reference, to *domain.User) (domain
 	}
 	switch r.Kind {
 	case apitypes.RefCatchAll:
-		return &domain.SetSettings{Values: map[string]string{CatchAllKey + r.ID: address}}, nil
+		return CatchAll.For(r.ID).Command(address), nil
 	case apitypes.RefPostmaster:
 		return &domain.SetSettings{Postmaster: &next.ID}, nil
 	case apitypes.RefSendingDevice:
@@ -247,12 +247,12 @@ func (acc *Accounts) userReferenceCommand(u *domain.User, r part.Reference, to m
 		rest := replaced(u.SendAs, r.ID, "")
 		c.SendAs = &rest
 	case apitypes.RefRoomGroup:
-		c.Attributes = map[string]string{roomGroup: ""}
+		c.Attributes = map[string]string{roomGroup.Name: ""}
 	case apitypes.RefPlannedSuccessor:
 		plan, _ := chosenFor(u)
 		plan.MailTo = toAddress
 		b, err := json.Marshal(plan)
-		c.Attributes = map[string]string{chosenAttribute: string(b)}
+		c.Attributes = map[string]string{chosenAttribute.Name: string(b)}
 		return c, err
 	case apitypes.RefSharedMailbox:
 		box, _ := sharing.MailboxOf(u)
@@ -270,7 +270,7 @@ func (acc *Accounts) userReferenceCommand(u *domain.User, r part.Reference, to m
 			}
 		}
 		text, err := sharing.FormatFolders(folders)
-		c.Attributes = map[string]string{sharing.FoldersAttribute: text}
+		c.Attributes = map[string]string{sharing.FoldersAttribute.Name: text}
 		return c, err
 	}
 	return c, nil

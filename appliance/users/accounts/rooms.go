@@ -10,37 +10,43 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/freebusy/schedule"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 )
 
-// User attributes. A room is a user without a password that receives mail and responds to
-// invitations automatically. The room attributes mark a user as a room.
 const (
-	roomType     = "room.type" // ROOM or RESOURCE
-	roomCapacity = "room.capacity"
-	roomHorizon  = "room.horizon" // days
-	roomGroup    = "room.group"
-	// HiddenAttribute is the user attribute that hides a user from the company address book.
-	HiddenAttribute = "calendar.hidden"
-	// ShowEventTitlesAttribute is the user attribute that lets colleagues see event titles in the
-	// user's free/busy information.
-	ShowEventTitlesAttribute = "calendar.titles"
-
-	// JobTitleAttribute holds a user's job title in the company address book. See
-	// directory.Details.
-	JobTitleAttribute = "list.title"
-	// PhoneAttribute holds a user's phone number in the company address book.
-	PhoneAttribute = "list.phone"
-	// MobileAttribute holds a user's mobile number in the company address book.
-	MobileAttribute = "list.mobile"
-	// LocationAttribute holds where a user works within the office, such as a room number.
-	LocationAttribute = "list.place"
-
 	defaultHorizon = 180
 	maxHorizon     = 366
+)
+
+var (
+	// roomType marks a user as a room, which has no password and responds to invitations automatically. It is ROOM or RESOURCE.
+	roomType = setting.Attribute{Name: "room.type", Merge: setting.Carry, Label: setting.Label{Name: "resource type"}}
+	// roomCapacity holds a room's number of seats.
+	roomCapacity = setting.Attribute{Name: "room.capacity", Merge: setting.Carry, Label: setting.Label{Name: "capacity"}}
+	// roomHorizon holds how many days ahead a room can be booked.
+	roomHorizon = setting.Attribute{Name: "room.horizon", Merge: setting.Carry, Label: setting.Label{Name: "booking window"}}
+	// roomGroup holds the address of the group that may book a room.
+	roomGroup = setting.Attribute{Name: "room.group", Merge: setting.Carry, Label: setting.Label{Name: "booking permissions"}}
+	// HiddenAttribute hides a user from the company address book.
+	HiddenAttribute = setting.Attribute{Name: "calendar.hidden", Merge: setting.Carry,
+		Label: setting.Label{Name: "address book visibility", Sentences: map[string]string{
+			"yes": "%s is now hidden from the address book", "none": "%s is listed in the address book again"}}}
+	// ShowEventTitlesAttribute lets colleagues see event titles in the user's free/busy information.
+	ShowEventTitlesAttribute = setting.Attribute{Name: "calendar.titles", Merge: setting.Carry,
+		Label: setting.Label{Name: "calendar visibility", Sentences: map[string]string{
+			"yes": "Colleagues can now see %s's event titles", "none": "Colleagues can now see only %s's availability"}}}
+	// JobTitleAttribute holds a user's job title in the company address book.
+	JobTitleAttribute = setting.Attribute{Name: "list.title", Merge: setting.Carry, Label: setting.Label{Name: "job title"}}
+	// PhoneAttribute holds a user's phone number in the company address book.
+	PhoneAttribute = setting.Attribute{Name: "list.phone", Merge: setting.Carry, Label: setting.Label{Name: "phone number"}}
+	// MobileAttribute holds a user's mobile number in the company address book.
+	MobileAttribute = setting.Attribute{Name: "list.mobile", Merge: setting.Carry, Label: setting.Label{Name: "mobile number"}}
+	// LocationAttribute holds where a user works within the office, such as a room number.
+	LocationAttribute = setting.Attribute{Name: "list.place", Merge: setting.Carry, Label: setting.Label{Name: "office location"}}
 )
 
 // Room holds the booking settings of a room or a piece of equipment.
@@ -58,16 +64,16 @@ func DisplayName(u *domain.User) string { return cmp.Or(u.Name, u.Address) }
 
 // RoomOf returns the room settings of u. It returns false if u is not a room.
 func RoomOf(u *domain.User) (r Room, ok bool) {
-	if r.Type = u.Attributes[roomType]; r.Type == "" {
+	if r.Type = roomType.Of(u); r.Type == "" {
 		return r, false
 	}
-	days, err := strconv.Atoi(u.Attributes[roomHorizon])
+	days, err := strconv.Atoi(roomHorizon.Of(u))
 	if err != nil {
 		days = defaultHorizon
 	}
 	r.Horizon = time.Duration(days) * 24 * time.Hour
-	r.Capacity, _ = strconv.Atoi(u.Attributes[roomCapacity]) // 0: it has no seats
-	r.Group = u.Attributes[roomGroup]
+	r.Capacity, _ = strconv.Atoi(roomCapacity.Of(u)) // 0: it has no seats
+	r.Group = roomGroup.Of(u)
 	return r, true
 }
 
@@ -102,19 +108,19 @@ func (acc *Accounts) roomAttributes(r apitypes.RoomChange) (map[string]string, e
 		if *r.Capacity < 0 {
 			return nil, apitypes.Errorf(apitypes.Usage, "room.capacity", "The room capacity cannot be negative.")
 		}
-		a[roomCapacity] = strconv.Itoa(*r.Capacity)
+		a[roomCapacity.Name] = strconv.Itoa(*r.Capacity)
 	}
 	if r.BookingWindowDays != nil {
 		if *r.BookingWindowDays < 1 || *r.BookingWindowDays > maxHorizon {
 			return nil, apitypes.Errorf(apitypes.Usage, "room.horizon", "The booking window must be between 1 and %d days.", maxHorizon)
 		}
-		a[roomHorizon] = strconv.Itoa(*r.BookingWindowDays)
+		a[roomHorizon.Name] = strconv.Itoa(*r.BookingWindowDays)
 	}
 	if r.Group != nil {
 		if *r.Group != "" && acc.groupByAddress(*r.Group) == nil {
 			return nil, errUnknownGroup(*r.Group)
 		}
-		a[roomGroup] = strings.ToLower(*r.Group)
+		a[roomGroup.Name] = strings.ToLower(*r.Group)
 	}
 	return a, nil
 }
@@ -125,8 +131,8 @@ func (acc *Accounts) CreateRoom(ctx context.Context, r apitypes.RoomChange) (api
 	if err != nil {
 		return apitypes.Room{}, err
 	}
-	if a[roomType] = "ROOM"; r.IsEquipment {
-		a[roomType] = "RESOURCE"
+	if a[roomType.Name] = "ROOM"; r.IsEquipment {
+		a[roomType.Name] = "RESOURCE"
 	}
 	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.defaultHome(),
 		Attributes: a}

@@ -30,7 +30,7 @@ func PendingHandover(u *domain.User) (successor string, pending bool) {
 		return "", false
 	}
 	c, ok := chosenFor(u)
-	return c.MailTo, ok && u.Attributes[lastDayAttribute] == ""
+	return c.MailTo, ok && lastDayAttribute.Of(u) == ""
 }
 
 // IsOffboardingAddress reports whether offboarding u, or undoing that, may need to set address as

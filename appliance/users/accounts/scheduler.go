@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/task"
@@ -27,9 +26,9 @@ type dueWork struct {
 
 // leavingUsers are those for whom an offboarding step, a deletion or the removal of credentials may become due.
 var leavingUsers = domain.Select(func(u *domain.User) bool {
-	return u.Attributes[chosenAttribute]+u.Attributes[lastDayAttribute] != "" ||
-		u.Disabled && u.Attributes[DeleteDateAttribute]+u.Attributes[credentials.AppPasswordsAttribute]+
-			u.Attributes[credentials.FactorsAttribute] != ""
+	return chosenAttribute.Of(u)+lastDayAttribute.Of(u) != "" ||
+		u.Disabled && DeleteDateAttribute.Of(u)+credentials.AppPasswordsAttribute.Of(u)+
+			credentials.FactorsAttribute.Of(u) != ""
 })
 
 func (acc *Accounts) onChange(c domain.Change) {
@@ -53,13 +52,12 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 		return user || group
 	}
 	gone := map[string]string{}
-	for key, value := range acc.state.Settings().Values {
-		of, ok := strings.CutPrefix(key, fillsValue)
+	for of, value := range GroupScope.All(acc.state) {
 		f := fillingOf(value)
-		if id, err := mesh.ParseID(of); !ok || err != nil || !f.on {
+		if id, err := mesh.ParseID(of); err != nil || !f.on {
 			continue
 		} else if g, there := acc.state.Group(id); !there || f.isObsolete(acc.state, g) {
-			gone[key] = ""
+			gone[GroupScope.For(of).Name] = ""
 		} else if changes.IsAll || slices.ContainsFunc(changes.Users, func(u *domain.User) bool { return f.isWrongAbout(acc.state, g, u) }) {
 			if c := f.change(acc.state, g, acc.state.Users(), inForce); c != nil {
 				propose(c)

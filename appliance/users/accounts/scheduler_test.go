@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/scheduler"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -40,7 +41,7 @@ func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
 		kept(t, master, func(acc *Accounts, do func(domain.Body)) {
 			g := domain.Group{ID: identity.NewID(), Address: "everybody@company.test"}
 			do(&domain.PutGroup{Group: g})
-			do(&domain.SetSettings{Values: map[string]string{fillsValue + g.ID.String(): fillsAll}})
+			do(&domain.SetSettings{Values: map[string]string{GroupScope.Name + g.ID.String(): fillsAll}})
 			size := func() int { g, _ := acc.state.Group(g.ID); return len(g.Members) }
 			if late > 0 {
 				time.Sleep(late - time.Second)
@@ -69,7 +70,7 @@ func TestWhoHasLeftIsDeletedOnTheDayAndNotTwice(t *testing.T) {
 		u, _ := acc.state.Login("person7@company.test")
 		yes := true
 		do(&domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: map[string]string{
-			OffboardedAttribute: `{"version":1,"since":"2000-01-01T00:00:00Z"}`, DeleteDateAttribute: "2000-01-04"}})
+			sharing.OffboardedAttribute.Name: `{"version":1,"since":"2000-01-01T00:00:00Z"}`, DeleteDateAttribute.Name: "2000-01-04"}})
 		there := func() bool { synctest.Wait(); _, ok := acc.state.User(u.ID); return ok }
 		time.Sleep(time.Until(time.Date(2000, 1, 3, 23, 59, 0, 0, time.Local)))
 		if !there() {

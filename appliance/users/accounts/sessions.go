@@ -5,13 +5,15 @@ import (
 	"strconv"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// StolenPasswordAttribute holds the User.CredVersion of a user's last password whose hash was stolen. Package security/theft sets it.
-const StolenPasswordAttribute = "password.stolen"
+// StolenPasswordAttribute holds the User.CredVersion of a user's last password whose hash was stolen. Package theft sets it.
+var StolenPasswordAttribute = setting.Attribute{Name: "password.stolen",
+	Label: setting.Label{Name: "mark for a stolen password", IsSecondary: true}}
 
 type proposeFunc = func(context.Context, domain.Body) (domain.Result, error)
 
@@ -73,8 +75,8 @@ func (acc *Accounts) advancePasswordVersion(ctx context.Context, id mesh.ID) err
 	if err != nil {
 		return err
 	}
-	if stolen, none := strconv.ParseUint(u.Attributes[StolenPasswordAttribute], 10, 64); none == nil && u.CredVersion <= stolen {
-		stillStolen := map[string]string{StolenPasswordAttribute: strconv.FormatUint(u.CredVersion+1, 10)}
+	if stolen, none := strconv.ParseUint(StolenPasswordAttribute.Of(u), 10, 64); none == nil && u.CredVersion <= stolen {
+		stillStolen := map[string]string{StolenPasswordAttribute.Name: strconv.FormatUint(u.CredVersion+1, 10)}
 		_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: id, Attributes: stillStolen})
 	}
 	return err

@@ -61,7 +61,7 @@ func TestEnablingKeepsTheWelcomeLink(t *testing.T) {
 	u, _ := p.acc.state.Login("person1@company.test")
 	p.id = u.ID
 	sign, now := func(string, []byte) []byte { return nil }, p.acc.h.Company.Now()
-	p.do(&domain.UpdateUser{User: u.ID, Attributes: map[string]string{SetupLinkAttribute: NewSetupLink(sign, u, now)}})
+	p.do(&domain.UpdateUser{User: u.ID, Attributes: map[string]string{SetupLinkAttribute.Name: NewSetupLink(sign, u, now)}})
 	p.propose(p.setDisabled(true))
 	p.propose(p.setDisabled(false))
 	if code := SetupCode(sign, p.user(), now); code == "" || sessionStamp(p.user()) == sessionStamp(u) {

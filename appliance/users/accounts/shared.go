@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -133,20 +135,17 @@ func (acc *Accounts) CreateSharedMailbox(ctx context.Context, r apitypes.SharedM
 	if now.person != nil {
 		yes := true
 		attributes := m.Attributes() // it is nobody's who has left any more, and stays
-		attributes[OffboardedAttribute], attributes[DeleteDateAttribute] = "", ""
+		attributes[sharing.OffboardedAttribute.Name], attributes[DeleteDateAttribute.Name] = "", ""
 		c := &domain.UpdateUser{User: now.person.ID, Name: r.Name, Disabled: &yes, Attributes: attributes}
 		if _, err := acc.h.Company.Propose(ctx, c); err != nil {
 			return apitypes.SharedMailbox{}, err
 		}
 		return acc.oneShared(now.person.ID)
 	}
+	attributes := m.Attributes()
+	maps.DeleteFunc(attributes, func(_, value string) bool { return value == "" })
 	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.defaultHome(),
-		Attributes: map[string]string{}}
-	for k, v := range m.Attributes() {
-		if v != "" {
-			u.Attributes[k] = v
-		}
-	}
+		Attributes: attributes}
 	if u.Name = now.name; r.Name != nil {
 		u.Name = *r.Name
 	}
@@ -239,14 +238,15 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 	return h, nil
 }
 
-// ConvertingAddressKey is the key of a setting that exists while a group or alias is being converted
-// to a shared mailbox. Its value is the address being converted. Mail to that address is deferred.
-const ConvertingAddressKey = "shared.turning"
+// ConvertingAddressKey holds the address of a group or alias while it is being converted to a shared mailbox. Mail to that address
+// is deferred.
+var ConvertingAddressKey = setting.Key[string]{Name: "shared.turning", Codec: setting.Text,
+	Label: setting.Label{Name: "conversion to a shared mailbox", IsSecondary: true}}
 
 // takeOver creates a user with the address of a group or an alias, which it replaces.
 func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (err error) {
 	say := func(address string) error {
-		_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.SetSettings{Values: map[string]string{ConvertingAddressKey: address}})
+		_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), ConvertingAddressKey.Command(address))
 		return err
 	}
 	if err := say(u.Address); err != nil {

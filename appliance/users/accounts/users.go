@@ -76,13 +76,13 @@ func (acc *Accounts) apiUserWith(u *domain.User, aliases map[mesh.ID][]string) a
 	return apitypes.User{Address: u.Address, Name: u.Name, Home: acc.state.NodeName(u.Home), Server: server,
 		Aliases: slices.Concat(u.Aliases, aliases[u.ID]), Unreachable: !acc.h.Offices.IsOnline(u.Home), Disabled: u.Disabled, Directory: from,
 		Shared: isShared, NoPassword: from == "" && u.Verifier == nil && !isShared, ID: u.ID.String(), Mailbox: u.Mailbox.String(),
-		MailboxFull: acc.d.IsOverQuota(u.Home, u.Mailbox), Hidden: u.Attributes[HiddenAttribute] != "",
-		ShowsEventTitles: u.Attributes[ShowEventTitlesAttribute] != "",
+		MailboxFull: acc.d.IsOverQuota(u.Home, u.Mailbox), Hidden: HiddenAttribute.Of(u) != "",
+		ShowsEventTitles: ShowEventTitlesAttribute.Of(u) != "",
 		InvitedUntil:     SetupLinkExpiry(u, acc.h.Company.Now()), Quota: u.Quota, SendAs: u.SendAs, OffboardedAt: was.Since,
 		PendingOffboarding: acc.chosenStill(u),
-		DeleteOn:           map[bool]string{true: u.Attributes[DeleteDateAttribute]}[u.Disabled], SharedWith: openTo,
-		Title: u.Attributes[JobTitleAttribute], Phone: u.Attributes[PhoneAttribute], Mobile: u.Attributes[MobileAttribute],
-		Location: u.Attributes[LocationAttribute], OutgoingLimit: sizelimit.OfUser(u),
+		DeleteOn:           map[bool]string{true: DeleteDateAttribute.Of(u)}[u.Disabled], SharedWith: openTo,
+		Title: JobTitleAttribute.Of(u), Phone: PhoneAttribute.Of(u), Mobile: MobileAttribute.Of(u),
+		Location: LocationAttribute.Of(u), OutgoingLimit: sizelimit.OfUser(u),
 		EffectiveOutgoingLimit: sizelimit.Effective(acc.state, u)}
 }
 
@@ -115,7 +115,7 @@ func (acc *Accounts) UserCounts() map[mesh.NodeID]int {
 }
 
 // works reports whether a mailbox belongs to a person who has not been offboarded.
-func works(u *domain.User) bool { return IsPerson(u) && u.Attributes[OffboardedAttribute] == "" }
+func works(u *domain.User) bool { return IsPerson(u) && sharing.OffboardedAttribute.Of(u) == "" }
 
 // defaultHome returns the office for a new mailbox if the request names none.
 func (acc *Accounts) defaultHome() mesh.NodeID {
@@ -142,7 +142,7 @@ func (acc *Accounts) CreateUser(ctx context.Context, r apitypes.UserChange) (api
 		return apitypes.User{}, err
 	}
 	if r.OutgoingLimit != nil && *r.OutgoingLimit != 0 {
-		u.Attributes = map[string]string{sizelimit.Attribute: sizelimit.Text(*r.OutgoingLimit)}
+		u.Attributes = map[string]string{sizelimit.Attribute.Name: sizelimit.Text(*r.OutgoingLimit)}
 	}
 	if was, ok := acc.deletedUser(r.Address); ok && !r.New {
 		age := apitypes.FormatDuration(acc.h.Company.Now().Sub(was.Deleted.Std()))
@@ -279,22 +279,22 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 		}
 	}
 	attributes := map[string]string{}
-	for key, v := range map[string]*string{JobTitleAttribute: r.Title, PhoneAttribute: r.Phone, MobileAttribute: r.Mobile,
-		LocationAttribute: r.Location} {
+	for key, v := range map[string]*string{JobTitleAttribute.Name: r.Title, PhoneAttribute.Name: r.Phone, MobileAttribute.Name: r.Mobile,
+		LocationAttribute.Name: r.Location} {
 		if v != nil {
 			attributes[key] = strings.Join(strings.Fields(*v), " ")
 		}
 	}
-	for key, v := range map[string]*bool{HiddenAttribute: r.Hidden, ShowEventTitlesAttribute: r.ShowsEventTitles} {
+	for key, v := range map[string]*bool{HiddenAttribute.Name: r.Hidden, ShowEventTitlesAttribute.Name: r.ShowsEventTitles} {
 		if v != nil {
 			attributes[key] = map[bool]string{true: "yes"}[*v]
 		}
 	}
 	if r.Disabled != nil && !*r.Disabled {
-		attributes[DeleteDateAttribute] = "" // the day of who had left
+		attributes[DeleteDateAttribute.Name] = "" // the day of who had left
 	}
 	if r.OutgoingLimit != nil {
-		attributes[sizelimit.Attribute] = sizelimit.Text(*r.OutgoingLimit)
+		attributes[sizelimit.Attribute.Name] = sizelimit.Text(*r.OutgoingLimit)
 	}
 	var addedSenders []string
 	changesSenders := r.SendAs != nil || r.AddSendAs != nil

@@ -25,14 +25,6 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// The company setting for the LDAP address book.
-const (
-	// SettingKey is the key of the company setting that turns the LDAP address book on.
-	SettingKey = "ldap-address-book"
-	// SettingOn is the value under SettingKey while the address book is on. Otherwise the setting is absent.
-	SettingOn = "on"
-)
-
 // Limits of one office.
 const (
 	maxConnections = 2000

@@ -13,7 +13,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +23,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
@@ -35,20 +35,38 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// A directory is stored in the settings as "directory.NAME", its CA under the same key with ".ca", and the bind password in the
-// secrets. A user from a directory has the attributes below.
 const (
-	setting         = "directory."
-	entryAttribute  = "directory.entry" // NAME/ID
-	dnAttribute     = "directory.dn"
-	beforeAttribute = "directory.dn.before" // seconds since 1970, a space, and the DN until then
-	loginAttribute  = "directory.login"
-	offAttribute    = "directory.off"    // why the directory disabled sign-in
-	formerAttribute = "directory.former" // addresses that the directory no longer has, separated by spaces
-	renamedFor      = 24 * time.Hour     // how long a user's previous DN is still tried
-	compareEvery    = 5 * time.Minute
-	readLimit       = 4 * time.Minute
+	renamedFor   = 24 * time.Hour // how long a user's previous DN is still tried
+	compareEvery = 5 * time.Minute
+	readLimit    = 4 * time.Minute
 )
+
+var (
+	// sourceKey holds a source as JSON. The suffix is the directory's name. With ".ca" after the name, it holds the directory's CA.
+	// The office IDs are in source.Homes and source.Offices.
+	sourceKey = setting.Key[string]{Name: "directory.", Codec: setting.Text, Owner: "directory or its CA", HoldsOfficeIDs: true,
+		Label: setting.Label{Name: "directories"}}
+	// bindPassword holds a directory's bind password. The suffix is the directory's name.
+	bindPassword = setting.Secret{Name: "directory.", Owner: "directory", Label: setting.Label{Name: "directories"},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretDirectory,
+			Text: "Change the bind password of the directory %s, both in the directory and in Posthouse."}}
+	// EntryAttribute holds the directory's name, a slash, and the ID of the user's entry.
+	EntryAttribute = setting.Attribute{Name: "directory.entry", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	// dnAttribute holds the DN of the user's entry.
+	dnAttribute = setting.Attribute{Name: "directory.dn", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	// beforeAttribute holds seconds since 1970, a space, and the DN until then.
+	beforeAttribute = setting.Attribute{Name: "directory.dn.before", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	// loginAttribute holds the user's sign-in name in the directory.
+	loginAttribute = setting.Attribute{Name: "directory.login", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	// offAttribute holds why the directory disabled sign-in.
+	offAttribute = setting.Attribute{Name: "directory.off", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	// formerAttribute lists the addresses that the directory no longer has, separated by spaces.
+	formerAttribute = setting.Attribute{Name: "directory.former", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(sourceKey, bindPassword, EntryAttribute, dnAttribute, beforeAttribute, loginAttribute, offAttribute,
+	formerAttribute)
 
 // source is a directory as stored in the settings.
 type source struct {
@@ -115,18 +133,15 @@ func (d *Directories) Part() part.Part {
 				api.NoResult(d.delete)),
 			api.DirectoryServers.Handle(d.servers), api.TestDirectory.Handle(d.test),
 		},
-		Tasks:   []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
-		Inherit: func(s *part.Succession) error { s.ReplaceID(setting); return nil }, // in source.Homes and source.Offices
+		Tasks: []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
 	}
 }
 
 // sources returns the company's directories, by name.
 func (d *Directories) sources() (out []source) {
-	values := d.state.Settings().Values
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		name, ours := strings.CutPrefix(key, setting)
+	for name, text := range sourceKey.All(d.state) {
 		s := source{name: name}
-		if !ours || strings.Contains(name, ".") || json.Unmarshal([]byte(values[key]), &s) != nil {
+		if strings.Contains(name, ".") || json.Unmarshal([]byte(text), &s) != nil {
 			continue
 		}
 		out = append(out, s)
@@ -155,13 +170,13 @@ func (d *Directories) source(name string) (source, error) {
 // server returns the servers that this office uses for a directory.
 func (d *Directories) server(s *source) ldapdir.Server {
 	return ldapdir.Server{URL: cmp.Or(s.Offices[d.h.Offices.Self().String()], s.URL),
-		Authority: []byte(d.state.Settings().Values[setting+s.name+".ca"])}
+		Authority: []byte(sourceKey.For(s.name + ".ca").Get(d.state))}
 }
 
 // of returns the name of a user's directory. It returns false if there is none or it was deleted.
 func (d *Directories) of(u *domain.User) (name string, ok bool) {
-	if name, _, ok = strings.Cut(u.Attributes[entryAttribute], "/"); ok {
-		_, ok = d.state.Settings().Values[setting+name]
+	if name, _, ok = strings.Cut(EntryAttribute.Of(u), "/"); ok {
+		ok = sourceKey.For(name).IsStored(d.state)
 	}
 	return name, ok
 }
@@ -178,7 +193,7 @@ func (d *Directories) UserByLogin(name string) (*domain.User, bool) {
 	name = name[strings.LastIndexByte(name, '\\')+1:]
 	var found *domain.User
 	for _, u := range d.state.Users() {
-		if d.Manages(u) && name != "" && strings.EqualFold(u.Attributes[loginAttribute], name) {
+		if d.Manages(u) && name != "" && strings.EqualFold(loginAttribute.Of(u), name) {
 			if found != nil { // in two directories
 				return nil, false
 			}
@@ -193,7 +208,7 @@ func (d *Directories) UserByLogin(name string) (*domain.User, bool) {
 func (d *Directories) SourceOf(id mesh.ID) (x accounts.Source) {
 	if u, ok := d.state.User(id); ok {
 		if name, ok := d.of(u); ok {
-			off := u.Attributes[offAttribute]
+			off := offAttribute.Of(u)
 			return accounts.Source{Name: name, IsDisabled: off != "", IsRemoved: off == directory.OffGone, FormerAliases: former(u)}
 		}
 		return x
@@ -208,17 +223,17 @@ func (d *Directories) SourceOf(id mesh.ID) (x accounts.Source) {
 
 // former returns those aliases of a user that the directory no longer has.
 func former(u *domain.User) []string {
-	return slices.DeleteFunc(strings.Fields(u.Attributes[formerAttribute]), func(a string) bool { return !slices.Contains(u.Aliases, a) })
+	return slices.DeleteFunc(strings.Fields(formerAttribute.Of(u)), func(a string) bool { return !slices.Contains(u.Aliases, a) })
 }
 
 // before returns a user's recent previous DN, which a lagging server still uses, unless another user has it now.
 func (d *Directories) before(u *domain.User) string {
-	since, dn, _ := strings.Cut(u.Attributes[beforeAttribute], " ")
+	since, dn, _ := strings.Cut(beforeAttribute.Of(u), " ")
 	seconds, err := strconv.ParseInt(since, 10, 64)
 	if err != nil || d.h.Now().Sub(time.Unix(seconds, 0)) > renamedFor {
 		return ""
 	}
-	has := func(x *domain.User) bool { return x.ID != u.ID && strings.EqualFold(x.Attributes[dnAttribute], dn) }
+	has := func(x *domain.User) bool { return x.ID != u.ID && strings.EqualFold(dnAttribute.Of(x), dn) }
 	if slices.ContainsFunc(d.state.Users(), has) {
 		return ""
 	}
@@ -237,8 +252,8 @@ func (d *Directories) CheckPassword(ctx context.Context, u *domain.User, cred pa
 	if err != nil {
 		return false, nil // it was deleted this moment
 	}
-	_, entry, _ := strings.Cut(u.Attributes[entryAttribute], "/")
-	who := ldapdir.Account{ID: entry, DN: u.Attributes[dnAttribute], Former: d.before(u)}
+	_, entry, _ := strings.Cut(EntryAttribute.Of(u), "/")
+	who := ldapdir.Account{ID: entry, DN: dnAttribute.Of(u), Former: d.before(u)}
 	account := passwords.Account{Name: who.DN, RecentlyRenamed: who.Former != "", IsHome: u.Home == d.h.Offices.Self()}
 	return d.outside.Check(ctx, cred, account, password, func(ctx context.Context) (passwords.BindResult, error) {
 		a, err := d.client.CheckPassword(ctx, d.server(&s), who, password)

@@ -144,16 +144,16 @@ func (d *Directories) saveCommand(s *source, r *apitypes.DirectoryChange) (domai
 	if err != nil {
 		return nil, err
 	}
-	c := &domain.SetSettings{Values: map[string]string{setting + s.name: string(b)}}
+	c := sourceKey.For(s.name).Command(string(b))
 	if r.CA != nil {
-		c.Values[setting+s.name+".ca"] = *r.CA
+		c.Values[sourceKey.For(s.name+".ca").Name] = *r.CA
 	}
 	if r.Password != nil {
-		box, err := d.state.SealSecret(setting+s.name, []byte(*r.Password))
+		box, err := bindPassword.For(s.name).Seal(d.state, []byte(*r.Password))
 		if err != nil {
 			return nil, err
 		}
-		c.Secrets = map[string]*domain.Sealed{setting + s.name: box}
+		c.Secrets = map[string]*domain.Sealed{bindPassword.For(s.name).Name: box}
 	}
 	return c, nil
 }
@@ -270,7 +270,7 @@ func (d *Directories) delete(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	key := setting + s.name
+	key := sourceKey.For(s.name).Name
 	_, err = d.h.Company.Propose(ctx,
 		&domain.SetSettings{Values: map[string]string{key: "", key + ".ca": ""}, Secrets: map[string]*domain.Sealed{key: nil}})
 	for _, c := range []string{alerts.DirectoryUnavailable, alerts.DirectorySyncFailed, alerts.DirectoryRemovalsPending} {

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/directory"
@@ -30,7 +31,7 @@ func (d *Directories) sync(ctx context.Context, r apitypes.DirectorySync) (apity
 	if err != nil {
 		return apitypes.DirectoryReport{}, err
 	}
-	password, err := d.state.Secret(setting + s.name)
+	password, err := bindPassword.For(s.name).Open(d.state)
 	if err != nil {
 		return apitypes.DirectoryReport{}, err
 	}
@@ -191,11 +192,11 @@ func (d *Directories) here(s *source) directory.LocalState {
 		}
 		m := directory.Mailbox{ID: u.ID, Name: u.Name, Address: u.Address, Aliases: u.Aliases, Disabled: u.Disabled, Deleted: u.Deleted != 0}
 		if mapped {
-			_, m.Entry, _ = strings.Cut(u.Attributes[entryAttribute], "/")
-			m.DN, m.Login, m.Off = u.Attributes[dnAttribute], u.Attributes[loginAttribute], u.Attributes[offAttribute]
+			_, m.Entry, _ = strings.Cut(EntryAttribute.Of(u), "/")
+			m.DN, m.Login, m.Off = dnAttribute.Of(u), loginAttribute.Of(u), offAttribute.Of(u)
 			m.Former = former(u)
-			m.Details = directory.Details{Title: u.Attributes[accounts.JobTitleAttribute], Phone: u.Attributes[accounts.PhoneAttribute],
-				Mobile: u.Attributes[accounts.MobileAttribute], Place: u.Attributes[accounts.LocationAttribute]}
+			m.Details = directory.Details{Title: accounts.JobTitleAttribute.Of(u), Phone: accounts.PhoneAttribute.Of(u),
+				Mobile: accounts.MobileAttribute.Of(u), Place: accounts.LocationAttribute.Of(u)}
 		}
 		h.People = append(h.People, m)
 	}
@@ -269,10 +270,10 @@ func (d *Directories) update(ctx context.Context, s *source, build func() domain
 // changePerson applies a planned change. before is the user as the plan saw them, or nil for a new one.
 func (d *Directories) changePerson(ctx context.Context, s *source, x *directory.PersonChange, before *directory.Mailbox) error {
 	to := &x.To
-	attributes := map[string]string{entryAttribute: s.name + "/" + to.Entry, dnAttribute: to.DN,
-		loginAttribute: to.Login, offAttribute: to.Off, formerAttribute: strings.Join(to.Former, " "),
-		accounts.JobTitleAttribute: to.Title, accounts.PhoneAttribute: to.Phone, accounts.MobileAttribute: to.Mobile,
-		accounts.LocationAttribute: to.Place}
+	attributes := map[string]string{EntryAttribute.Name: s.name + "/" + to.Entry, dnAttribute.Name: to.DN,
+		loginAttribute.Name: to.Login, offAttribute.Name: to.Off, formerAttribute.Name: strings.Join(to.Former, " "),
+		accounts.JobTitleAttribute.Name: to.Title, accounts.PhoneAttribute.Name: to.Phone, accounts.MobileAttribute.Name: to.Mobile,
+		accounts.LocationAttribute.Name: to.Place}
 	if x.New {
 		home, err := mesh.ParseNodeID(directory.HomeOf(s.Homes, x.Person))
 		if err != nil {
@@ -296,8 +297,8 @@ func (d *Directories) changePerson(ctx context.Context, s *source, x *directory.
 			return err
 		}
 	}
-	if u, ok := d.state.User(to.ID); ok && u.Attributes[entryAttribute] == attributes[entryAttribute] && u.Attributes[dnAttribute] != to.DN {
-		attributes[beforeAttribute] = fmt.Sprintf("%d %s", d.h.Now().Unix(), u.Attributes[dnAttribute])
+	if u, ok := d.state.User(to.ID); ok && EntryAttribute.Of(u) == attributes[EntryAttribute.Name] && dnAttribute.Of(u) != to.DN {
+		attributes[beforeAttribute.Name] = fmt.Sprintf("%d %s", d.h.Now().Unix(), dnAttribute.Of(u))
 	}
 	return d.update(ctx, s, func() domain.Body {
 		c := &domain.UpdateUser{User: to.ID, Address: &to.Address, Aliases: &to.Aliases, Name: &to.Name, Disabled: &to.Disabled,
@@ -351,12 +352,13 @@ func (d *Directories) changeGroup(ctx context.Context, s *source, x *directory.G
 // is restored. If a user in others now has the same entry, it removes u's link to the directory.
 // Only one of the two can sign in with the directory password.
 func UnlinkDuplicate(u *domain.User, others []*domain.User) {
-	entry := u.Attributes[entryAttribute]
-	if entry == "" || !slices.ContainsFunc(others, func(x *domain.User) bool { return x.Attributes[entryAttribute] == entry }) {
+	entry := EntryAttribute.Of(u)
+	if entry == "" || !slices.ContainsFunc(others, func(x *domain.User) bool { return EntryAttribute.Of(x) == entry }) {
 		return
 	}
-	u.Attributes = maps.Clone(u.Attributes)
-	for _, key := range []string{entryAttribute, dnAttribute, beforeAttribute, formerAttribute, loginAttribute, offAttribute} {
-		delete(u.Attributes, key)
+	kept := maps.Collect(setting.EveryAttribute(u))
+	for _, key := range []setting.Attribute{EntryAttribute, dnAttribute, beforeAttribute, formerAttribute, loginAttribute, offAttribute} {
+		delete(kept, key.Name)
 	}
+	u.Attributes = kept
 }

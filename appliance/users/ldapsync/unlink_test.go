@@ -10,10 +10,10 @@ import (
 
 func TestOfTwoMailboxesForOnePersonOfTheDirectoryTheNewOneKeepsTheLogIn(t *testing.T) {
 	linked := func() *domain.User {
-		return &domain.User{Attributes: map[string]string{entryAttribute: "company/7", loginAttribute: "marek", "theme": "dark"}}
+		return &domain.User{Attributes: map[string]string{EntryAttribute.Name: "company/7", loginAttribute.Name: "marek", "theme": "dark"}}
 	}
 	twin, back, another := linked(), linked(), linked()
-	another.Attributes[entryAttribute] = "company/8"
+	another.Attributes[EntryAttribute.Name] = "company/8"
 	if UnlinkDuplicate(back, []*domain.User{another}); len(back.Attributes) != 3 {
 		t.Errorf("who comes back alone has lost %v", back.Attributes)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
@@ -154,13 +155,20 @@ func (s *Service) SignedInUser(r *http.Request) (portal.User, string) {
 // ProviderLabel returns the name of the single sign-on provider, or "" if single sign-on is off.
 func (s *Service) ProviderLabel() string { return signin.ProviderLabel(s.state) }
 
-// AdminNetworksSetting is the settings key of the apitypes.AdminNetworks from which administrators may sign in.
-const AdminNetworksSetting = "admins-from"
+// AdminNetworksSetting holds the apitypes.AdminNetworks from which administrators may sign in: "anywhere", or addresses and
+// networks.
+var AdminNetworksSetting = setting.Key[string]{Name: "admins-from", Codec: setting.Text,
+	Label: setting.Label{Name: "networks allowed for administrator sign-in", Sentences: map[string]string{
+		"anywhere": "Administrators can now sign in from anywhere", "*": "Administrators can now also sign in from %s",
+		"none": "Administrators can now sign in only from office networks"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(AdminNetworksSetting)
 
 // IsAllowedAddr reports whether an address is listed in AdminNetworksSetting, or is one from which another office
 // connects. That office's users come from the same address.
 func (s *Service) IsAllowedAddr(a netip.Addr) bool {
-	if o, err := apitypes.ParseAdminNetworks(s.state.Settings().Values[AdminNetworksSetting]); err == nil && o.Lists(a) {
+	if o, err := apitypes.ParseAdminNetworks(AdminNetworksSetting.Get(s.state)); err == nil && o.Lists(a) {
 		return true
 	}
 	if a.IsUnspecified() || s.h.Lifecycle.CheckReady() != nil { // a proxy is never an office

@@ -5,15 +5,16 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// FoldersAttribute is the user attribute that lists the folders a user shares with colleagues. Its
-// value is JSON; see ParseFolders and FormatFolders. Offices running older versions preserve the
-// attribute but grant no access.
-const FoldersAttribute = "shared.folders"
+// FoldersAttribute lists the folders that a user shares with colleagues, as JSON; see ParseFolders and FormatFolders. Offices
+// running older versions preserve the attribute but grant no access.
+var FoldersAttribute = setting.Attribute{Name: "shared.folders", Merge: setting.Carry,
+	Label: setting.Label{Name: "shared folders", IsSecondary: true}}
 
 // MaxAttributeBytes limits the stored size of all the folder permissions that one user grants. It is the
 // maximum length of the FoldersAttribute value.
@@ -42,7 +43,7 @@ func (f Folder) Grant(canWrite bool) access.Grant {
 // FoldersOf returns the folders that a user shares. It returns none if the attribute has a newer
 // format than this version supports.
 func FoldersOf(u *domain.User) []Folder {
-	all, _ := ParseFolders(u.Attributes[FoldersAttribute])
+	all, _ := ParseFolders(FoldersAttribute.Of(u))
 	return all
 }
 
@@ -71,7 +72,7 @@ func FormatFolders(all []Folder) (string, error) {
 
 // GrantsOf returns the grants that give grantee access to owner's folders.
 func GrantsOf(state *domain.Machine, grantee, owner *domain.User) (all []access.Grant) {
-	if grantee.Disabled || grantee.ID == owner.ID || !mayName(state, owner.Attributes[FoldersAttribute], grantee.ID) {
+	if grantee.Disabled || grantee.ID == owner.ID || !mayName(state, FoldersAttribute.Of(owner), grantee.ID) {
 		return nil
 	}
 	for _, f := range FoldersOf(owner) {

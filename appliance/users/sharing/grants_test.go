@@ -15,7 +15,7 @@ const foldersV1 = `{"version":1,"folders":[{"folder":7,"name":"Projects","member
 	`"readers":["03000000000000000000000000000000"]},{"folder":9,"name":"Bridge","readers":["02000000000000000000000000000000"]}]}`
 
 func TestAFolderIsOpenToThoseWhoAreNamed(t *testing.T) {
-	anna := &domain.User{ID: mesh.ID{1}, Attributes: map[string]string{sharing.FoldersAttribute: foldersV1}}
+	anna := &domain.User{ID: mesh.ID{1}, Attributes: map[string]string{sharing.FoldersAttribute.Name: foldersV1}}
 	petr, karel, gone := &domain.User{ID: mesh.ID{2}}, &domain.User{ID: mesh.ID{3}}, &domain.User{ID: mesh.ID{3}, Disabled: true}
 	projects, bridge := access.Grant{Folder: 7, Name: "Projects"}, access.Grant{Folder: 9, Name: "Bridge"}
 	writes := projects
@@ -41,7 +41,7 @@ func TestAFolderIsOpenToThoseWhoAreNamed(t *testing.T) {
 	if text, err := sharing.FormatFolders(sharing.FoldersOf(anna)); text != foldersV1 || err != nil {
 		t.Errorf("%s, %v", text, err)
 	}
-	anna.Attributes[sharing.FoldersAttribute] = strings.Replace(foldersV1, `"version":1`, `"version":2`, 1)
+	anna.Attributes[sharing.FoldersAttribute.Name] = strings.Replace(foldersV1, `"version":1`, `"version":2`, 1)
 	if got := sharing.GrantsOf(state, petr, anna); got != nil {
 		t.Errorf("what is newer opens %v", got)
 	}

@@ -55,7 +55,7 @@ func SendAsMailbox(state *domain.Machine, userID mesh.ID, a mesh.Address) (*doma
 // and organizing its mail.
 func CanSendAs(state *domain.Machine, user, box *domain.User) bool {
 	_, several := MailboxOf(box)
-	return several && user.ID != box.ID && box.Attributes[OffboardedAttribute] == "" && PermissionOf(state, user, box) == ReadWrite
+	return several && user.ID != box.ID && OffboardedAttribute.Of(box) == "" && PermissionOf(state, user, box) == ReadWrite
 }
 
 // SentCopyORcpt marks a delivery as a copy for a shared mailbox's Sent folder. It is used as the recipient's

@@ -13,20 +13,36 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// User attributes that describe a shared mailbox.
-const (
-	markAttribute    = "shared"         // "yes"
-	membersAttribute = "shared.members" // IDs of users and groups
-	readersAttribute = "shared.readers" // the same, or everyone
-	everyone         = "*"
-	// OffboardedAttribute is the user attribute that marks a user as offboarded. It holds the time
-	// of the offboarding and the account's earlier settings.
-	OffboardedAttribute = "left"
+// everyone is the text of readersAttribute if all users can read the mailbox.
+const everyone = "*"
+
+var (
+	// markAttribute is "yes" for a shared mailbox.
+	markAttribute = setting.Attribute{Name: "shared", Merge: setting.Carry,
+		Label: setting.Label{Name: "mailbox members", IsSecondary: true, Sentences: map[string]string{"set": "%s is now a shared mailbox"}}}
+	// membersAttribute lists the IDs of the users and groups that are a shared mailbox's members.
+	membersAttribute = setting.Attribute{Name: "shared.members", Merge: setting.Carry,
+		Label: setting.Label{Name: "mailbox members", IsSecondary: true, Show: showMembers}}
+	// readersAttribute lists the IDs of the users and groups that can only read a shared mailbox, or is "*" for everyone.
+	readersAttribute = setting.Attribute{Name: "shared.readers", Merge: setting.Carry,
+		Label: setting.Label{Name: "read-only members", IsSecondary: true, Show: showMembers}}
+	// OffboardedAttribute marks a user as offboarded. It holds the time of the offboarding and the account's earlier settings, as JSON.
+	OffboardedAttribute = setting.Attribute{Name: "left", Merge: setting.Carry,
+		Label: setting.Label{Name: "offboarding choices", IsSecondary: true, Sentences: map[string]string{
+			"set": "%s has left the company", "none": "%s has returned to the company"}}}
 )
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(markAttribute, membersAttribute, readersAttribute, OffboardedAttribute, FoldersAttribute)
+
+func showMembers(text string) string {
+	return strings.NewReplacer(",", ", ", everyone, "everyone").Replace(text)
+}
 
 // MaxMembers is the maximum number of members of a shared mailbox, and also the maximum number of
 // readers. The limit exists because an attribute holds at most 4 KiB. A group counts as one entry
@@ -42,12 +58,12 @@ type Mailbox struct {
 
 // MailboxOf returns the sharing settings of u. It returns false if u is not a shared mailbox.
 func MailboxOf(u *domain.User) (m Mailbox, ok bool) {
-	if u.Attributes[markAttribute] == "" {
+	if markAttribute.Of(u) == "" {
 		return m, false
 	}
-	m.Members = idsOf(u.Attributes[membersAttribute])
-	m.EveryoneCanRead = u.Attributes[readersAttribute] == everyone
-	m.Readers = idsOf(u.Attributes[readersAttribute])
+	m.Members = idsOf(membersAttribute.Of(u))
+	m.EveryoneCanRead = readersAttribute.Of(u) == everyone
+	m.Readers = idsOf(readersAttribute.Of(u))
 	return m, true
 }
 
@@ -70,9 +86,9 @@ func (m Mailbox) Attributes() map[string]string {
 		}
 		return strings.Join(all, ",")
 	}
-	a := map[string]string{markAttribute: "yes", membersAttribute: text(m.Members), readersAttribute: text(m.Readers)}
+	a := map[string]string{markAttribute.Name: "yes", membersAttribute.Name: text(m.Members), readersAttribute.Name: text(m.Readers)}
 	if m.EveryoneCanRead {
-		a[readersAttribute] = everyone
+		a[readersAttribute.Name] = everyone
 	}
 	return a
 }
@@ -80,7 +96,7 @@ func (m Mailbox) Attributes() map[string]string {
 // UnsharedAttributes returns the attribute changes that turn a shared mailbox back into a personal
 // one.
 func UnsharedAttributes() map[string]string {
-	return map[string]string{markAttribute: "", membersAttribute: "", readersAttribute: ""}
+	return map[string]string{markAttribute.Name: "", membersAttribute.Name: "", readersAttribute.Name: ""}
 }
 
 // A Permission is a user's level of access to a mailbox.
@@ -173,7 +189,7 @@ func AccessibleMailboxes(state *domain.Machine, userID mesh.ID) (all []Accessibl
 	}
 	names := map[string]int{}
 	for _, x := range state.Users() {
-		if x.ID == userID || x.Attributes[markAttribute] == "" && x.Attributes[FoldersAttribute] == "" {
+		if x.ID == userID || markAttribute.Of(x) == "" && FoldersAttribute.Of(x) == "" {
 			continue
 		}
 		if r := PermissionOf(state, u, x); r != NoAccess || len(GrantsOf(state, u, x)) > 0 {

@@ -48,7 +48,7 @@ func TestTheMailboxOfWhoHasLeftIsTheMembers(t *testing.T) {
 	if !sharing.CanSendAs(state, anna, karel) {
 		t.Error("a member may not send as a shared mailbox")
 	}
-	karel.Attributes[sharing.OffboardedAttribute] = "{}"
+	karel.Attributes[sharing.OffboardedAttribute.Name] = "{}"
 	if sharing.CanSendAs(state, anna, karel) {
 		t.Error("somebody may send as who has left")
 	}

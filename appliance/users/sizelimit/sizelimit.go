@@ -17,17 +17,31 @@ import (
 )
 
 const (
-	// Attribute is the user attribute with a user's own limit, in bytes, or apitypes.NoOutgoingLimit.
-	Attribute = "outgoing-limit"
 	// requiredLevel is the domain.Level from which an office enforces the limits.
 	requiredLevel = 5
 	// minBytes catches a size that was entered without its unit.
 	minBytes = 1 << 20
 )
 
+var (
+	// Attribute holds a user's own size limit for external mail in bytes, or -1 for none.
+	Attribute = setting.Attribute{Name: "outgoing-limit", Level: requiredLevel, Merge: setting.Carry,
+		Label: setting.Label{Name: "size limit for external mail", Show: show, Sentences: map[string]string{
+			"*": "The size limit for external mail from %s is now %s bytes", "-1": "Removed the size limit for external mail from %s",
+			"none": "%s now has the domain's size limit for external mail"}}}
+	// domainLimit holds a domain's size limit for external mail, in bytes.
+	domainLimit = setting.Key[int64]{Name: "domain.outgoing-limit.", Codec: setting.Format(parse, Text), Owner: setting.Domain,
+		Level: requiredLevel, Merge: setting.Convert,
+		Label: setting.Label{Name: "size limit for external mail", Show: show, Sentences: map[string]string{
+			"*": "The size limit for external mail from %s is now %s bytes", "none": "Removed the size limit for external mail from %s"}}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(Attribute, domainLimit)
+
 // DomainKey returns the setting with a domain's limit, in bytes.
 func DomainKey(id mesh.ID) setting.Key[int64] {
-	return setting.Key[int64]{Name: "domain.outgoing-limit.", Codec: setting.Format(parse, Text)}.For(id.String())
+	return domainLimit.For(id.String())
 }
 
 // Text returns the stored form of a limit, which is "" for 0.
@@ -43,8 +57,16 @@ func parse(text string) int64 {
 	return limit
 }
 
+// show is the setting.Label.Show of a limit.
+func show(text string) string {
+	if parse(text) == apitypes.NoOutgoingLimit {
+		return "unlimited"
+	}
+	return apitypes.FormatSize(parse(text))
+}
+
 // OfUser returns a user's own limit in bytes, apitypes.NoOutgoingLimit, or 0 if the domain's applies.
-func OfUser(u *domain.User) int64 { return parse(u.Attributes[Attribute]) }
+func OfUser(u *domain.User) int64 { return parse(Attribute.Of(u)) }
 
 // Effective returns the limit in bytes for mail from a user's primary address, or 0 if there is none.
 func Effective(state *domain.Machine, u *domain.User) int64 {

@@ -100,7 +100,7 @@ func newFixture(t testing.TB) *fixture {
 	}
 	var err error
 	hq := parttest.NewOffice(t)
-	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	hq.Calendars, hq.Env.Now = f.store, clock
 	f.service, err = New(hq.Host(), Deps{Calendars: readable("VEVENT"), TaskLists: readable("VTODO"),
 		ServeDAV: func(w http.ResponseWriter, r *http.Request, u portal.User) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
@@ -145,5 +144,5 @@ func (p *Service) guests() (out []calendar.Somebody) {
 // isTeam reports whether u is a mailing list or a shared mailbox, other than that of an offboarded colleague.
 func isTeam(u *domain.User) bool {
 	_, isShared := sharing.MailboxOf(u)
-	return isShared && u.Attributes[accounts.OffboardedAttribute] == ""
+	return isShared && sharing.OffboardedAttribute.Of(u) == ""
 }

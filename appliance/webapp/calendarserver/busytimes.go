@@ -83,7 +83,7 @@ func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) (none schedul
 	if u.Home == p.h.Offices.Self() {
 		_, room := accounts.RoomOf(u)
 		read := p.calendars.Busy
-		if room && u.Attributes[accounts.ShowEventTitlesAttribute] == "" {
+		if room && accounts.ShowEventTitlesAttribute.Of(u) == "" {
 			read = p.bookings
 		}
 		list, err := read(m, w)
@@ -122,7 +122,7 @@ func (p *Service) bookings(room mesh.MailboxID, w freebusy.Interval) ([]freebusy
 
 // hideTitles removes the event titles, unless the user has chosen to show them.
 func (p *Service) hideTitles(u *domain.User, list []freebusy.Busy) []freebusy.Busy {
-	if u.Attributes[accounts.ShowEventTitlesAttribute] != "" {
+	if accounts.ShowEventTitlesAttribute.Of(u) != "" {
 		return list
 	}
 	for i := range list {

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/users/listimport"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/roombookings"
 	"posthouse/freebusy"
@@ -188,10 +189,10 @@ func (p *Service) principal(u *domain.User) davd.Principal {
 
 func (p *Service) principalWith(u *domain.User, aliases []string) davd.Principal {
 	x := davd.Principal{Address: strings.ToLower(u.Address), Name: accounts.DisplayName(u), Mailbox: u.Mailbox, Type: "INDIVIDUAL",
-		Hidden:  u.Attributes[accounts.HiddenAttribute] != "" || u.Disabled && u.Attributes[accounts.OffboardedAttribute] != "",
+		Hidden:  accounts.HiddenAttribute.Of(u) != "" || u.Disabled && sharing.OffboardedAttribute.Of(u) != "",
 		Company: p.h.Company.Name(), Office: p.state.OfficeName(u.Home),
-		Title: u.Attributes[accounts.JobTitleAttribute], Phone: u.Attributes[accounts.PhoneAttribute],
-		Mobile: u.Attributes[accounts.MobileAttribute], Place: u.Attributes[accounts.LocationAttribute]}
+		Title: accounts.JobTitleAttribute.Of(u), Phone: accounts.PhoneAttribute.Of(u),
+		Mobile: accounts.MobileAttribute.Of(u), Place: accounts.LocationAttribute.Of(u)}
 	for _, a := range slices.Concat(u.Aliases, aliases) {
 		x.Emails = append(x.Emails, strings.ToLower(a))
 	}

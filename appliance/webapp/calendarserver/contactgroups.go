@@ -1,8 +1,8 @@
 package calendarserver
 
 import (
-	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/mesh"
 )
@@ -24,7 +24,7 @@ func (p *Service) followColleague(owner mesh.ID, address string) string {
 	if binding.IsPlaceholder(current) {
 		return ""
 	}
-	if u, ok := p.state.User(owner); ok && u.Disabled && u.Attributes[accounts.OffboardedAttribute] != "" {
+	if u, ok := p.state.User(owner); ok && u.Disabled && sharing.OffboardedAttribute.Of(u) != "" {
 		return ""
 	}
 	return current

@@ -76,7 +76,7 @@ func (s *members) update(ctx context.Context) error {
 // shareCollection gives the members of a shared mailbox access to a collection. What an offboarded user had shared
 // with colleagues stays shared, as folders do.
 func (s *members) shareCollection(ctx context.Context, owner *domain.User, collection string, shares map[string]bool) error {
-	if shares != nil && owner.Attributes[accounts.OffboardedAttribute] != "" {
+	if shares != nil && sharing.OffboardedAttribute.Of(owner) != "" {
 		own, err := s.calendars.OwnShares(owner.Mailbox, collection)
 		if err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
@@ -74,7 +73,7 @@ func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGrante
 
 // changeShares changes who may use a collection; see calendars.Store.ChangeShares.
 func (p *Service) changeShares(ctx context.Context, owner *domain.User, collection string, edit func(map[string]bool)) error {
-	if owner.Attributes[accounts.OffboardedAttribute] != "" {
+	if sharing.OffboardedAttribute.Of(owner) != "" {
 		defer p.members.changed.Notify() // the colleague may also have access to the whole mailbox
 	}
 	return p.calendars.ChangeShares(ctx, owner.Mailbox, collection, edit)
@@ -84,7 +83,7 @@ func (p *Service) changeShares(ctx context.Context, owner *domain.User, collecti
 // its members do. An offboarded user's events stay private, although the successor has the mailbox.
 func (p *Service) isSharedMailboxMember(mailbox, user mesh.MailboxID) bool {
 	box, ok := p.state.UserByMailbox(mailbox)
-	if !ok || box.Attributes[accounts.OffboardedAttribute] != "" {
+	if !ok || sharing.OffboardedAttribute.Of(box) != "" {
 		return false
 	}
 	u, ok := p.state.UserByMailbox(user)

@@ -89,7 +89,7 @@ func newOffice(t testing.TB) *office {
 		}})
 	var err error
 	hq := parttest.NewOffice(t) // its user has Eva's mailbox
-	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	hq.Calendars, hq.Env.HTTPTransport, hq.Env.Logger = o.store, o, slog.New(slog.NewTextHandler(&o.log, nil))
 	h := hq.Host()
 	h.Offices = offices{h.Offices, o}

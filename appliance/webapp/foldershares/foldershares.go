@@ -290,7 +290,7 @@ func (p *Service) editFolders(ctx context.Context, owner *domain.User, edit func
 		}
 		update = setting.Updater{State: p.state, CatchUp: p.h.Company.WaitUntilCaughtUp,
 			Propose: func(ctx context.Context, b domain.Body, ifUnchanged []byte) (domain.Result, error) {
-				return p.proposeFolders(ctx, owner, b.(*domain.UpdateUser).Attributes[sharing.FoldersAttribute], ifUnchanged)
+				return p.proposeFolders(ctx, owner, b.(*domain.UpdateUser).Attributes[sharing.FoldersAttribute.Name], ifUnchanged)
 			}}.Update
 	} else if p.h.Company.ActorName(ctx) == "" {
 		ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: owner.Address})
@@ -315,7 +315,7 @@ func (p *Service) editFolders(ctx context.Context, owner *domain.User, edit func
 }
 
 func setFolders(u *domain.User, text string) domain.Body {
-	return &domain.UpdateUser{User: u.ID, Attributes: map[string]string{sharing.FoldersAttribute: text}}
+	return sharing.FoldersAttribute.Command(u.ID, text)
 }
 
 // proposeFolders makes foldersCall at the first master candidate that supports it, starting with the master.
@@ -368,7 +368,7 @@ func (p *Service) serveFolders(w http.ResponseWriter, r *http.Request) {
 	switch _, err := p.h.Company.Update(r.Context(), func() (domain.Body, error) {
 		// The caller repeats its request here if the response of another candidate was lost. That is no conflict.
 		current, ok := p.state.User(u.ID)
-		isRepeated := ok && current.Attributes[sharing.FoldersAttribute] == string(b)
+		isRepeated := ok && sharing.FoldersAttribute.Of(current) == string(b)
 		if ifUnchanged != "" && !isRepeated && ifUnchanged != hex.EncodeToString(p.state.Fingerprint(change)) {
 			return nil, errFoldersChanged
 		}

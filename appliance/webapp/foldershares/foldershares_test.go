@@ -50,7 +50,7 @@ func TestFolderShareKeepsAConcurrentChange(t *testing.T) {
 		want := store(revoked)
 		store(kept)
 		_, err = foldersCall.As(owner.Address).Do(t.Context(), p.h.Offices, hq.ID, peer.Raw(want))
-		if got := hq.User("boris").Attributes[sharing.FoldersAttribute]; err != nil || got != want {
+		if got := hq.User("boris").Attributes[sharing.FoldersAttribute.Name]; err != nil || got != want {
 			t.Errorf("without a condition: stored %s, error %v", got, err)
 		}
 	}

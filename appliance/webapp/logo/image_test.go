@@ -137,8 +137,8 @@ func TestRefusals(t *testing.T) {
 // TestStoredNames pins the names under which offices of all versions look for the logo.
 func TestStoredNames(t *testing.T) {
 	const want = "logo/ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
-	if got := pieceName(hashOf([]byte("abc"))); got != want || settingKey != "logo" {
-		t.Errorf("got the piece %q and the setting %q", got, settingKey)
+	if got := pieceName(hashOf([]byte("abc"))); got != want || settingKey.Name != "logo" {
+		t.Errorf("got the piece %q and the setting %q", got, settingKey.Name)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -28,7 +29,6 @@ const (
 	// PublicationKind is the prefix of the name under which an office publishes the logo image to
 	// the other offices. The full name is "logo/" followed by the image's hash.
 	PublicationKind = "logo"
-	settingKey      = "logo"
 	// path is among the files that an office serves itself, also for the pages of another office.
 	path = "/layout/logo.png"
 
@@ -36,6 +36,14 @@ const (
 	firstRetry = 250 * time.Millisecond
 	lastRetry  = time.Minute
 )
+
+// settingKey holds the SHA-256 of the company's logo in hexadecimal.
+var settingKey = setting.Key[string]{Name: "logo", Codec: setting.Text,
+	Label: setting.Label{Name: "company logo", IsSecondary: true, Sentences: map[string]string{
+		"set": "Changed the company logo", "*": "Changed the company logo", "none": "Removed the company logo"}}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(settingKey)
 
 // stored is a verified logo.
 type stored struct {
@@ -97,7 +105,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request) {
 	w.Write(logo.png)
 }
 
-func (s *Service) wantedHash() string { return s.h.Company.State().Settings().Values[settingKey] }
+func (s *Service) wantedHash() string { return settingKey.Get(s.h.Company.State()) }
 
 func pieceName(hash string) string { return PublicationKind + "/" + hash }
 
@@ -173,7 +181,7 @@ func (s *Service) change(ctx context.Context, prepare func() (hash string, err e
 	return s.whileBusy(ctx, func() error {
 		hash, err := prepare()
 		if err == nil {
-			_, err = s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey: hash}})
+			_, err = s.h.Company.Propose(ctx, settingKey.Command(hash))
 		}
 		if err == nil {
 			s.load()

@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
@@ -98,7 +99,7 @@ func (p *Service) recordBlockedForward(env *transport.Envelope, st *mime.Structu
 
 // ruleOwner describes a user to the rules that run at delivery.
 func ruleOwner(u *domain.User, zone *time.Location) rules.Person {
-	p := rules.Person{Address: u.Address, Name: u.Name, Zone: zone, Left: u.Attributes[accounts.OffboardedAttribute] != "",
+	p := rules.Person{Address: u.Address, Name: u.Name, Zone: zone, Left: sharing.OffboardedAttribute.Of(u) != "",
 		RulesPaused: accounts.RulesPaused(u)}
 	p.Successor, p.HandoverPending = accounts.PendingHandover(u)
 	return p

@@ -129,8 +129,8 @@ func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserIm
 				m.Groups = append(m.Groups[:len(m.Groups):len(m.Groups)], g)
 			}
 		}
-		for key, v := range map[string]string{accounts.JobTitleAttribute: x.Title, accounts.PhoneAttribute: x.Phone,
-			accounts.MobileAttribute: x.Mobile} {
+		for key, v := range map[string]string{accounts.JobTitleAttribute.Name: x.Title, accounts.PhoneAttribute.Name: x.Phone,
+			accounts.MobileAttribute.Name: x.Mobile} {
 			if v != "" {
 				m.Attributes[key] = v
 			}
@@ -405,10 +405,9 @@ func (n *Service) person(ctx context.Context, m *member) error {
 	password := n.passwords[m.ID]
 	n.mu.Unlock()
 	if password == "" {
-		if u.Attributes == nil {
-			u.Attributes = map[string]string{}
-		}
-		u.Attributes[accounts.SetupLinkAttribute] = accounts.NewSetupLink(n.d.Sign, &u, n.h.Now())
+		attributes := map[string]string{accounts.SetupLinkAttribute.Name: accounts.NewSetupLink(n.d.Sign, &u, n.h.Now())}
+		maps.Copy(attributes, m.Attributes)
+		u.Attributes = attributes
 	}
 	return n.d.Accounts.AddUser(ctx, u, password)
 }

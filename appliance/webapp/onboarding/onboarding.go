@@ -143,8 +143,8 @@ func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
 		if _, room := accounts.RoomOf(u); !room && who.CanManageOffice(n.state.OfficeOf(u)) {
 			_, several := sharing.MailboxOf(u)
 			c.Users = append(c.Users, apitypes.User{Address: u.Address, Name: u.Name, Aliases: u.Aliases, Home: n.state.NodeName(u.Home),
-				Shared: several, Disabled: u.Disabled, Directory: n.d.Accounts.DirectoryName(u.ID), Title: u.Attributes[accounts.JobTitleAttribute],
-				Phone: u.Attributes[accounts.PhoneAttribute], Mobile: u.Attributes[accounts.MobileAttribute]})
+				Shared: several, Disabled: u.Disabled, Directory: n.d.Accounts.DirectoryName(u.ID), Title: accounts.JobTitleAttribute.Of(u),
+				Phone: accounts.PhoneAttribute.Of(u), Mobile: accounts.MobileAttribute.Of(u)})
 		}
 	}
 	var err error
@@ -171,7 +171,7 @@ func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us
 		}
 		for i := range l.Users {
 			m := &l.Users[i]
-			if u, ok := n.state.User(m.ID); ok && u.Deleted == 0 && u.Attributes[accounts.OffboardedAttribute] == "" &&
+			if u, ok := n.state.User(m.ID); ok && u.Deleted == 0 && sharing.OffboardedAttribute.Of(u) == "" &&
 				n.d.Accounts.CheckRank(ctx, api.Invitations, &apitypes.InvitationRequest{Users: []string{u.Address}}) == nil {
 				us, private[m.ID] = append(us, u), m
 			}
@@ -254,8 +254,8 @@ func (n *Service) renew(ctx context.Context, u *domain.User) (*domain.User, erro
 	if now, ok := n.state.User(u.ID); ok { // the link records the password's version
 		u = now
 	}
-	if _, err := n.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID,
-		Attributes: map[string]string{accounts.SetupLinkAttribute: accounts.NewSetupLink(n.d.Sign, u, n.h.Now())}}); err != nil {
+	command := accounts.SetupLinkAttribute.Command(u.ID, accounts.NewSetupLink(n.d.Sign, u, n.h.Now()))
+	if _, err := n.h.Company.Propose(ctx, command); err != nil {
 		return nil, err
 	}
 	if now, ok := n.state.User(u.ID); ok {

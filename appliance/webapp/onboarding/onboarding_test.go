@@ -300,7 +300,7 @@ func TestTheFirstFormOfAListIsRead(t *testing.T) {
 		t.Errorf("%+v", done)
 	}
 	if u, ok := o.hq.State.Login("eva"); !ok || u.Attributes["list.title"] != "cook" ||
-		!strings.HasPrefix(u.Attributes[accounts.SetupLinkAttribute], "1 1799312400 0 ") {
+		!strings.HasPrefix(u.Attributes[accounts.SetupLinkAttribute.Name], "1 1799312400 0 ") {
 		t.Errorf("%+v", u)
 	}
 }
@@ -315,7 +315,7 @@ func TestAListCompletesWhoIsThere(t *testing.T) {
 	done := o.run(over)
 	u, _ := o.hq.State.Login("anna")
 	g, ok := o.hq.State.GroupAt("stores@company.test")
-	if len(done.Failed) > 0 || u.Attributes[accounts.JobTitleAttribute] != "director" || u.Attributes[accounts.MobileAttribute] == "" || !ok ||
+	if len(done.Failed) > 0 || accounts.JobTitleAttribute.Of(u) != "director" || accounts.MobileAttribute.Of(u) == "" || !ok ||
 		len(g.Members) != 1 || len(o.people()) != 1 {
 		t.Errorf("%+v, %+v, %+v", done, u, g)
 	}

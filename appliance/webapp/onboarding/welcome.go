@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/preferences"
 	"posthouse/mesh/domain"
 )
@@ -52,7 +53,7 @@ func (n *Service) welcome() map[string]http.Handler {
 
 func (n *Service) draw(w http.ResponseWriter, r *http.Request, code int, x welcomed) {
 	x.Company, x.Languages = n.h.Company.Name(), i18n.All
-	x.CanImportMail = n.state.Settings().Values[apitypes.OldServerKey] != ""
+	x.CanImportMail = part.OldServerSetting.Get(n.state) != ""
 	n.pages.Respond(n.h.Log, w, r, code, "welcome.html", x)
 }
 

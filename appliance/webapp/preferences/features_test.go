@@ -94,7 +94,7 @@ func (s *site) ChangeUser(_ context.Context, c apitypes.UserChange) (apitypes.Us
 
 func (s *site) setNumbers(phone, mobile string) {
 	s.office.Apply(&domain.UpdateUser{User: s.office.User("anna").ID,
-		Attributes: map[string]string{accounts.PhoneAttribute: phone, accounts.MobileAttribute: mobile}})
+		Attributes: map[string]string{accounts.PhoneAttribute.Name: phone, accounts.MobileAttribute.Name: mobile}})
 }
 
 func (s *site) AuthenticateHTTP(_ context.Context, r signin.Request) (portal.User, error) {

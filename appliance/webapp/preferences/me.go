@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
@@ -125,7 +126,7 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 		Error: wrong, Language: chosen(r), Languages: i18n.All,
 		Tab: tabOf(r), Tabs: tabs, Formats: l.Formats()}
 	b.KeepsCopy = rules.KeepCopy || !b.IsForwarding
-	b.CanImport = p.h.Company.State().Settings().Values[apitypes.OldServerKey] != ""
+	b.CanImport = part.OldServerSetting.Get(p.h.Company.State()) != ""
 	b.HasLists = slices.ContainsFunc(p.h.Company.State().Users(), accounts.IsList)
 	if binding.IsPlaceholder(rules.ForwardTo) {
 		b.DeletedForwardTo, b.ForwardTo = binding.Display(rules.ForwardTo), ""

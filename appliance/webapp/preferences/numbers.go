@@ -20,7 +20,7 @@ type PhoneNumbers struct {
 
 func (p *Preferences) phoneNumbers(who portal.User) PhoneNumbers {
 	u, _ := p.h.Company.State().User(who.ID)
-	return PhoneNumbers{Phone: u.Attributes[accounts.PhoneAttribute], Mobile: u.Attributes[accounts.MobileAttribute],
+	return PhoneNumbers{Phone: accounts.PhoneAttribute.Of(u), Mobile: accounts.MobileAttribute.Of(u),
 		Directory: p.d.Accounts.DirectoryName(who.ID)}
 }
 

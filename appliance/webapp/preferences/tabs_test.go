@@ -16,7 +16,7 @@ import (
 
 func TestEveryAnchorIsOnItsPage(t *testing.T) {
 	s := openSite(t)
-	s.office.Apply(&domain.UpdateUser{User: s.office.AddUser("talk").ID, Attributes: map[string]string{accounts.ListAttribute: "{}"}})
+	s.office.Apply(&domain.UpdateUser{User: s.office.AddUser("talk").ID, Attributes: map[string]string{accounts.ListAttribute.Name: "{}"}})
 	for _, tab := range tabs {
 		page := s.get(200, "/me?tab="+tab.Name, nil)
 		for id := range strings.FieldsSeq(tab.Sections) {

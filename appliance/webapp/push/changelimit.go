@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -49,12 +51,13 @@ func (l *changeLimiter) allow(user mesh.ID) bool {
 
 // isUnchanged reports whether the user already has the settings in a change that checkChange accepts.
 func isUnchanged(u *domain.User, change map[string]string) bool {
+	stored := maps.Collect(setting.EveryAttribute(u))
 	for key, value := range change {
-		current := u.Attributes[key]
-		if key == choiceKey && choiceOf(u) == parseChoice(value) {
+		current := stored[key]
+		if key == choiceKey.Name && choiceOf(u) == parseChoice(value) {
 			continue
 		}
-		if before, after := deviceOf(current), deviceOf(value); key != choiceKey && before != nil && after != nil {
+		if before, after := deviceOf(current), deviceOf(value); key != choiceKey.Name && before != nil && after != nil {
 			if after.Since = before.Since; *after == *before { // the same subscription, sent again
 				continue
 			}
@@ -70,7 +73,8 @@ func isUnchanged(u *domain.User, change map[string]string) bool {
 // is never limited: a lost phone must be removable, and each device was counted when it was added.
 func onlyRemovesDevices(u *domain.User, change map[string]string) bool {
 	for key, value := range change {
-		if !strings.HasPrefix(key, deviceKey) || value != "" || u.Attributes[key] == "" {
+		id, isDevice := strings.CutPrefix(key, accounts.PushDevices.Name)
+		if !isDevice || value != "" || accounts.PushDevices.For(id).Of(u) == "" {
 			return false
 		}
 	}

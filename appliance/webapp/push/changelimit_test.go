@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -28,17 +29,18 @@ func (p *proposals) ProposeAs(_ context.Context, _ string, body domain.Body) (do
 
 func TestUnchangedSettingsAreNotSaved(t *testing.T) {
 	phone := device{Version: version, Endpoint: "https://push.example.net/a", Key: browserKey, Auth: browserAuth}
-	key := deviceKey + phone.id()
+	key := accounts.PushDevices.Name + phone.id()
 	u := &domain.User{Attributes: map[string]string{key: text(t, phone)}}
 	again, renewed := phone, phone
 	again.Since++
 	renewed.PasswordVersion++
-	for _, change := range []map[string]string{{choiceKey: text(t, choiceOf(u))}, {key: text(t, again)}, {deviceKey + "unknown": ""}} {
+	for _, change := range []map[string]string{{choiceKey.Name: text(t, choiceOf(u))}, {key: text(t, again)},
+		{accounts.PushDevices.Name + "unknown": ""}} {
 		if err := new(Push).change(t.Context(), u, change); err != nil { // it has no office to send a change to
 			t.Errorf("%v: %v", change, err)
 		}
 	}
-	for _, change := range []map[string]string{{choiceKey: text(t, choice{Version: version, Mail: fromNobody})}, {key: text(t, renewed)},
+	for _, change := range []map[string]string{{choiceKey.Name: text(t, choice{Version: version, Mail: fromNobody})}, {key: text(t, renewed)},
 		{key: ""}} {
 		if isUnchanged(u, change) {
 			t.Errorf("%v would be dropped", change)
@@ -48,10 +50,10 @@ func TestUnchangedSettingsAreNotSaved(t *testing.T) {
 
 func TestTheRateOfChangesIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := &domain.User{ID: mesh.ID{1}, Attributes: map[string]string{deviceKey + "lost": "{}"}}
+		u := &domain.User{ID: mesh.ID{1}, Attributes: map[string]string{accounts.PushDevices.Name + "lost": "{}"}}
 		company := &proposals{user: u}
 		p := &Push{h: part.Host{Company: company}}
-		change := map[string]string{choiceKey: text(t, choiceOf(u))}
+		change := map[string]string{choiceKey.Name: text(t, choiceOf(u))}
 		for _, want := range []int{changeBurst, changeBurst + 1} {
 			var err error
 			for range 2 * changeBurst {
@@ -67,7 +69,7 @@ func TestTheRateOfChangesIsLimited(t *testing.T) {
 			time.Sleep(changeInterval)
 		}
 		p.apply(t.Context(), "ida", u, change) // uses up the allowance
-		if err := p.apply(t.Context(), "ida", u, map[string]string{deviceKey + "lost": ""}); err != nil {
+		if err := p.apply(t.Context(), "ida", u, map[string]string{accounts.PushDevices.Name + "lost": ""}); err != nil {
 			t.Errorf("removing a device: %v", err)
 		}
 	})

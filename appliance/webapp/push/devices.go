@@ -14,16 +14,17 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
-// The user attributes.
-const (
-	deviceKey = "push.device." // followed by a device's ID; holds a device
-	choiceKey = "push.choice"  // holds a choice
-	version   = 1              // of both
-)
+// version is the format of a choice, and of a device in accounts.PushDevices.
+const version = 1
+
+// choiceKey holds what a user wants to be notified of, as a choice.
+var choiceKey = setting.Attribute{Name: "push.choice", Label: setting.Label{Name: "notification settings", IsPrivate: true}}
 
 const (
 	maxDevices  = 8
@@ -92,11 +93,9 @@ func deviceOf(text string) *device {
 
 // devicesOf returns a user's devices, the oldest first.
 func devicesOf(u *domain.User) (all []*device) {
-	for k, text := range u.Attributes {
-		if strings.HasPrefix(k, deviceKey) {
-			if d := deviceOf(text); d != nil {
-				all = append(all, d)
-			}
+	for _, text := range accounts.PushDevices.All(u) {
+		if d := deviceOf(text); d != nil {
+			all = append(all, d)
 		}
 	}
 	slices.SortFunc(all, func(a, b *device) int { return cmp.Or(cmp.Compare(a.Since, b.Since), strings.Compare(a.id(), b.id())) })
@@ -131,7 +130,7 @@ func (c *choice) check() error {
 }
 
 // choiceOf returns a user's preferences.
-func choiceOf(u *domain.User) choice { return parseChoice(u.Attributes[choiceKey]) }
+func choiceOf(u *domain.User) choice { return parseChoice(choiceKey.Of(u)) }
 
 // parseChoice decodes the value of choiceKey. It returns the defaults if the value is empty or invalid.
 func parseChoice(text string) choice {
@@ -149,20 +148,20 @@ var errDevices = fmt.Errorf("a user can receive notifications on at most %d devi
 func checkChange(u *domain.User, change map[string]string) error {
 	ids := map[string]bool{}
 	for _, d := range devicesOf(u) {
-		ids[deviceKey+d.id()] = true
+		ids[accounts.PushDevices.Name+d.id()] = true
 	}
 	for k, text := range change {
 		switch {
-		case k == choiceKey:
+		case k == choiceKey.Name:
 			var c choice
 			if err := errors.Join(json.Unmarshal([]byte(text), &c), c.check()); err != nil {
 				return err
 			}
-		case strings.HasPrefix(k, deviceKey) && text == "":
+		case strings.HasPrefix(k, accounts.PushDevices.Name) && text == "":
 			delete(ids, k)
-		case strings.HasPrefix(k, deviceKey):
+		case strings.HasPrefix(k, accounts.PushDevices.Name):
 			d := deviceOf(text)
-			if d == nil || deviceKey+d.id() != k {
+			if d == nil || accounts.PushDevices.Name+d.id() != k {
 				return errors.New("invalid device record")
 			}
 			if err := d.check(); err != nil {

@@ -7,12 +7,22 @@ import (
 
 	"github.com/SherClockHolmes/webpush-go"
 
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
 
-// keyName names the company's key in the settings. The value is the public key, with which browsers subscribe, and the secret
-// holds a keys value.
-const keyName = "push.key"
+var (
+	// publicKey holds the public key with which browsers subscribe.
+	publicKey = setting.Key[string]{Name: "push.key", Codec: setting.Text,
+		Label: setting.Label{Name: "key for notifications", IsSecondary: true}}
+	// privateKey holds a keys value as JSON.
+	privateKey = setting.Secret{Name: "push.key", Label: setting.Label{Name: "key for notifications", IsSecondary: true},
+		AfterTheft: setting.Advice{Kind: apitypes.SecretPermanentKeys, Text: apitypes.PermanentKeysAdvice, IsGeneral: true}}
+)
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(choiceKey, publicKey, privateKey)
 
 // keys is the key pair that identifies the company to push services (RFC 8292), in base64url. It is stored as JSON.
 type keys struct {
@@ -25,7 +35,7 @@ type keys struct {
 // settings change c. It does nothing if there is a key already. Only the master office should call it, because
 // a device that subscribed with one key does not receive messages signed with another.
 func AddVAPIDKey(state *domain.Machine, c *domain.SetSettings) error {
-	if _, ok := state.Settings().Secrets[keyName]; ok {
+	if privateKey.IsStored(state) {
 		return nil
 	}
 	private, public, err := webpush.GenerateVAPIDKeys()
@@ -36,20 +46,20 @@ func AddVAPIDKey(state *domain.Machine, c *domain.SetSettings) error {
 	if err != nil {
 		return err
 	}
-	box, err := state.SealSecret(keyName, text)
+	box, err := privateKey.Seal(state, text)
 	if err != nil {
 		return err
 	}
-	c.Values[keyName], c.Secrets[keyName] = public, box
+	c.Values[publicKey.Name], c.Secrets[privateKey.Name] = public, box
 	return nil
 }
 
 // publicKey is "" until the company has a key.
-func (p *Push) publicKey() string { return p.state.Settings().Values[keyName] }
+func (p *Push) publicKey() string { return publicKey.Get(p.state) }
 
 // openKey returns the company's key. It succeeds only at a master candidate.
 func (p *Push) openKey() (k keys, err error) {
-	text, err := p.state.Secret(keyName)
+	text, err := privateKey.Open(p.state)
 	switch {
 	case err != nil:
 		return k, err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 	"posthouse/mesh/domain"
@@ -152,20 +153,20 @@ func (p *Push) switchOn(w http.ResponseWriter, r *http.Request, who portal.User)
 			return nil, err
 		}
 		text, err := json.Marshal(d)
-		return map[string]string{deviceKey + d.id(): string(text)}, err
+		return map[string]string{accounts.PushDevices.Name + d.id(): string(text)}, err
 	})
 }
 
 func (p *Push) remove(w http.ResponseWriter, r *http.Request, who portal.User) {
 	p.changed(w, r, who, "removed", func(*domain.User) (map[string]string, error) {
-		return map[string]string{deviceKey + r.PostForm.Get("device"): ""}, nil
+		return map[string]string{accounts.PushDevices.Name + r.PostForm.Get("device"): ""}, nil
 	})
 }
 
 func (p *Push) choose(w http.ResponseWriter, r *http.Request, who portal.User) {
 	p.changed(w, r, who, "chosen", func(*domain.User) (map[string]string, error) {
 		text, err := json.Marshal(choice{version, r.PostForm.Get("mail"), r.PostForm.Has("meetings"), r.PostForm.Has("show")})
-		return map[string]string{choiceKey: string(text)}, err
+		return map[string]string{choiceKey.Name: string(text)}, err
 	})
 }
 

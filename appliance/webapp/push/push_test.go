@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -57,10 +58,10 @@ func TestAPersonHasEightDevicesAtMost(t *testing.T) {
 	u := &domain.User{Attributes: map[string]string{}}
 	add := func(name string) error {
 		d := device{Version: version, Endpoint: "https://push.example.net/" + name, Key: browserKey, Auth: browserAuth}
-		change := map[string]string{deviceKey + d.id(): text(t, d)}
+		change := map[string]string{accounts.PushDevices.Name + d.id(): text(t, d)}
 		err := checkChange(u, change)
 		if err == nil {
-			u.Attributes[deviceKey+d.id()] = change[deviceKey+d.id()]
+			u.Attributes[accounts.PushDevices.Name+d.id()] = change[accounts.PushDevices.Name+d.id()]
 		}
 		return err
 	}
@@ -163,7 +164,7 @@ func TestANewPasswordEndsNotifications(t *testing.T) {
 
 func TestSigningOutEverywhereEndsNotifications(t *testing.T) {
 	// The stored form of credentials.Factors{NotBefore: 5}.
-	u := domain.User{Attributes: map[string]string{credentials.FactorsAttribute: "ogEBAqEEBQ"}}
+	u := domain.User{Attributes: map[string]string{credentials.FactorsAttribute.Name: "ogEBAqEEBQ"}}
 	if (&device{}).isActive(&u) || !(&device{NotBefore: 5}).isActive(&u) {
 		t.Error("only a browser that subscribed after the last sign-out may be notified")
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
@@ -135,7 +136,7 @@ func (p *Push) try(ctx context.Context, r *notification) {
 	if !ok || u.Home != p.h.Offices.Self() {
 		return
 	}
-	d := deviceOf(u.Attributes[deviceKey+r.device])
+	d := deviceOf(accounts.PushDevices.For(r.device).Of(u))
 	if d == nil || !d.isActive(u) {
 		return // it was removed meanwhile
 	}

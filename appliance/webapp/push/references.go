@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/users/accounts"
 )
 
 // references declares the devices that receive notifications, so that an administrator can see and
@@ -32,5 +33,5 @@ func (p *Push) removeDevice(ctx context.Context, r part.Reference) error {
 	if !ok {
 		return nil // a deleted user gets no notifications
 	}
-	return p.apply(ctx, p.h.Company.ActorName(ctx), u, map[string]string{deviceKey + r.ID: ""})
+	return p.apply(ctx, p.h.Company.ActorName(ctx), u, map[string]string{accounts.PushDevices.Name + r.ID: ""})
 }

@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/users/accounts"
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal/journaltest"
@@ -45,9 +46,9 @@ func newOffice(t testing.TB) *office {
 	o.Store = calendars.New(calendars.Deps{Rows: store, Now: now, Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 		return calendars.Person{Mailbox: m, Address: "eva@x", Zone: time.UTC, Mine: func(a string) bool { return a == "eva@x" }}, true
 	}})
-	o.user = &domain.User{Mailbox: mesh.MailboxID{1}, Attributes: map[string]string{deviceKey + "1": `{"version":1}`}}
+	o.user = &domain.User{Mailbox: mesh.MailboxID{1}, Attributes: map[string]string{accounts.PushDevices.Name + "1": `{"version":1}`}}
 	hq := parttest.NewOffice(t)
-	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	hq.Rows, hq.Env.Now = store, now
 	o.push = &Push{waiting: map[string]*notification{}, h: hq.Host(),
 		d: Deps{Calendars: func() Calendars { return o }, MeetingPath: time.Time.String}}
@@ -129,7 +130,7 @@ func TestRemindersFollowChanges(t *testing.T) {
 
 func TestRemindersAfterAnOutageWithoutPreviews(t *testing.T) {
 	o := newOffice(t)
-	o.user.Attributes[choiceKey] = `{"version":1,"mail":"people","meetings":true,"show":false}`
+	o.user.Attributes[choiceKey.Name] = `{"version":1,"mail":"people","meetings":true,"show":false}`
 	o.save("calendar", "Past", "DTSTART:20270104T083000Z DURATION:PT1H", ":-PT1H")
 	o.save("calendar", "Soon", "DTSTART:20270104T090500Z DURATION:PT1H")
 	o.save("calendar", "Later", "DTSTART:20270105T070000Z DURATION:PT1H", ":-P1D")

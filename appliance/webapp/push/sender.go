@@ -13,6 +13,7 @@ import (
 
 	"github.com/SherClockHolmes/webpush-go"
 
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
@@ -51,7 +52,7 @@ type outcome struct {
 
 // post sends a message to a device's push service. Only a master candidate has the key.
 func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
-	d := deviceOf(u.Attributes[deviceKey+m.Device])
+	d := deviceOf(accounts.PushDevices.For(m.Device).Of(u))
 	if d == nil || !d.isActive(u) {
 		return outcome{verdict: elsewhere, err: errors.New("the device is unknown at this office")}
 	}
@@ -85,7 +86,8 @@ func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
 	reason, _ := io.ReadAll(io.LimitReader(w.Body, maxReason))
 	got := outcomeOf(w, string(reason))
 	if got.verdict == gone {
-		if err := p.apply(ctx, "posthouse on "+p.h.Offices.Name(), u, map[string]string{deviceKey + m.Device: ""}); err != nil {
+		removal := map[string]string{accounts.PushDevices.For(m.Device).Name: ""}
+		if err := p.apply(ctx, "posthouse on "+p.h.Offices.Name(), u, removal); err != nil {
 			p.h.Log.Info("cannot remove unsubscribed device", "user", u.Address, "device", d.Name, "err", err)
 		}
 	}

@@ -42,7 +42,7 @@ type office struct {
 func inOffice(t *testing.T, f func(*office)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &office{t: t, disk: journaltest.NewDisk(t), hq: parttest.NewOffice(t)}
-		o.hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+		o.hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 		o.start()
 		f(o)
 	})

@@ -106,7 +106,7 @@ func (c *Company) People(who portal.User, find string, limit int) (out []Person)
 	}
 	for _, u := range c.state.Users() {
 		if !u.Disabled {
-			add(accounts.DisplayName(u), u.Address, strings.TrimPrefix(u.Attributes[accounts.JobTitleAttribute]+", "+c.state.OfficeName(u.Home),
+			add(accounts.DisplayName(u), u.Address, strings.TrimPrefix(accounts.JobTitleAttribute.Of(u)+", "+c.state.OfficeName(u.Home),
 				", "))
 		}
 	}

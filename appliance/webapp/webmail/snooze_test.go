@@ -23,7 +23,7 @@ import (
 func newSnooze(t testing.TB, store *rows.Store, mail access.Mail) *snooze.Service {
 	office := parttest.NewOffice(t)
 	office.Rows = store
-	office.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	office.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	return snooze.New(office.Host(), func(context.Context, mesh.MailboxID) (access.Mail, error) { return mail, nil })
 }
 

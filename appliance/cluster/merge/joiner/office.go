@@ -42,7 +42,7 @@ func (o *Service) manifest(key *identity.Key) (*merge.Manifest, error) {
 	if err := o.checkAlone(); err != nil {
 		return nil, err
 	}
-	m, err := merge.Build(o.state, o.h.Offices.Self(), key.SealKey(), o.h.Now())
+	m, err := merge.Build(o.state, o.h.Declared, o.h.Offices.Self(), key.SealKey(), o.h.Now())
 	if err != nil {
 		return nil, &join.Failure{Code: "join.manifest", Text: apitypes.FormatSentence(err.Error()), Permanent: true, Cause: err}
 	}
@@ -129,7 +129,7 @@ var formerCompanyFiles = []string{"sessions.json", "factors.json", "access-hits.
 // Leave implements Office: it deletes the former company's configuration and election
 // state, and installs the node key that the new company has approved.
 func (o *Service) Leave(p Plan) error {
-	m, err := merge.Decode(p.Manifest)
+	m, err := merge.Decode(p.Manifest, o.h.Declared)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (o *Service) Leave(p Plan) error {
 // Complete implements Office: it asks another office of the new company to create this
 // office's users, and returns nil once they exist.
 func (o *Service) Complete(ctx context.Context, p Plan) error {
-	m, err := merge.Decode(p.Manifest)
+	m, err := merge.Decode(p.Manifest, o.h.Declared)
 	if err != nil {
 		return err
 	}

@@ -162,7 +162,7 @@ func (o *Service) confirm(ctx context.Context, r apitypes.BringUsersRequest) (ap
 		Domain: m.Domains[0].Name, Company: p.Company, UserCount: m.UserCount(), NotCarriedOver: m.NotCarriedOver(),
 		BackupFolder: p.BackupFolder, BackupBytes: size, HasBackups: o.backups().PublicKey() != "",
 		HasArchive: hasFiles("archive"), HasArchiveCopies: hasFiles("archive-copies"),
-		HasOldServer: o.state.Settings().Values[apitypes.OldServerKey] != "",
+		HasOldServer: part.OldServerSetting.Get(o.state) != "",
 	}.Confirmation(), nil
 }
 

@@ -26,6 +26,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
@@ -48,12 +49,13 @@ type Company struct {
 	// AdminID identifies the administrator "admin".
 	AdminID mesh.ID
 
-	t       testing.TB
-	changes sync.Mutex // serializes Apply
-	mu      sync.Mutex
-	offices []*Office
-	audit   []string
-	mail    []Mail
+	t        testing.TB
+	declared setting.Catalog
+	changes  sync.Mutex // serializes Apply
+	mu       sync.Mutex
+	offices  []*Office
+	audit    []string
+	mail     []Mail
 }
 
 // Mail is a message that was passed to part.Notifier.Send.
@@ -95,6 +97,12 @@ type Office struct {
 // NewOffice founds a company with the office "hq" (ID 1), the administrator "admin" and the user anna@company.test.
 func NewOffice(t testing.TB) *Office {
 	return (&Company{State: domain.NewMachine(), AdminID: identity.NewID(), t: t}).AddOffice("hq", true)
+}
+
+// Declare sets part.Host.Declared, which is otherwise empty. Call it before Host.
+func (c *Company) Declare(catalogs ...setting.Catalog) {
+	c.declared = slices.Concat(catalogs...)
+	c.State.Reserve(c.declared.IsReserved)
 }
 
 // AddOffice admits an office with the next ID. An office that is not a candidate is branch-only.
@@ -207,7 +215,8 @@ func (c *Company) must(err error) {
 // Host returns the office as a feature sees it.
 func (o *Office) Host() part.Host {
 	return part.Host{Company: company{part.CompanyReader{Machine: o.State, Office: o.Name, Clock: o.Env.Now}, o}, Offices: offices{o},
-		Store: store{o}, Notify: notifier{o}, Alerts: o.Alerts, Lifecycle: o.Lifecycle, Config: o.Config, Env: o.Env, Log: o.Env.Logger}
+		Store: store{o}, Notify: notifier{o}, Alerts: o.Alerts, Lifecycle: o.Lifecycle, Config: o.Config, Env: o.Env, Log: o.Env.Logger,
+		Declared: o.declared}
 }
 
 // Serve makes the parts' operations and handlers reachable from other offices, and passes changes to them.

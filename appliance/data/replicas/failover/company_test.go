@@ -16,6 +16,8 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/mailflow/signing"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -79,6 +81,7 @@ func (c *company) admit(name string) {
 	o := &office{company: c, freeBytes: 1 << 40}
 	if c.shared == nil {
 		o.double = parttest.NewOffice(c.t)
+		o.double.Declare(accounts.Declared, replicas.Declared, signing.Declared)
 		c.shared, c.state = o.double.Company, o.double.State
 		c.shared.Apply(&domain.UpdateUser{User: c.shared.User("anna").ID, Address: new("jana@company.test")})
 	} else {

@@ -17,9 +17,13 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// acceptedRisks lists the node IDs of the offices for which an administrator has accepted that their mail has no copy. The
-// master removes an office once it has a copy, so that the loss of that copy is reported.
-var acceptedRisks = setting.Key[[]string]{Name: "accepted-risks", Codec: setting.List(" ")}
+// acceptedRisks lists the node IDs of the offices for which an administrator has accepted that their mail has no copy. The master
+// removes an office once it has a copy, so that the loss of that copy is reported.
+var acceptedRisks = setting.Key[[]string]{Name: "accepted-risks", Codec: setting.List(" "),
+	Label: setting.Label{Name: "offices whose mail needs no copy", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(acceptedRisks)
 
 func isRiskAccepted(state *domain.Machine, office mesh.NodeID) bool {
 	return slices.Contains(acceptedRisks.Get(state), office.String())

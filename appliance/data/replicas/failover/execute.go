@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/officelevel"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -84,7 +85,7 @@ func (s *Service) proposeNote(ctx context.Context, b domain.Body) (domain.Result
 // markLost records that an office was failed over. If there is no room, the failover can safely continue: the mark only
 // hastens what revoking the office does too.
 func (s *Service) markLost(ctx context.Context, x *domain.Node, f *apitypes.Failover) error {
-	_, err := s.proposeNote(ctx, &domain.SetSettings{Values: map[string]string{replicas.LostKey(x.ID): "yes"}})
+	_, err := s.proposeNote(ctx, replicas.LostKey(x.ID).Command("yes"))
 	if !errors.As(err, new(settingsFullError)) {
 		return err
 	}
@@ -194,8 +195,8 @@ func (s *Service) setHome(ctx context.Context, u *domain.User, to mesh.NodeID) (
 	if err := accounts.KeepOffice(ctx, s.Company, u); err != nil {
 		return false, err
 	}
-	isFull := len(u.Attributes) >= s.Company.State().Limits().Attributes
-	hasLostDevice = isFull && u.Attributes[accounts.FailoverAttribute] == ""
+	isFull := setting.CountAttributes(u) >= s.Company.State().Limits().Attributes
+	hasLostDevice = isFull && accounts.FailoverAttribute.Of(u) == ""
 	_, err = s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
 	if home, version, _ := s.Company.State().Home(u.Mailbox); home == to && version == u.HomeVersion+1 {
 		return hasLostDevice, nil // possibly by another administrator's failover

@@ -72,7 +72,7 @@ func assign(sites []site, displaced map[mesh.NodeID]bool) map[string]string {
 		if best != nil {
 			load[best.id]++
 			best.availableBytes -= home.neededBytes(best.id)
-			values[replicas.PlacementKey(home.id)] = replicas.Placement{Office: best.id}.Value()
+			values[replicas.PlacementKey(home.id).Name] = replicas.Placement{Office: best.id}.Value()
 		}
 	}
 	return values
@@ -212,11 +212,10 @@ func (s *Service) updateSettings(ctx context.Context, derive func() map[string]s
 
 // placementKeys returns the keys of all placements and failover marks that are set.
 func placementKeys(state *domain.Machine) (keys []string) {
-	values := state.Settings().Values
 	for _, x := range state.Nodes() {
-		for _, key := range []string{replicas.PlacementKey(x.ID), replicas.LostKey(x.ID)} {
-			if values[key] != "" {
-				keys = append(keys, key)
+		for _, key := range []setting.Key[string]{replicas.PlacementKey(x.ID), replicas.LostKey(x.ID)} {
+			if key.Get(state) != "" {
+				keys = append(keys, key.Name)
 			}
 		}
 	}
@@ -253,12 +252,12 @@ func (s *Service) obsoleteSettings(returned map[mesh.NodeID]bool) map[string]str
 	if len(obsolete) > 0 && replicas.IsEnabled(state) {
 		needed := map[string]bool{}
 		for _, x := range homes(state) {
-			needed[replicas.PlacementKey(x.ID)] = replicas.PlacementOf(state, x.ID).Office != 0
-			needed[replicas.LostKey(x.ID)] = x.Member() && !returned[x.ID]
+			needed[replicas.PlacementKey(x.ID).Name] = replicas.PlacementOf(state, x.ID).Office != 0
+			needed[replicas.LostKey(x.ID).Name] = x.Member() && !returned[x.ID]
 		}
 		for _, x := range state.Nodes() { // a replacement inherits an administrator's choice
 			if x.Revoked && state.CurrentOffice(x.ID) == x.ID && replicas.PlacementOf(state, x.ID).IsChosen {
-				needed[replicas.PlacementKey(x.ID)] = true
+				needed[replicas.PlacementKey(x.ID).Name] = true
 			}
 		}
 		maps.DeleteFunc(obsolete, func(key, _ string) bool { return needed[key] })

@@ -60,7 +60,7 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 	if r.On == replicas.IsEnabled(state) {
 		return s.list(ctx)
 	}
-	values := map[string]string{replicas.EnabledKey: ""}
+	values := map[string]string{replicas.EnabledKey.Name: ""}
 	if r.On {
 		if names := outdated(state); len(names) > 0 {
 			return list, apitypes.Errorf(apitypes.Conflict, "replica.outdated",
@@ -72,7 +72,7 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 			return list, err
 		}
 		values = assign(s.sites(v), nil)
-		values[replicas.EnabledKey] = "on"
+		values[replicas.EnabledKey.Name] = "on"
 	} else {
 		for _, key := range placementKeys(state) {
 			values[key] = ""
@@ -106,8 +106,8 @@ func (s *Service) place(ctx context.Context, r apitypes.ReplicaPlacement) (list 
 		}
 		p = replicas.Placement{Office: at.ID, IsChosen: true}
 	}
-	if key := replicas.PlacementKey(home.ID); state.Settings().Values[key] != p.Value() {
-		if _, err := s.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: p.Value()}}); err != nil {
+	if key := replicas.PlacementKey(home.ID); key.Get(state) != p.Value() {
+		if _, err := s.Company.Propose(ctx, key.Command(p.Value())); err != nil {
 			return list, err
 		}
 		if r.At != "" {

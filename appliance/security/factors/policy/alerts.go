@@ -38,7 +38,7 @@ func (s *Service) featuresInUse() (names []string) {
 		names = append(names, "two-factor authentication")
 	}
 	users := s.state.Users()
-	if slices.ContainsFunc(users, func(u *domain.User) bool { return !u.Disabled && u.Attributes[credentials.AppPasswordsAttribute] != "" }) {
+	if slices.ContainsFunc(users, func(u *domain.User) bool { return !u.Disabled && credentials.AppPasswordsAttribute.Of(u) != "" }) {
 		names = append(names, "app passwords")
 	}
 	if slices.ContainsFunc(users, func(u *domain.User) bool { return !u.Disabled && credentials.FactorsOf(u).NotBefore != 0 }) {

@@ -194,7 +194,7 @@ func TestOlderOffice(t *testing.T) {
 	}
 	yes := func() bool { return true }
 	f.s.d.HasAccessRules, f.s.d.IsForwardingForbidden = yes, yes
-	f.do(&domain.SetSettings{Values: map[string]string{signin.ProviderEpochKey: "1"}})
+	f.do(&domain.SetSettings{Values: map[string]string{signin.ProviderEpochKey.Name: "1"}})
 	want := "plzen runs an older version of Posthouse that does not enforce the following: two-factor authentication, app passwords, " +
 		"signing out everywhere, the ban on external forwarding, access rules and single sign-on."
 	if got := f.alerts(); !slices.Equal(got, []string{want}) {

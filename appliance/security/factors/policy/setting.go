@@ -77,10 +77,10 @@ func AddSettings(ctx context.Context, state *domain.Machine, r apitypes.Settings
 	if err != nil {
 		return err
 	}
-	values[signin.ModeKey], values[signin.DeadlineKey] = string(p.Mode), formatDeadline(p.Deadline)
-	values[signin.ExternalDeadlineKey] = formatDeadline(p.ExternalDeadline)
+	values[signin.ModeKey.Name], values[signin.DeadlineKey.Name] = string(p.Mode), formatDeadline(p.Deadline)
+	values[signin.ExternalDeadlineKey.Name] = formatDeadline(p.ExternalDeadline)
 	if p.Mode == signin.Off {
-		values[signin.ModeKey] = ""
+		values[signin.ModeKey.Name] = ""
 	}
 	return nil
 }

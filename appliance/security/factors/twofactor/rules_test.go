@@ -71,11 +71,11 @@ func TestTicketValidity(t *testing.T) {
 		{"for an administrator with the same ID", hq, func(c *company) { c.eva.IsAdmin = true }, false},
 		{"after a new password", hq, func(c *company) { c.eva.PasswordVersion++ }, false},
 		{"after signing out everywhere", hq, func(c *company) { c.eva.NotBefore++ }, false},
-		{"after a change of provider", hq, func(c *company) { c.set(signin.ProviderEpochKey, "new") }, false},
+		{"after a change of provider", hq, func(c *company) { c.set(signin.ProviderEpochKey.Name, "new") }, false},
 		{"after ten minutes", hq, func(c *company) { c.now = c.now.Add(10 * time.Minute) }, false},
 	} {
 		c := newCompany(t)
-		c.set(signin.ProviderEpochKey, "old")
+		c.set(signin.ProviderEpochKey.Name, "old")
 		c.eva.Proof.Method = signin.SingleSignOn
 		text := c.flows[test.issuer].issue(verifyTicket, c.eva).text
 		if test.change != nil {
@@ -109,8 +109,8 @@ func TestMayEnroll(t *testing.T) {
 		{"an old session", outside, func(c *company) { c.eva.SignedInAt = c.now.Add(-day) }, false},
 		{"an office network", inside, nil, true},
 		{"single sign-on", outside, func(c *company) { c.eva.Proof.Method = signin.SingleSignOn }, true},
-		{"the mode optional", outside, func(c *company) { c.set(signin.ModeKey, "optional") }, true},
-		{"the grace period", outside, func(c *company) { c.set(signin.DeadlineKey, c.now.Add(day).Format(time.RFC3339)) }, true},
+		{"the mode optional", outside, func(c *company) { c.set(signin.ModeKey.Name, "optional") }, true},
+		{"the grace period", outside, func(c *company) { c.set(signin.DeadlineKey.Name, c.now.Add(day).Format(time.RFC3339)) }, true},
 		{"a new account", outside, func(c *company) { c.eva.Created = c.now.Add(-6 * day) }, true},
 		{"an old account", outside, func(c *company) { c.eva.Created = c.now.Add(-7 * day) }, false},
 		{"a recent reset", outside, after(credentials.Change{ResetFactors: true}, 6*day), true},
@@ -119,7 +119,7 @@ func TestMayEnroll(t *testing.T) {
 		{"an old welcome link", outside, after(credentials.Change{RecordWelcome: true}, 7*day), false},
 	} {
 		c := newCompany(t)
-		c.set(signin.ModeKey, "required")
+		c.set(signin.ModeKey.Name, "required")
 		if test.change != nil {
 			test.change(c)
 		}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -105,10 +106,13 @@ func Bind(state *domain.Machine, address string) (Binding, bool) {
 	return b, true
 }
 
-// MergedDomainPrefix is the key prefix of the settings that map a mail domain's old ID to its new one. The key
-// ends with the old ID, and the value is the new ID. Such a setting is stored when a server joins a company that
-// has the same domain, because the bindings in that server's mailboxes still use the old ID.
-const MergedDomainPrefix = "domain.merged."
+// MergedDomain maps a mail domain's old ID, which is the suffix, to its new one. It is stored when a server joins a company that has
+// the same domain, because the bindings in that server's mailboxes still use the old ID.
+var MergedDomain = setting.Key[string]{Name: "domain.merged.", Codec: setting.Text, Owner: "merged domain",
+	Label: setting.Label{Name: "merge status", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(MergedDomain)
 
 // Follow brings a stored address up to date, where b is the Binding recorded for it. It returns the
 // address that reaches the same owner now, and a Status that says what happened to the stored
@@ -116,7 +120,7 @@ const MergedDomainPrefix = "domain.merged."
 func (b Binding) Follow(state *domain.Machine, address string) (string, Status) {
 	local, host := split(address)
 	if _, ok := state.Domain(b.Domain); !ok {
-		if id, err := mesh.ParseID(state.Settings().Values[MergedDomainPrefix+b.Domain.String()]); err == nil {
+		if id, err := mesh.ParseID(MergedDomain.For(b.Domain.String()).Get(state)); err == nil {
 			b.Domain = id
 		}
 	}

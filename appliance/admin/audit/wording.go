@@ -1,0 +1,74 @@
+package audit
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"posthouse/appliance/core/i18n"
+)
+
+// slotMillis divides the time into slots. Entries in the same or in adjacent slots may stem from one request.
+const slotMillis = 5000
+
+// describe returns the text of an entry in words. isSecondary reports a change that matters only if no other entry covers it.
+func (l *Log) describe(e *entry) (text string, isSecondary bool) {
+	if e.Index == 0 {
+		return e.Text, false
+	}
+	lines, isSecondary := l.h.Declared.Describe(e.Text, e.Details)
+	return cmp.Or(strings.Join(lines, "\n"), e.Text), isSecondary
+}
+
+// reword returns a text in the words that the page shows, which a search must find.
+func reword(text string) string { return i18n.All[0].TranslateLines(text) }
+
+// present returns the text and the details of an entry as a search shows them. It also rewords the entries that an older
+// version has stored or sent with internal names.
+func (l *Log) present(e *entry) (text string, details []string, isSecondary bool) {
+	if e.Index == 0 {
+		return e.Text, e.Details, false
+	}
+	text, isSecondary = l.describe(e)
+	if text != e.Text {
+		text = reword(text)
+	}
+	return text, l.h.Declared.DescribeDetails(l.h.Company.State(), text, e.Details), isSecondary
+}
+
+// coverage finds the entries that make a secondary change redundant. It serves one search.
+type coverage struct {
+	log    *Log
+	actors map[int64]map[string]bool // for each slot that was read, who has an entry that is not secondary
+}
+
+// covers reports whether the actor of a change has an entry at about the same time that is not secondary.
+func (c coverage) covers(change *entry) bool {
+	for slot := change.Time/slotMillis - 1; slot <= change.Time/slotMillis+1; slot++ {
+		if c.actors[slot] == nil {
+			c.read(slot)
+		}
+		if c.actors[slot][change.Actor] {
+			return true
+		}
+	}
+	return false
+}
+
+func (c coverage) read(slot int64) {
+	c.actors[slot] = map[string]bool{}
+	self := c.log.h.Offices.Self()
+	isCandidate := c.log.isCandidate()
+	newest := entryPrefix + timeKey((slot+1)*slotMillis-1)
+	older := entryPrefix + timeKey(slot*slotMillis-1)
+	// An entry that cannot be read covers nothing, so the search shows more rather than less.
+	_ = c.log.h.Store.Rows().Range(entryPrefix, newest, older, func(_ string, value []byte) bool {
+		var e entry
+		if cbor.Unmarshal(value, &e) == nil && (isCandidate || e.Office == self) && !c.actors[slot][e.Actor] {
+			_, isSecondary := c.log.describe(&e)
+			c.actors[slot][e.Actor] = !isSecondary
+		}
+		return true
+	})
+}

@@ -1,0 +1,84 @@
+package audit
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/sizelimit"
+	"posthouse/mesh/domain"
+)
+
+func TestPasswordSetupLinksAreRedacted(t *testing.T) {
+	const link, user = "1 1799433392 1 ac43ffe0", "eva@company.test"
+	key := strings.ReplaceAll(accounts.SetupLinkAttribute.Name, ".", " ")
+	for values, want := range map[string][]string{
+		"none → " + link:     {user + " now has a password setup link"},
+		link + "0 → " + link: {user + " now has a new password setup link"},
+		link + " → none":     {"Changed the password setup link of " + user},
+	} {
+		event := apitypes.Event{Text: "Changed " + key + " of user " + user, Details: accounts.Declared.Redact([]string{key + ": " + values})}
+		lines, _ := accounts.Declared.Describe(event.Text, event.Details)
+		if !slices.Equal(lines, want) || strings.Contains(event.Details[0], "ac43") {
+			t.Errorf("%q is described as %q", event.Details, lines)
+		}
+	}
+}
+
+func TestCredentialsAreRedacted(t *testing.T) {
+	got := slices.Concat(accounts.Declared, credentials.Declared).Redact(
+		[]string{"signin apps: none → ogEB", "signin factors: ogEB → ogEC", "admin factors of karla: ogEB → none",
+			"admin factors: ogEB → none", "push device 1f: none → ogEB", "name: Eva → Eve"})
+	want := []string{"signin apps: none → set", "signin factors: set → replaced", "admin factors of karla: set → none",
+		"admin factors: set → none", "push device 1f: none → set", "name: Eva → Eve"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestEachChangeIsShownOnceInWords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hq, praha, _ := threeOffices(t)
+		anna := hq.User("anna").ID
+		change := func(actor string, body domain.Body) {
+			_, err := hq.Host().Company.ProposeAs(t.Context(), actor, body)
+			must(t, err)
+		}
+		change("limiter", sizelimit.Attribute.Command(anna, "-1"))
+		hq.expect("limiter", "hq|limiter||Removed the size limit for external mail from anna@company.test|")
+		change("raiser", sizelimit.Attribute.Command(anna, "2097152"))
+		hq.expect("raiser", "hq|raiser||The size limit for external mail from anna@company.test is now 2097152 bytes|"+
+			"size limit for external mail: unlimited → "+apitypes.FormatSize(2<<20))
+		change("mover", accounts.FailoverAttribute.Command(anna, accounts.FailoverValue(praha.ID, 2)))
+		hq.expect("mover", "hq|mover||Changed the office before the failover of anna@company.test|office before the failover: none → praha")
+
+		// A change with an entry of its own is shown only if that entry is missing.
+		change("eva", credentials.AppPasswordsAttribute.Command(anna, "ogEB"))
+		hq.record("eva", "Created an app password")
+		time.Sleep(time.Minute)
+		change("eva", credentials.AppPasswordsAttribute.Command(anna, "ogEC"))
+		settle()
+		praha.expect("eva", "hq|eva||Changed the app passwords of anna@company.test|", "hq|eva|203.0.113.7|Created an app password|")
+	})
+}
+
+func TestEntriesOfOlderVersionsAreShownInWords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hq := start(t, parttest.NewOffice(t))
+		now := time.Now().UnixMilli()
+		must(t, hq.store(t.Context(), []entry{
+			{Time: now, Office: hq.ID, Index: 101, Actor: "old", Text: "Changed leave.chosen and left.mail of user anna@company.test",
+				Details: []string{"leave chosen: removed", "left mail: set"}},
+			{Time: now + 60_000, Office: hq.ID, Index: 102, Actor: "old", Text: "Changed the phone number of anna@company.test",
+				Details: []string{"list phone: 1 → 2", "retired key: a → b"}},
+		}, nil))
+		hq.expect("old", "hq|old||Changed the phone number of anna@company.test|phone number: 1 → 2,retired key: a → b",
+			"hq|old||Changed the offboarding choices of anna@company.test|")
+	})
+}

@@ -1,0 +1,107 @@
+package setting
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/domain"
+)
+
+// Secret is a password or key of at most 16 KiB in the company's settings. Any office can store it, and only master candidates
+// can read it. Its declaration documents the stored format, so neither the name nor the format may change after a release.
+type Secret struct {
+	Name  string
+	Owner Owner
+	Label Label
+	Level uint32 // as for a Key
+	Merge Merge
+	// AfterTheft is mandatory, because the thief of a master candidate has the secret.
+	AfterTheft Advice
+}
+
+// Advice is what the theft report says about a Secret. Exactly one of Text and NoAction must be set.
+type Advice struct {
+	// Text tells the administrator what to do, and needs translations. A %s stands for the subject.
+	// An alert repeats it until the secret has been stored again or removed.
+	Text string
+	// NoAction explains why there is nothing to do. It appears only in the reference.
+	NoAction string
+	// Kind is apitypes.ExposedSecret.Kind. The default is the secret's name without a final dot.
+	Kind string
+	// Subject returns the server or account that the secret opens, and false if the secret needs no advice now.
+	// The default subject is the name of the owner.
+	Subject func(state *domain.Machine, secret Secret) (name string, isInUse bool)
+	// IsGeneral is set for a key that Posthouse creates. The report then always has Text, and no alert repeats it.
+	IsGeneral bool
+}
+
+func (s Secret) declaration() Declaration {
+	return Declaration{Kind: KindSecret, Name: s.Name, Owner: s.Owner, Label: s.Label, Level: s.Level, Merge: s.Merge,
+		AfterTheft: s.AfterTheft}
+}
+
+// For returns the secret of one owner. Its name is Name followed directly by suffix.
+func (s Secret) For(suffix string) Secret {
+	s.Name += suffix
+	return s
+}
+
+// Open returns the secret, or nil if there is none. At a branch-only office, the error is domain.ErrSealed.
+func (s Secret) Open(state *domain.Machine) ([]byte, error) { return state.Secret(s.Name) }
+
+// Version returns the index of the command that stored the secret, or 0 if there is none.
+func (s Secret) Version(state State) uint64 { return state.Settings().Secrets[s.Name].Version }
+
+// IsStored reports whether the secret exists. Every office can tell.
+func (s Secret) IsStored(state State) bool { return s.Version(state) != 0 }
+
+// Seal encrypts text for the entry Name in the Secrets of a domain.SetSettings command.
+func (s Secret) Seal(state *domain.Machine, text []byte) (*domain.Sealed, error) {
+	return state.SealSecret(s.Name, text)
+}
+
+// Command returns the command that stores a result of Seal, or removes the secret if box is nil.
+func (s Secret) Command(box *domain.Sealed) *domain.SetSettings {
+	return &domain.SetSettings{Secrets: map[string]*domain.Sealed{s.Name: box}}
+}
+
+// Exposed returns the advice for the secrets that a stolen master candidate had. A secret is pending if it has not been
+// stored again since the command with the index reportedAt.
+func (c Catalog) Exposed(state *domain.Machine, reportedAt uint64) (all []apitypes.ExposedSecret) {
+	add := func(advice Advice, kind, subject string, isPending bool) {
+		if strings.Contains(advice.Text, "%s") {
+			advice.Text = fmt.Sprintf(advice.Text, subject)
+		}
+		if i := slices.IndexFunc(all, func(x apitypes.ExposedSecret) bool { return x.Advice == advice.Text }); i >= 0 {
+			all[i].IsPending = all[i].IsPending || isPending
+			return
+		}
+		all = append(all, apitypes.ExposedSecret{Kind: kind, Name: subject, Advice: advice.Text, IsPending: isPending})
+	}
+	for _, d := range c.Where(KindSecret, func(d Declaration) bool { return d.AfterTheft.Text != "" }) {
+		kind := cmp.Or(d.AfterTheft.Kind, strings.TrimSuffix(d.Name, "."))
+		if d.AfterTheft.IsGeneral {
+			add(d.AfterTheft, kind, "", false)
+			continue
+		}
+		for suffix, secret := range withPrefix(state.Settings().Secrets, d.Name) {
+			if owner, _, _ := c.Find(KindSecret, d.Name+suffix); owner.Name != d.Name {
+				continue
+			}
+			if subject, isInUse := d.subject(state, suffix); isInUse {
+				add(d.AfterTheft, kind, subject, secret.Version <= reportedAt)
+			}
+		}
+	}
+	return all
+}
+
+func (d Declaration) subject(state *domain.Machine, suffix string) (name string, isInUse bool) {
+	if d.AfterTheft.Subject != nil {
+		return d.AfterTheft.Subject(state, Secret{Name: d.Name + suffix})
+	}
+	return cmp.Or(nameOf(state, suffix), suffix), true
+}
