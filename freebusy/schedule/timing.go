@@ -89,8 +89,11 @@ func (t timing) withoutEnd() timing {
 }
 
 // expand returns the Unix times that DTSTART, RRULE and RDATE produce, including excluded ones. They are complete up
-// to end, which is at most limit. ok is false if a rule is not expanded.
+// to end, which is at most limit. ok is false if there is no start, or a rule is not expanded.
 func (t timing) expand(limit time.Time, maxDates int) (times map[int64]bool, end int64, ok bool) {
+	if !t.hasStart {
+		return nil, 0, false
+	}
 	times = map[int64]bool{t.start.Unix(): true}
 	end = limit.Unix()
 	for _, at := range t.rdates {
@@ -244,7 +247,7 @@ func (c *Calendar) repeats(object, event *ical.Component) (out []string, known b
 	for _, at := range slices.Sorted(maps.Keys(times)) {
 		out = append(out, ical.UTC(time.Unix(at, 0)))
 	}
-	return out, known && t.hasStart
+	return out, known
 }
 
 // start returns the start and length of a component, without its repetitions, for comparison.
