@@ -26,6 +26,7 @@ import (
 const (
 	marksAtOnce   = 16
 	maxTheftBytes = 4 << 10 // the limit of a setting
+	shortIDLength = 8       // hexadecimal digits
 )
 
 // theftKey holds the record of a theft as JSON.
@@ -44,12 +45,37 @@ type record struct {
 	// been rotated yet.
 	IsPending bool `json:"open,omitempty"`
 	// Admins lists the administrators whose password hashes were on the stolen machine. It maps
-	// each ID to the Admin.CredVersion at the time of the theft.
+	// each ID to the Admin.CredVersion at the time of the theft. If the record would be too large, the IDs are cut to shortIDLength.
 	Admins map[string]uint64 `json:"admins,omitempty"`
 	// Disk is stored because users and copies move after a theft. It is nil if an older version wrote the record.
 	Disk *apitypes.DiskContents `json:"disk,omitempty"`
 	// Index is the domain state's last applied command at the time of the report. It is 0 if an older version wrote the record.
 	Index uint64 `json:"index,omitempty"`
+}
+
+// hadPasswordOf reports whether the stolen machine had the hash of an administrator's current password.
+func (t record) hadPasswordOf(a *domain.Admin) bool {
+	id := a.ID.String()
+	return a.CredVersion <= max(t.Admins[id], t.Admins[id[:shortIDLength]])
+}
+
+// encode returns the record as JSON. It shortens the record if that is necessary to fit into a value.
+func (t *record) encode() ([]byte, error) {
+	b, err := json.Marshal(t)
+	if len(b) > maxTheftBytes && t.Disk != nil {
+		t.Disk = &apitypes.DiskContents{Mailboxes: t.Disk.Mailboxes, FormerMailboxes: t.Disk.FormerMailboxes, IsIncomplete: true}
+		b, err = json.Marshal(t)
+	}
+	if len(b) <= maxTheftBytes {
+		return b, err
+	}
+	short := map[string]uint64{}
+	for id, version := range t.Admins {
+		id = id[:min(len(id), shortIDLength)]
+		short[id] = max(short[id], version)
+	}
+	t.Admins = short
+	return json.Marshal(t)
 }
 
 // lost returns the named office, and its theft if one was reported. A revoked machine can also be selected by its ID.
@@ -118,7 +144,7 @@ func (s *Service) TheftReport(_ context.Context, name string) (apitypes.TheftRep
 	}
 	if out.WasCandidate {
 		for _, a := range s.state.Admins() {
-			if known, had := t.Admins[a.ID.String()]; t.Since.IsZero() || had && a.CredVersion <= known {
+			if t.Since.IsZero() || t.hadPasswordOf(a) {
 				out.Administrators = append(out.Administrators, a.Name)
 			}
 		}
@@ -212,11 +238,7 @@ func settingsFullError(office string, isUnrecorded, lacksKeys bool) *apitypes.Er
 func (s *Service) noteTheft(ctx context.Context, x *domain.Node, t *record) error {
 	value := ""
 	if t != nil {
-		b, err := json.Marshal(t)
-		if len(b) > maxTheftBytes && t.Disk != nil {
-			t.Disk = &apitypes.DiskContents{Mailboxes: t.Disk.Mailboxes, FormerMailboxes: t.Disk.FormerMailboxes, IsIncomplete: true}
-			b, err = json.Marshal(t)
-		}
+		b, err := t.encode()
 		if err != nil {
 			return err
 		}

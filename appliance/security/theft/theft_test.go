@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 )
 
 func TestWhoHasTheOldPasswordAfterATheftIsKnown(t *testing.T) {
@@ -179,5 +180,25 @@ func TestATheftIsRecordedIfItsOfficesDoNotFit(t *testing.T) {
 	err := s.noteTheft(t.Context(), x, &record{Version: 1, Disk: &disk})
 	if got := s.theftOf(x).Disk; err != nil || got == nil || !got.IsIncomplete || got.Mailboxes != 7 {
 		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestATheftIsRecordedWithTheMostAdministrators(t *testing.T) {
+	s, _, do := withBranch(t)
+	verifier := s.state.Admins()[0].Verifier
+	var last mesh.ID
+	for i := 1; i < domain.MaxAdmins; i++ {
+		last = identity.NewID()
+		do(&domain.CreateAdmin{Admin: domain.Admin{ID: last, Name: fmt.Sprint("admin", i), Verifier: verifier}})
+	}
+	do(&domain.RevokeNode{Node: 2})
+	report, err := s.ReportStolen(t.Context(), "plzen")
+	if err != nil || len(report.Administrators) != domain.MaxAdmins {
+		t.Fatalf("%d administrators are named, %v", len(report.Administrators), err)
+	}
+	do(&domain.SetAdminPassword{Admin: last, Verifier: verifier})
+	report, err = s.TheftReport(t.Context(), "plzen")
+	if err != nil || len(report.Administrators) != domain.MaxAdmins-1 {
+		t.Errorf("after a new password, %d are named, %v", len(report.Administrators), err)
 	}
 }
