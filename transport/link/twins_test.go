@@ -65,6 +65,7 @@ func TestTwinsAreRefusedUntilOneIsLeft(t *testing.T) {
 				}
 				clone.stop()
 				w.until("the original is back", time.Minute, func() bool { return a.up(c.id) && b.up(c.id) })
+				w.connected() // the ends of a connection establish it at different times
 				if a.twinsOf(c.id) != nil || c.OwnTwins() != nil {
 					t.Errorf("left: %v, %v", a.twinsOf(c.id), c.OwnTwins())
 				}
