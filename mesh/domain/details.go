@@ -19,7 +19,7 @@ const maxDetail = 200
 // maxDetailItems limits a list in a detail.
 const maxDetailItems = 200
 
-// detail records a value that the current command has changed.
+// detail records a value that the current command has changed. No value is shown as none, and that word as a value is quoted.
 func (s *state) detail(what, was, is string) {
 	if was == is {
 		return
@@ -27,6 +27,9 @@ func (s *state) detail(what, was, is string) {
 	short := func(v string) string {
 		if v == "" {
 			return "none"
+		}
+		if v == "none" {
+			return `"none"`
 		}
 		if len(v) > maxDetail {
 			return strings.ToValidUTF8(v[:maxDetail], "") + "…"

@@ -20,8 +20,9 @@ type Label struct {
 	// Name is a noun phrase, as used in "Changed the …".
 	Name string
 	// Sentences holds format strings to use instead of "Changed the …", keyed by the new value. Three keys are special:
-	// "none" (the value was removed), "set" (it was set for the first time) and "*" (any other value). The arguments are
-	// the owner, if any, and then the new value. An argument formatted with %v is translated.
+	// "none" (the value was removed), "set" (it was set for the first time) and "*" (any other value). The word none
+	// as a value has the key `"none"`, with quotes. The arguments are the owner, if any, and then the new value.
+	// An argument formatted with %v is translated.
 	Sentences map[string]string
 	// IsSecondary is set for data that changes along with something else that the log reports, such as another key or an
 	// entry of the feature's own. Name then appears only if the log has nothing else, and the values only through Show.

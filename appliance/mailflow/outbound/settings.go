@@ -28,13 +28,14 @@ var (
 	// outboundMode holds how an office's external mail leaves. It is absent for mesh.OutboundMaster.
 	outboundMode = setting.Key[mesh.Outbound]{Name: "outbound.", Codec: setting.String[mesh.Outbound](), Owner: setting.Office,
 		Label: setting.Label{Name: "route for external mail", Sentences: map[string]string{
-			"direct": "External mail from %s is now sent directly", "none": "Users at %s can no longer send external mail",
-			"master": "External mail from %s is now sent through the master"}}}
+			"direct": "External mail from %s is now sent directly", `"none"`: "Users at %s can no longer send external mail",
+			"none": "External mail from %s is now sent through the master"}}}
 	// policyMode holds the mode of the company's MTA-STS policy.
 	policyMode = setting.Key[mtasts.Mode]{Name: "mta-sts", Codec: setting.String[mtasts.Mode](),
 		Label: setting.Label{Name: "MTA-STS policy", Sentences: map[string]string{
 			"enforce": "MTA-STS now requires verified TLS for incoming mail",
 			"testing": "MTA-STS now requests verified TLS for incoming mail (testing mode)",
+			`"none"`:  "MTA-STS no longer requests verified TLS for incoming mail",
 			"none":    "MTA-STS no longer requests verified TLS for incoming mail"}}}
 )
 
