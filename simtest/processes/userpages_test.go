@@ -131,7 +131,7 @@ func userPages() []userPage {
 		{"migration/mine", "", "/me/old-mail", nil, "[type=password]"},
 		{"layout/unlock", "", "/administration", nil, ".own [name=password]"},
 		{"preferences/password", "", "/me?tab=security", changePassword, "main:not(:has(form))"},
-		{"scheduling/away", "", "", visitWithUnknownHome, "main [data-waits] .btn"},
+		{"websignin/away", "", "", visitWithUnknownHome, "main [data-waits] .btn"},
 	}
 }
 
