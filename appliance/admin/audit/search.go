@@ -58,14 +58,13 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 	}
 	state := l.h.Company.State()
 	words, by := strings.Fields(strings.ToLower(q.Words)), strings.ToLower(strings.TrimSpace(q.By))
-	others := coverage{log: l, actors: map[int64]map[string]bool{}}
+	isFound := func(e *entry) bool {
+		x, _ := l.result("", e)
+		return hasWords(&x, words)
+	}
+	others := coverage{log: l, isFound: isFound, mentions: map[int64]map[mention]bool{}}
 	err := l.scan(ctx, from, func(key string, e *entry) bool {
-		text, details, isSecondary := l.present(e)
-		x := apitypes.AuditEntry{ID: key, At: time.UnixMilli(e.Time).UTC(), Office: state.NodeName(e.Office), By: e.Actor, From: e.From,
-			Text: text, Details: details}
-		if e.Received != 0 {
-			x.Received = time.UnixMilli(e.Received).UTC()
-		}
+		x, isSecondary := l.result(key, e)
 		switch {
 		case x.At.Before(q.Since):
 			return false
@@ -84,6 +83,17 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 		}
 	}
 	return list, err
+}
+
+// result returns an entry as a search shows it.
+func (l *Log) result(key string, e *entry) (x apitypes.AuditEntry, isSecondary bool) {
+	text, details, isSecondary := l.present(e)
+	x = apitypes.AuditEntry{ID: key, At: time.UnixMilli(e.Time).UTC(), Office: l.h.Company.State().NodeName(e.Office), By: e.Actor,
+		From: e.From, Text: text, Details: details}
+	if e.Received != 0 {
+		x.Received = time.UnixMilli(e.Received).UTC()
+	}
+	return x, isSecondary
 }
 
 func isActor(actor, name string) bool {

@@ -39,25 +39,35 @@ func (l *Log) present(e *entry) (text string, details []string, isSecondary bool
 
 // coverage finds the entries that make a secondary change redundant. It serves one search.
 type coverage struct {
-	log    *Log
-	actors map[int64]map[string]bool // for each slot that was read, who has an entry that is not secondary
+	log *Log
+	// isFound reports whether the search shows an entry, since a redundant change must not be the only match.
+	isFound  func(e *entry) bool
+	mentions map[int64]map[mention]bool // for each slot that was read
 }
 
-// covers reports whether the actor of a change has an entry at about the same time that is not secondary.
+// mention stands for an entry that is not secondary. address is one that the entry names, or "" for any entry.
+type mention struct{ actor, address string }
+
+// covers reports whether the actor of a change has an entry at about the same time that is not secondary. If the change is to an
+// account, that entry must name the account.
 func (c coverage) covers(change *entry) bool {
+	wanted := mention{actor: change.Actor}
+	if addresses := addressesIn(change.Text); len(addresses) > 0 {
+		wanted.address = addresses[len(addresses)-1]
+	}
 	for slot := change.Time/slotMillis - 1; slot <= change.Time/slotMillis+1; slot++ {
-		if c.actors[slot] == nil {
-			c.read(slot)
+		if c.mentions[slot] == nil {
+			c.mentions[slot] = c.read(slot)
 		}
-		if c.actors[slot][change.Actor] {
+		if c.mentions[slot][wanted] {
 			return true
 		}
 	}
 	return false
 }
 
-func (c coverage) read(slot int64) {
-	c.actors[slot] = map[string]bool{}
+func (c coverage) read(slot int64) map[mention]bool {
+	mentions := map[mention]bool{}
 	self := c.log.h.Offices.Self()
 	isCandidate := c.log.isCandidate()
 	newest := entryPrefix + timeKey((slot+1)*slotMillis-1)
@@ -65,10 +75,29 @@ func (c coverage) read(slot int64) {
 	// An entry that cannot be read covers nothing, so the search shows more rather than less.
 	_ = c.log.h.Store.Rows().Range(entryPrefix, newest, older, func(_ string, value []byte) bool {
 		var e entry
-		if cbor.Unmarshal(value, &e) == nil && (isCandidate || e.Office == self) && !c.actors[slot][e.Actor] {
-			_, isSecondary := c.log.describe(&e)
-			c.actors[slot][e.Actor] = !isSecondary
+		if cbor.Unmarshal(value, &e) != nil {
+			return true
+		}
+		isVisible := isCandidate || e.Office == self
+		isLate := e.Received != 0 // a stolen office could backdate an entry to hide another
+		text, isSecondary := c.log.describe(&e)
+		if !isVisible || isLate || isSecondary || !c.isFound(&e) {
+			return true
+		}
+		for _, address := range append(addressesIn(e.Actor+" "+text), "") {
+			mentions[mention{e.Actor, address}] = true
 		}
 		return true
 	})
+	return mentions
+}
+
+// addressesIn returns the words of a text that are mail addresses.
+func addressesIn(text string) (addresses []string) {
+	for word := range strings.FieldsSeq(text) {
+		if strings.Contains(word, "@") {
+			addresses = append(addresses, strings.Trim(word, ".,:;()“”"))
+		}
+	}
+	return addresses
 }

@@ -60,12 +60,41 @@ func TestEachChangeIsShownOnceInWords(t *testing.T) {
 
 		// A change with an entry of its own is shown only if that entry is missing.
 		change("eva", credentials.AppPasswordsAttribute.Command(anna, "ogEB"))
-		hq.record("eva", "Created an app password")
+		hq.record("eva", "Created an app password for anna@company.test")
 		time.Sleep(time.Minute)
 		change("eva", credentials.AppPasswordsAttribute.Command(anna, "ogEC"))
 		settle()
-		praha.expect("eva", "hq|eva||Changed the app passwords of anna@company.test|", "hq|eva|203.0.113.7|Created an app password|")
+		praha.expect("eva", "hq|eva||Changed the app passwords of anna@company.test|",
+			"hq|eva|203.0.113.7|Created an app password for anna@company.test|")
 	})
+}
+
+func TestOnlyAnEntryAboutTheSameAccountHidesAChange(t *testing.T) {
+	for name, c := range map[string]struct {
+		other    entry
+		words    string
+		isHidden bool
+	}{
+		"the same account":        {entry{Text: "Created an app password for anna@company.test."}, "", true},
+		"another account":         {entry{Text: "Created an app password for joanna@company.test"}, "", false},
+		"a backdated entry":       {entry{Text: "Created an app password for anna@company.test", Received: 1}, "", false},
+		"an entry that is missed": {entry{Text: "Created an app password for anna@company.test"}, "changed", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			hq := start(t, parttest.NewOffice(t))
+			change := entry{Time: time.Now().UnixMilli(), Office: hq.ID, Index: 101, Actor: "eva",
+				Text: "Changed signin.apps of user anna@company.test", Details: []string{"signin apps: none → set"}}
+			c.other.Time = change.Time
+			c.other.Office = hq.ID
+			c.other.Actor = change.Actor
+			must(t, hq.store(t.Context(), []entry{change, c.other}, nil))
+			isChange := func(e apitypes.AuditEntry) bool { return strings.HasPrefix(e.Text, "Changed the app passwords") }
+			found := hq.find(apitypes.AuditSearch{By: "eva", Words: c.words}).Entries
+			if slices.ContainsFunc(found, isChange) == c.isHidden {
+				t.Errorf("%s: found %+v", name, found)
+			}
+		})
+	}
 }
 
 func TestEntriesOfOlderVersionsAreShownInWords(t *testing.T) {

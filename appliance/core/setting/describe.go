@@ -35,6 +35,9 @@ type Label struct {
 	Unless string
 }
 
+// WholeText is a Label.Show for secondary data that people can read as it is.
+func WholeText(text string) string { return text }
+
 // FirstWord is a Label.Show for a text whose further words are internal.
 func FirstWord(text string) string {
 	word, _, _ := strings.Cut(text, " ")

@@ -20,7 +20,7 @@ var (
 		Label: setting.Label{Name: "grace period for two-factor authentication"}}
 	// ExternalDeadlineKey holds Policy.ExternalDeadline in RFC 3339 format.
 	ExternalDeadlineKey = setting.Key[string]{Name: "two-factor.deadline.external", Codec: setting.Text, Level: RequiredLevel,
-		Label: setting.Label{Name: "grace period for two-factor authentication", IsSecondary: true}}
+		Label: setting.Label{Name: "grace period for two-factor authentication", IsSecondary: true, Show: setting.WholeText}}
 )
 
 // Declared lists what the package stores in the domain state.

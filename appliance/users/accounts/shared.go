@@ -335,13 +335,22 @@ func (acc *Accounts) ChangeSharedMailbox(ctx context.Context, r apitypes.SharedM
 // auditAccess names the users and groups whose access to a shared mailbox has changed, because the audit entry of the
 // command itself has only their IDs. A failure is only logged, because the change has been made.
 func (acc *Accounts) auditAccess(ctx context.Context, mailbox string, before, after sharing.Mailbox) {
+	store := func(text string) {
+		if err := acc.h.Company.RecordAudit(context.WithoutCancel(ctx), text); err != nil {
+			acc.h.Log.Warn("cannot record a change of a shared mailbox in the audit log", "mailbox", mailbox, "err", err)
+		}
+	}
 	record := func(format string, list, without []mesh.ID) {
 		changed := acc.addresses(slices.DeleteFunc(slices.Clone(list), func(id mesh.ID) bool { return slices.Contains(without, id) }))
 		for names := range slices.Chunk(changed, namesPerAuditEntry) {
-			if err := acc.h.Company.RecordAudit(context.WithoutCancel(ctx), fmt.Sprintf(format, strings.Join(names, ", "), mailbox)); err != nil {
-				acc.h.Log.Warn("cannot record a change of a shared mailbox in the audit log", "mailbox", mailbox, "err", err)
-			}
+			store(fmt.Sprintf(format, strings.Join(names, ", "), mailbox))
 		}
+	}
+	switch {
+	case after.EveryoneCanRead && !before.EveryoneCanRead:
+		store(fmt.Sprintf("Everyone can now read %s", mailbox))
+	case before.EveryoneCanRead && !after.EveryoneCanRead:
+		store(fmt.Sprintf("Only its members can now read %s", mailbox))
 	}
 	record("Removed %s from the members of %s", before.Members, after.Members)
 	record("Removed %s from the read-only members of %s", before.Readers, after.Readers)

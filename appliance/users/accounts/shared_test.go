@@ -19,13 +19,15 @@ func TestAuditLogNamesChangedMembersOfASharedMailbox(t *testing.T) {
 	if _, err := acc.CreateSharedMailbox(t.Context(), apitypes.SharedMailboxChange{Address: sales, Add: []string{anna, hugo}}); err != nil {
 		t.Fatal(err)
 	}
-	for _, change := range []apitypes.SharedMailboxChange{{Add: []string{ida}, Remove: []string{hugo}}, {Name: new("Sales")}} {
+	for _, change := range []apitypes.SharedMailboxChange{{Add: []string{ida}, Remove: []string{hugo}}, {Name: new("Sales")},
+		{ReadableByAll: new(true)}, {ReadableByAll: new(false)}} {
 		change.Address = sales
 		if _, err := acc.ChangeSharedMailbox(t.Context(), change); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := []string{"Removed " + hugo + " from the members of " + sales, "Added " + ida + " to the members of " + sales}
+	want := []string{"Removed " + hugo + " from the members of " + sales, "Added " + ida + " to the members of " + sales,
+		"Everyone can now read " + sales, "Only its members can now read " + sales}
 	if got := hq.Audit(); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

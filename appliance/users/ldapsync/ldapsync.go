@@ -53,13 +53,16 @@ var (
 	// EntryAttribute holds the directory's name, a slash, and the ID of the user's entry.
 	EntryAttribute = setting.Attribute{Name: "directory.entry", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
 	// dnAttribute holds the DN of the user's entry.
-	dnAttribute = setting.Attribute{Name: "directory.dn", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	dnAttribute = setting.Attribute{Name: "directory.dn",
+		Label: setting.Label{Name: "LDAP entry", IsSecondary: true, Show: setting.WholeText}}
 	// beforeAttribute holds seconds since 1970, a space, and the DN until then.
 	beforeAttribute = setting.Attribute{Name: "directory.dn.before", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
 	// loginAttribute holds the user's sign-in name in the directory.
-	loginAttribute = setting.Attribute{Name: "directory.login", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	loginAttribute = setting.Attribute{Name: "directory.login",
+		Label: setting.Label{Name: "LDAP entry", IsSecondary: true, Show: setting.WholeText}}
 	// offAttribute holds why the directory disabled sign-in.
-	offAttribute = setting.Attribute{Name: "directory.off", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
+	offAttribute = setting.Attribute{Name: "directory.off",
+		Label: setting.Label{Name: "LDAP entry", IsSecondary: true, Show: setting.WholeText}}
 	// formerAttribute lists the addresses that the directory no longer has, separated by spaces.
 	formerAttribute = setting.Attribute{Name: "directory.former", Label: setting.Label{Name: "LDAP entry", IsSecondary: true}}
 )
