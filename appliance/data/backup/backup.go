@@ -80,6 +80,7 @@ type Summary struct {
 // NewKey generates a company's backup key pair. The secret key must be shown only to an
 // administrator and must never be stored.
 func NewKey() (secret, public string, err error) {
+	//lint:ignore SA1019 Released versions and their backups use X25519 keys.
 	k, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", "", err

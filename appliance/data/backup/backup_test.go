@@ -217,6 +217,7 @@ func TestThereIsAlwaysAWholeBackup(t *testing.T) {
 // TestABackupOfTheFirstReleaseIsFetched: its files have no mark of the key in their names.
 func TestABackupOfTheFirstReleaseIsFetched(t *testing.T) {
 	o := newOffice(t)
+	//lint:ignore SA1019 Released versions and their backups use X25519 keys.
 	to, err := age.ParseX25519Recipient(o.public)
 	if err != nil {
 		t.Fatal(err)

@@ -57,6 +57,7 @@ var ErrFull = errors.New("the backup location is full")
 // from the source. Files that the destination already has are not sent again, even if they belong
 // to an unfinished backup. The office name and the time of the backup are taken from summary.
 func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64, err error) {
+	//lint:ignore SA1019 Released versions and their backups use X25519 keys.
 	to, err := age.ParseX25519Recipient(s.PublicKey)
 	if err != nil {
 		return 0, fmt.Errorf("backup key: %w", err)
