@@ -141,14 +141,8 @@ on one machine, and together the offices serve one mail domain.`,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		text := err.Error()
-		if says, why, found := strings.Cut(text, ": strconv."); found {
-			want := "a whole number"
-			if strings.HasPrefix(why, "ParseBool") {
-				want = "true or false"
-			}
-			text = says + ": expected " + want
-		}
+		text := strings.NewReplacer("must be an integer", "expected a whole number", "must be true or false", "expected true or false").
+			Replace(err.Error())
 		return &ExitError{exUsage, fmt.Errorf("%s; see %s --help", text, c.CommandPath())}
 	})
 	root.PersistentFlags().StringVar(&a.socket, "socket", "", "path of the control socket (default: from the configuration file)")
