@@ -85,7 +85,8 @@ func (l *Log) Record(ctx context.Context, actor, text string) error {
 
 // logEntry writes an entry to the process log, and so to the system journal.
 func (l *Log) logEntry(e *entry) {
-	l.h.Log.Info("audit", "by", e.Actor, "from", e.From, "text", e.Text, "details", e.Details)
+	text, _, _ := l.present(e)
+	l.h.Log.Info("audit", "by", e.Actor, "from", e.From, "text", text, "details", e.Details)
 }
 
 func (l *Log) isCandidate() bool { return l.h.Offices.IsCandidate(l.h.Offices.Self()) }
