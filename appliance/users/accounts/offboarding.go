@@ -209,7 +209,7 @@ func (acc *Accounts) confirmOffboarding(ctx context.Context, r apitypes.Offboard
 	l.Rules = acc.ruleSummary(ctx, u)
 	name := DisplayName(u)
 	q := apitypes.Confirmf("%s will be signed out immediately and will no longer be able to sign in. You can undo all of these changes.",
-		name).WithAction("Close account for %s", name).WithSuccess("%s has been offboarded.", name)
+		name).WithAction("Offboard %s", name).WithSuccess("%s has been offboarded.", name)
 	q.Lines = l.Describe()
 	if HasCredentials(u) {
 		q = q.WithText("%s will be signed out immediately and will no longer be able to sign in. "+
