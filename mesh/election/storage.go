@@ -552,7 +552,8 @@ func (s *MemStorage) Copy() (*MemStorage, error) {
 		return nil, fmt.Errorf("copy snapshot: %w", err)
 	}
 	defer r.Close()
-	sink, err := c.now.snaps.Create(m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex, nil)
+	_, encoder := raft.NewInmemTransport("") // Raft encodes the voters' addresses with a transport
+	sink, err := c.now.snaps.Create(m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex, encoder)
 	if err != nil {
 		return nil, fmt.Errorf("copy snapshot: %w", err)
 	}
