@@ -45,12 +45,14 @@ func newInternet(t *testing.T) *internet {
 		ip addr add $1 dev lo
 		ip route add blackhole 203.0.113.0/24
 		echo 1 >/proc/sys/net/ipv4/ip_forward`, nameServer)
+	cfg := outside.Config{SMTPAddr: "127.0.0.1:0", DNSAddr: nameServer + ":53", Host: "mail.example.net", MailDir: mails, ZoneFile: in.zone}
+	servers, err := outside.Listen(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, end := context.WithCancel(context.Background())
 	served := make(chan error, 1)
-	go func() {
-		cfg := outside.Config{SMTPAddr: "127.0.0.1:0", DNSAddr: nameServer + ":53", Host: "mail.example.net", MailDir: mails, ZoneFile: in.zone}
-		served <- outside.Run(ctx, cfg, tls.Certificate{})
-	}()
+	go func() { served <- servers.Run(ctx, tls.Certificate{}) }()
 	t.Cleanup(func() {
 		if t.Failed() {
 			in.printLogs()

@@ -229,7 +229,11 @@ lists the cuts that remain.`,
 			if err != nil {
 				return err
 			}
-			return outside.Run(c.Context(), cfg, cert)
+			internet, err := outside.Listen(c.Context(), cfg)
+			if err != nil {
+				return err
+			}
+			return internet.Run(c.Context(), cert)
 		}})
 	for _, sub := range c.Commands() {
 		run := sub.RunE

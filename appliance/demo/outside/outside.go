@@ -40,35 +40,48 @@ type Config struct {
 // maxMessage bounds one message, in bytes.
 const maxMessage = 100 << 20
 
-// Run serves SMTP and DNS until ctx is canceled. The SMTP server uses cert for STARTTLS.
-func Run(ctx context.Context, cfg Config, cert tls.Certificate) error {
+// Internet holds the open ports of the two servers.
+type Internet struct {
+	cfg       Config
+	zone      *zone
+	mail, tcp net.Listener
+	udp       net.PacketConn
+}
+
+// Listen opens the ports. Clients can connect at once, and are answered when Run starts.
+func Listen(ctx context.Context, cfg Config) (*Internet, error) {
 	if err := os.MkdirAll(cfg.MailDir, 0o755); err != nil {
-		return fmt.Errorf("create mail directory: %w", err)
+		return nil, fmt.Errorf("create mail directory: %w", err)
 	}
 	zone, err := newZone(cfg.Records, cfg.ZoneFile)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var lc net.ListenConfig
 	mail, err := lc.Listen(ctx, "tcp", cfg.SMTPAddr)
 	if err != nil {
-		return fmt.Errorf("listen for SMTP: %w", err)
+		return nil, fmt.Errorf("listen for SMTP: %w", err)
 	}
 	udp, err := lc.ListenPacket(ctx, "udp", cfg.DNSAddr)
 	if err != nil {
 		mail.Close()
-		return fmt.Errorf("listen for DNS: %w", err)
+		return nil, fmt.Errorf("listen for DNS: %w", err)
 	}
 	tcp, err := lc.Listen(ctx, "tcp", cfg.DNSAddr)
 	if err != nil {
 		mail.Close()
 		udp.Close()
-		return fmt.Errorf("listen for DNS: %w", err)
+		return nil, fmt.Errorf("listen for DNS: %w", err)
 	}
+	return &Internet{cfg: cfg, zone: zone, mail: mail, tcp: tcp, udp: udp}, nil
+}
+
+// Run serves SMTP and DNS until ctx is canceled, and closes the ports. The SMTP server uses cert for STARTTLS.
+func (in *Internet) Run(ctx context.Context, cert tls.Certificate) (err error) {
 	server := smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) {
-		return &session{folder: cfg.MailDir, client: c.Conn().RemoteAddr().String(), helo: c.Hostname}, nil
+		return &session{folder: in.cfg.MailDir, client: c.Conn().RemoteAddr().String(), helo: c.Hostname}, nil
 	}))
-	server.Domain, server.MaxMessageBytes, server.MaxRecipients = cfg.Host, maxMessage, 1000
+	server.Domain, server.MaxMessageBytes, server.MaxRecipients = in.cfg.Host, maxMessage, 1000
 	server.MaxLineLength = 1 << 20
 	server.ReadTimeout, server.WriteTimeout = 5*time.Minute, time.Minute
 	server.EnableSMTPUTF8, server.EnableDSN = true, true
@@ -76,8 +89,8 @@ func Run(ctx context.Context, cfg Config, cert tls.Certificate) error {
 
 	var wg sync.WaitGroup
 	errs := make(chan error, 3)
-	names := []*dns.Server{{PacketConn: udp, Handler: zone}, {Listener: tcp, Handler: zone}}
-	wg.Go(func() { errs <- server.Serve(mail) })
+	names := []*dns.Server{{PacketConn: in.udp, Handler: in.zone}, {Listener: in.tcp, Handler: in.zone}}
+	wg.Go(func() { errs <- server.Serve(in.mail) })
 	for _, s := range names {
 		wg.Go(func() { errs <- s.ActivateAndServe() })
 	}
@@ -86,8 +99,9 @@ func Run(ctx context.Context, cfg Config, cert tls.Certificate) error {
 	case err = <-errs:
 	}
 	server.Close()
-	udp.Close()
-	tcp.Close()
+	in.mail.Close() // the server does not know it if Serve has not started yet
+	in.udp.Close()
+	in.tcp.Close()
 	wg.Wait()
 	if errors.Is(err, smtp.ErrServerClosed) {
 		err = nil

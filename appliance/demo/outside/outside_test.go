@@ -3,6 +3,7 @@ package outside
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"net"
 	"net/smtp"
 	"os"
@@ -14,21 +15,23 @@ import (
 	"posthouse/appliance/certs/ca"
 )
 
-// freePort returns an address whose port is free for TCP and for UDP.
-func freePort(t *testing.T) string {
+func listen(t *testing.T, cfg Config) *Internet {
 	t.Helper()
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		at := l.Addr().String()
-		u, err := net.ListenPacket("udp", at)
-		l.Close()
-		if err == nil {
-			u.Close()
-			return at
-		}
+	cfg.SMTPAddr = "127.0.0.1:0"
+	cfg.DNSAddr = "127.0.0.1:0"
+	in, err := Listen(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return in
+}
+
+func TestRunReturnsIfItIsCanceledBeforeServing(t *testing.T) {
+	in := listen(t, Config{MailDir: t.TempDir()})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := in.Run(ctx, tls.Certificate{}); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -37,28 +40,24 @@ func TestMailToTheOutsideIsKeptAndNamesAreFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{SMTPAddr: freePort(t), DNSAddr: freePort(t), Host: "mail.example.net", MailDir: filepath.Join(t.TempDir(), "mail"),
+	cfg := Config{Host: "mail.example.net", MailDir: filepath.Join(t.TempDir(), "mail"),
 		Records: []string{
 			"example.net. 60 IN MX 10 mail.example.net.", "mail.example.net. 60 IN A 127.0.0.1",
 			"_posthouse._udp.company.test. 60 IN SRV 0 0 44337 hq.company.test."}}
+	in := listen(t, cfg)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- Run(ctx, cfg, cert) }()
+	go func() { done <- in.Run(ctx, cert) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})
-	r := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, cfg.DNSAddr)
+	r := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "udp", in.udp.LocalAddr().String())
 	}}
-	var mx []*net.MX
-	for range 100 { // the servers come up beside us; each look-up waits for its answer
-		if mx, err = r.LookupMX(ctx, "example.net."); err == nil {
-			break
-		}
-	}
+	mx, err := r.LookupMX(ctx, "example.net.")
 	if err != nil || len(mx) != 1 || mx[0].Host != "mail.example.net." {
 		t.Fatalf("MX %v, %v", mx, err)
 	}
@@ -68,11 +67,11 @@ func TestMailToTheOutsideIsKeptAndNamesAreFound(t *testing.T) {
 	if _, err := r.LookupHost(ctx, "nobody.example.net."); err == nil || !err.(*net.DNSError).IsNotFound {
 		t.Errorf("an unknown name gives %v", err)
 	}
-	if err := smtp.SendMail(cfg.SMTPAddr, nil, "a@company.test", []string{"b@example.net"},
+	if err := smtp.SendMail(in.mail.Addr().String(), nil, "a@company.test", []string{"b@example.net"},
 		[]byte("Subject: x\r\n\r\nhello\r\n")); err == nil {
 		t.Error("the test client should refuse the self-signed certificate")
 	}
-	c, err := smtp.Dial(cfg.SMTPAddr)
+	c, err := smtp.Dial(in.mail.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
