@@ -59,6 +59,8 @@ type Office struct {
 	emptySince  atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
 	diskHistory diskHistory
 
+	newest atomic.Pointer[process] // the process that started last, even if it has ended
+
 	machineLock chan struct{} // held while starting the node or working on its disk
 	inboxLock   chan struct{} // held while the user's INBOX is read and checked, so that no older state is checked after a newer one
 	kept        *image        // the saved disk image, or nil
@@ -169,6 +171,7 @@ func (o *Office) start() {
 	ctx, end := context.WithCancelCause(context.Background())
 	cancel := func() { end(errSignal) }
 	p.cancel, o.run = cancel, p
+	o.newest.Store(p)
 	env := environment.Environment{
 		ListenPacket: func(address string) (net.PacketConn, error) {
 			if strings.HasSuffix(address, ":0") {
@@ -280,8 +283,10 @@ func (o *Office) ended(p *process) {
 	o.setDisk(o.disk().After(simfs.KeepAll, o.seed))
 	o.w.wg.Go(func() { // as a supervisor does
 		time.Sleep(time.Second)
-		if !o.w.closing.Load() {
-			o.Start()
+		unlock := o.lock()
+		defer unlock()
+		if o.newest.Load() == p { // otherwise the story has started the office, and may have switched it off again
+			o.start()
 		}
 	})
 }
