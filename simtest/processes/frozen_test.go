@@ -26,7 +26,7 @@ func onLoopDisk(t *testing.T, data string) {
 	run(t, "cp", "-a", data+".was/.", data)
 }
 
-// watchdog stands in for systemd. It returns the arguments that make a command notify it, and a function that returns the longest
+// watchdog simulates systemd. It returns the arguments that make a command notify it, and a function that returns the longest
 // time without a notification since the first.
 func watchdog(t *testing.T) (words []string, longestSilence func() time.Duration) {
 	socket := filepath.Join(t.TempDir(), "notify")

@@ -97,7 +97,8 @@ func TestUnreadableRuleFailsSafely(t *testing.T) {
 				t.Errorf("an edit changed the unreadable exceptions from %x to %x", before, after)
 			}
 			c.must(errorOf(c.changeRule(t.Context(), apitypes.AccessRuleChange{Rule: "1", Disabled: new(true)})))
-			if c.expect(true, ""); c.alerts() != "" {
+			c.expect(true, "")
+			if c.alerts() != "" {
 				t.Errorf("the alerts are %q", c.alerts())
 			}
 		})
@@ -115,7 +116,8 @@ func TestUnreadableDocumentLeavesOnlyTheAdminConsoleOpen(t *testing.T) {
 		}
 		c.expectError("cannot read the access rules", errorOf(c.addRule(t.Context(), newRule{Action: "allow"})))
 		c.must(errorOf(c.removeRule(t.Context(), "1")))
-		if c.expect(true, ""); storedText(c.state) != "" {
+		c.expect(true, "")
+		if storedText(c.state) != "" {
 			t.Error("the settings still hold rules")
 		}
 	}

@@ -129,7 +129,8 @@ func TestWhichChangesRemoveCredentials(t *testing.T) {
 	}{
 		"a password reset": {do: func(p protectedUser) { change(p.ctx, p, password) }},
 		"a setup link": {do: func(p protectedUser) {
-			if p.check(p.acc.ResetForSetupLink(p.ctx, p.user())); p.user().Verifier != nil {
+			p.check(p.acc.ResetForSetupLink(p.ctx, p.user()))
+			if p.user().Verifier != nil {
 				t.Error("the old password now opens the account by itself")
 			}
 		}},
@@ -151,7 +152,8 @@ func TestWhichChangesRemoveCredentials(t *testing.T) {
 		}},
 		"the end of the last day": {do: func(p protectedUser) {
 			_, err := p.acc.OffboardUser(p.ctx, apitypes.Offboarding{Address: evaAddress, LastDay: time.Now().Format(time.DateOnly)})
-			if p.check(err); !HasCredentials(p.user()) {
+			p.check(err)
+			if !HasCredentials(p.user()) {
 				t.Error("the credentials are gone before the last day has ended")
 			}
 			companyOf(p.acc).now = func() time.Time { return time.Now().AddDate(0, 0, 2) }
@@ -225,12 +227,14 @@ func TestLeftoverCredentialsAreRemoved(t *testing.T) {
 	p.do(&domain.SetSettings{Values: map[string]string{deleted: "x"}})
 	karla := credentials.Account{ID: p.acc.state.Admins()[0].ID, IsAdmin: true}
 	p.protect(karla)
-	if p.runDue(); HasCredentials(p.user()) || p.acc.state.Settings().Values[deleted] != "" || !karla.Factors(p.acc.state).IsEnrolled() {
+	p.runDue()
+	if HasCredentials(p.user()) || p.acc.state.Settings().Values[deleted] != "" || !karla.Factors(p.acc.state).IsEnrolled() {
 		t.Errorf("attributes %v, settings %v", p.user().Attributes, p.acc.state.Settings().Values)
 	}
 	p.do(lateEdit)
 	_, err = p.acc.UndoOffboarding(p.ctx, evaAddress)
-	if p.check(err); HasCredentials(p.user()) {
+	p.check(err)
+	if HasCredentials(p.user()) {
 		t.Error("undoing the offboarding revives the credentials")
 	}
 }
@@ -238,7 +242,8 @@ func TestLeftoverCredentialsAreRemoved(t *testing.T) {
 func TestEndingSessionsKeepsAStolenPasswordListed(t *testing.T) {
 	p := newProtectedUser(t)
 	p.do(&domain.UpdateUser{User: p.id, Attributes: map[string]string{StolenPasswordAttribute.Name: fmt.Sprint(p.user().CredVersion)}})
-	if p.check(p.acc.endSessions(p.ctx, p.user())); p.user().Attributes[StolenPasswordAttribute.Name] != fmt.Sprint(p.user().CredVersion) {
+	p.check(p.acc.endSessions(p.ctx, p.user()))
+	if p.user().Attributes[StolenPasswordAttribute.Name] != fmt.Sprint(p.user().CredVersion) {
 		t.Errorf("version %d is marked as %s", p.user().CredVersion, p.user().Attributes[StolenPasswordAttribute.Name])
 	}
 }

@@ -37,7 +37,7 @@ func headings(body string) (ids []string) {
 }
 
 // TestEveryLinkResolves crawls the manual from its table of contents and from the webmail's Help links. That includes the links
-// that stand in for moved sections.
+// that replace moved sections.
 func TestEveryLinkResolves(t *testing.T) {
 	h := newHandler(slog.New(slog.DiscardHandler))
 	servedByNode := []string{"/", "/static/icon.svg", "/static/style.css", api.OpenAPIPath}

@@ -54,10 +54,12 @@ func TestTurnOffAutoReply(t *testing.T) {
 	current := mailsettings.AutoReply{Text: "Away", InternalText: "Ask Tom", From: "2026-12-20", Until: "2027-01-04"}
 	later := mailsettings.AutoReply{Text: "Away again", From: "2027-02-01"}
 	stored.Store(&current)
-	if turnOff(); *stored.Load() != (mailsettings.AutoReply{}) || strings.Contains(client.page, "Turn off") {
+	turnOff()
+	if *stored.Load() != (mailsettings.AutoReply{}) || strings.Contains(client.page, "Turn off") {
 		t.Errorf("%+v is still on", *stored.Load())
 	}
-	if client.undo().wantText("until 4 January"); *stored.Load() != current {
+	client.undo().wantText("until 4 January")
+	if *stored.Load() != current {
 		t.Errorf("undo restored %+v", *stored.Load())
 	}
 
@@ -65,7 +67,8 @@ func TestTurnOffAutoReply(t *testing.T) {
 	turnOff()
 	stored.Store(&later)
 	client.undo().wantText("can no longer be undone")
-	if turnOff(); *stored.Load() != later {
+	turnOff()
+	if *stored.Load() != later {
 		t.Errorf("the later reply became %+v", *stored.Load())
 	}
 }
