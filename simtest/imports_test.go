@@ -43,6 +43,7 @@ var allowedImporters = map[string][]string{
 	"github.com/johannesboyne/gofakes3":    {},
 	"github.com/ProtonMail/go-crypto":      {"appliance/cluster/updates"},
 	"github.com/tdewolff/parse":            {"appliance/mailflow/content/sanitize"},
+	"github.com/diskfs/go-diskfs":          {"appliance/cluster/unattended"},
 	"rsc.io/qr":                            {"appliance/users/layout"},
 	"github.com/yuin/goldmark":             {"appliance/webapp/manual"},
 	"golang.org/x/image":                   {"appliance/webapp/logo"},

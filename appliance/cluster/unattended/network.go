@@ -1,0 +1,136 @@
+package unattended
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+)
+
+// maxDNSServers is the number that the C library and the Debian installer use.
+const maxDNSServers = 3
+
+// Network holds the static settings of a machine with one network card, as an administrator entered them. If any is
+// set, an address, a gateway and a DNS server are required. An IP version without an address is configured automatically.
+type Network struct {
+	// Addresses has at most one address of each IP version, with its prefix length, such as "192.0.2.10/24".
+	Addresses []string
+	// Gateways has at most one default gateway for each address.
+	Gateways []string
+	// DNS has the addresses of up to three DNS servers.
+	DNS []string
+}
+
+// network is a validated Network. It has no addresses if the machine uses DHCP.
+type network struct {
+	addresses []staticAddress // those with a gateway first, and then IPv4 first
+	dns       []string
+}
+
+type staticAddress struct {
+	prefix  netip.Prefix
+	gateway netip.Addr // may be the zero value
+}
+
+func (n Network) parse() (network, error) {
+	var out network
+	if len(n.Addresses)+len(n.Gateways)+len(n.DNS) == 0 {
+		return out, nil
+	}
+	for _, text := range n.Addresses {
+		err := out.addAddress(strings.TrimSpace(text))
+		if err != nil {
+			return out, err
+		}
+	}
+	if len(n.Addresses) == 0 || len(n.Gateways) == 0 || len(n.DNS) == 0 {
+		return out, apitypes.Errorf(apitypes.Usage, "unattended.network",
+			"Static network settings need an IP address, a gateway and a DNS server. Enter all three, or none to use DHCP.")
+	}
+	for _, text := range n.Gateways {
+		err := out.addGateway(strings.TrimSpace(text))
+		if err != nil {
+			return out, err
+		}
+	}
+	if len(n.DNS) > maxDNSServers {
+		return out, apitypes.Errorf(apitypes.Usage, "unattended.dns", "Enter at most %d DNS servers.", maxDNSServers)
+	}
+	for _, text := range n.DNS {
+		server, err := netip.ParseAddr(strings.TrimSpace(text))
+		if err != nil || !isUnicast(server) {
+			return out, apitypes.Errorf(apitypes.Usage, "unattended.dns",
+				"%q is not a valid DNS server. Enter an IP address such as 192.0.2.1.", text)
+		}
+		out.dns = append(out.dns, server.String())
+	}
+	first := out.addresses[0]
+	last := out.addresses[len(out.addresses)-1]
+	if last.gateway.IsValid() && (last.prefix.Addr().Is4() || !first.gateway.IsValid()) {
+		slices.Reverse(out.addresses)
+	}
+	return out, nil
+}
+
+func (n *network) addAddress(text string) error {
+	prefix, err := netip.ParsePrefix(text)
+	if err != nil || prefix.Bits() == 0 || !isHostOf(prefix, prefix.Addr()) {
+		return apitypes.Errorf(apitypes.Usage, "unattended.address",
+			"%q is not a valid address for a machine. Enter it with its prefix length, such as 192.0.2.10/24 or 2001:db8::10/64.", text)
+	}
+	if n.addressLike(prefix.Addr()) != nil {
+		return apitypes.Errorf(apitypes.Usage, "unattended.address", "Enter at most one IPv4 and one IPv6 address.")
+	}
+	n.addresses = append(n.addresses, staticAddress{prefix: prefix})
+	return nil
+}
+
+func (n *network) addGateway(text string) error {
+	gateway, err := netip.ParseAddr(text)
+	if err != nil || gateway.Zone() != "" {
+		return apitypes.Errorf(apitypes.Usage, "unattended.gateway", "%q is not a valid gateway. Enter an IP address such as 192.0.2.1.", text)
+	}
+	address := n.addressLike(gateway)
+	if address == nil || !address.canReach(gateway) {
+		return apitypes.Errorf(apitypes.Usage, "unattended.gateway",
+			"The gateway %s must be another address in the machine's network. Check the gateway, the address and its prefix length.", text)
+	}
+	if address.gateway.IsValid() {
+		return apitypes.Errorf(apitypes.Usage, "unattended.gateway", "Enter at most one IPv4 and one IPv6 gateway.")
+	}
+	address.gateway = gateway
+	return nil
+}
+
+// addressLike returns the address that has the IP version of other, or nil.
+func (n *network) addressLike(other netip.Addr) *staticAddress {
+	for i, a := range n.addresses {
+		if a.prefix.Addr().Is4() == other.Is4() {
+			return &n.addresses[i]
+		}
+	}
+	return nil
+}
+
+func (a staticAddress) canReach(gateway netip.Addr) bool {
+	if gateway.Is6() && !gateway.Is4In6() && gateway.IsLinkLocalUnicast() { // usual for routers, RFC 4861 section 8
+		return true
+	}
+	return gateway != a.prefix.Addr() && isHostOf(a.prefix, gateway)
+}
+
+// isUnicast also refuses a zone, which may be any text.
+func isUnicast(a netip.Addr) bool { return a.IsGlobalUnicast() && !a.Is4In6() && a.Zone() == "" }
+
+// isHostOf reports whether a machine in the network of prefix can have the address a.
+func isHostOf(prefix netip.Prefix, a netip.Addr) bool {
+	if !isUnicast(a) || !prefix.Contains(a) {
+		return false
+	}
+	if a.Is6() || prefix.Bits() >= 31 { // RFC 3021
+		return true
+	}
+	isBroadcast := !prefix.Contains(a.Next())
+	return a != prefix.Masked().Addr() && !isBroadcast
+}

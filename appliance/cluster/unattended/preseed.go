@@ -1,0 +1,54 @@
+package unattended
+
+import (
+	"fmt"
+	"net"
+	"strings"
+)
+
+// Preseed returns a file for debconf-set-selections or the Debian installer. It answers the questions in
+// packaging/debian/posthouse.templates. Its network settings take effect only in the Debian installer.
+func Preseed(o Office) ([]byte, error) {
+	s, err := o.parse()
+	if err != nil {
+		return nil, err
+	}
+	return []byte(s.packageAnswers() + s.installerAnswers()), nil
+}
+
+func (s settings) packageAnswers() string {
+	return fmt.Sprintf(`# Posthouse settings for %[1]s. This file contains a join token: keep it secret.
+posthouse posthouse/host string %[1]s
+posthouse posthouse/mesh select join
+posthouse posthouse/token password %[2]s
+posthouse posthouse/at string %[3]s
+`, s.host, s.token, s.at)
+}
+
+func (s settings) installerAnswers() string {
+	var b strings.Builder
+	answer := func(question, kind string, value any) {
+		fmt.Fprintf(&b, "d-i netcfg/%s %s %v\n", question, kind, value)
+	}
+	name, domain := s.nameAndDomain()
+	b.WriteString("\n# Only the Debian installer uses the following lines.\n")
+	answer("get_hostname", "string", name)
+	answer("hostname", "string", name) // overrides a name from DHCP
+	answer("get_domain", "string", domain)
+	if len(s.network.addresses) > 0 {
+		a := s.network.addresses[0]
+		answer("disable_autoconfig", "boolean", true)
+		answer("get_ipaddress", "string", a.prefix.Addr())
+		answer("get_netmask", "string", net.IP(net.CIDRMask(a.prefix.Bits(), a.prefix.Addr().BitLen())))
+		answer("get_gateway", "string", a.gateway)
+		answer("get_nameservers", "string", strings.Join(s.network.dns, " "))
+		answer("confirm_static", "boolean", true)
+		for _, other := range s.network.addresses[1:] {
+			fmt.Fprintf(&b, "# The installer sets only one address. Add %s after the installation.\n", other.prefix)
+		}
+	}
+	if len(s.sshKeys) > 0 {
+		b.WriteString("# This file cannot carry SSH keys. Add them after the installation.\n")
+	}
+	return b.String()
+}
