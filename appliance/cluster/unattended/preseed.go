@@ -16,19 +16,23 @@ func Preseed(o Office) ([]byte, error) {
 	return []byte(s.packageAnswers() + s.installerAnswers()), nil
 }
 
+// answerLine returns the line that answers a question of a package, the owner; see debconf-set-selections(1).
+func answerLine(owner, question, kind string, value any) string {
+	return fmt.Sprintf("%s %s %s %v\n", owner, question, kind, value)
+}
+
 func (s settings) packageAnswers() string {
-	return fmt.Sprintf(`# Posthouse settings for %[1]s. This file contains a join token: keep it secret.
-posthouse posthouse/host string %[1]s
-posthouse posthouse/mesh select join
-posthouse posthouse/token password %[2]s
-posthouse posthouse/at string %[3]s
-`, s.host, s.token, s.at)
+	return "# Posthouse settings for " + s.host + ". This file contains a join token: keep it secret.\n" +
+		answerLine("posthouse", "posthouse/host", "string", s.host) +
+		answerLine("posthouse", "posthouse/mesh", "select", "join") +
+		answerLine("posthouse", "posthouse/token", "password", s.token) +
+		answerLine("posthouse", "posthouse/at", "string", s.at)
 }
 
 func (s settings) installerAnswers() string {
 	var b strings.Builder
 	answer := func(question, kind string, value any) {
-		fmt.Fprintf(&b, "d-i netcfg/%s %s %v\n", question, kind, value)
+		b.WriteString(answerLine("d-i", "netcfg/"+question, kind, value))
 	}
 	name, domain := s.nameAndDomain()
 	b.WriteString("\n# Only the Debian installer uses the following lines.\n")
