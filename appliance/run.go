@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/monitor/logs"
 	"posthouse/mailstore/kv"
 	"posthouse/mesh"
 )
@@ -28,7 +29,18 @@ const linkGrace = 6 * time.Second
 // first, so that a node that fails to start can still report why. The store (which repairs itself),
 // the connections to other nodes, the replicated configuration and the queue follow. The mail
 // listeners open last.
-func (n *Node) Run(ctx context.Context) (err error) {
+func (n *Node) Run(ctx context.Context) error {
+	keeper := logs.Keep(n.recentLog, n.env.Disk, n.cfg.DataDir, n.version)
+	err := n.run(ctx)
+	cause := err
+	if _, isRestart := errors.AsType[*RestartError](err); isRestart {
+		cause = nil
+	}
+	keeper.Stop(cause) // not deferred, because a panic is not a stop
+	return err
+}
+
+func (n *Node) run(ctx context.Context) (err error) {
 	// The end of ctx is a requested stop, whatever its cause. The cause of a signal is not context.Canceled in Go 1.26.3.
 	parent := ctx
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))

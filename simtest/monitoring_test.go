@@ -104,6 +104,12 @@ func TestConnectionsLogsAndDisksOfAllOffices(t *testing.T) {
 		if err != nil || len(space.Disks) != 2 || space.Disks[1].TotalBytes != diskSize || !slices.Equal(space.Unreachable, []string{"plzen"}) {
 			t.Errorf("got %+v, %v", space, err)
 		}
+
+		w.Office("plzen").Start()
+		w.Until("the log of plzen has its earlier run", time.Minute, func() bool {
+			found, err := api.SearchLog.Call(Ctx(), hq, apitypes.LogSearch{Office: "plzen", Part: "node", Text: "Posthouse stopped"})
+			return err == nil && len(found.Entries) > 0
+		})
 	})
 }
 

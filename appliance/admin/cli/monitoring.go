@@ -17,9 +17,9 @@ func (a *app) searchLog() *cobra.Command {
 	var search apitypes.LogSearch
 	c := a.listing(&cobra.Command{Use: "log [WORD...]", Short: "Search the recent log entries of all offices",
 		Long: `Prints the newest log entries that contain all of the words, oldest first. Each office
-keeps its last 10,000 routine entries and 2,000 warnings and errors in memory, so the
-log starts again at a restart. For older entries, run journalctl -u posthouse at that
-office.`,
+keeps the last 10,000 routine entries since its start, and its last 2,000 warnings and
+1,000 errors, including those from before the start. For older entries, run
+journalctl -u posthouse at that office.`,
 		Example: `  posthouse log --level warn
   posthouse log --office plzen --part smtpd --since 2h
   posthouse log 203.0.113.7 refused --json`})

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/offline"
+	"posthouse/appliance/monitor/logs"
 )
 
 func (a *app) serve() *cobra.Command { return a.serveOn(environment.System) }
@@ -63,6 +64,9 @@ runs as the owner of the data directory.`,
 			}
 			if err := dataowner.Become(cfg.DataDir, filepath.Dir(cfg.ControlSocket)); err != nil {
 				return &ExitError{exCantCreate, err}
+			}
+			if err := logs.CaptureCrashes(cfg.DataDir); err != nil {
+				logger.Warn("a crash would be reported only in the system journal", "err", err)
 			}
 			ctx, cancel := context.WithCancel(c.Context())
 			var wg sync.WaitGroup

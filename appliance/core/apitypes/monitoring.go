@@ -66,8 +66,8 @@ type LogEntry struct {
 	Details string `json:"details,omitempty"`
 }
 
-// LogCoverage reports how far back an office's log reaches. The log is kept in memory, so it has no
-// entries from before StartedAt.
+// LogCoverage reports how far back an office's log reaches. From before StartedAt, it has only
+// recent warnings and errors, and the starts and stops.
 type LogCoverage struct {
 	// Office is the name of the office.
 	Office string `json:"office"`
