@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/monitor/logs"
 	"posthouse/mailstore/kv"
 	"posthouse/mesh"
@@ -80,9 +81,9 @@ func (n *Node) run(ctx context.Context) (err error) {
 	closeStore := sync.OnceFunc(n.store.Close)
 	defer closeStore()
 
-	socket, err := n.env.ListenPacket(n.cfg.Listen.Mesh)
+	socket, err := listener.OpenMesh(ctx, n.host("listener"))
 	if err != nil {
-		return fmt.Errorf("open the mesh port: %w", err)
+		return ignoreCanceled(fmt.Errorf("open the mesh port: %w", err))
 	}
 	defer socket.Close()
 	if err := n.cluster.OpenLink(socket); err != nil {

@@ -24,6 +24,7 @@ import (
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/metrics"
 	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/listeners"
@@ -125,7 +126,8 @@ func (n *Node) newConsole() (*ui.Server, error) {
 	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, Company: n.company, Offices: n.cluster.Members,
 		Logins: n.logins, Gate: n.security.gate, Networks: n.security.rules, Notifier: n.security.policy, Logo: n.logo, Lifecycle: &n.life,
 		TwoFactor: new(twoFactorDeps(n)), PublicRoutes: n.parts.publicHandlers(), OfficeName: n.cfg.Name, Log: n.logger("web"),
-		Metrics: metrics.New(n.status.Status, n.counters.Histogram, n.store, n.failover, n.disk, n.certs, n.backups)})
+		CheckPorts: func() error { return listener.CheckOpen(n.alerts.Conditions()) },
+		Metrics:    metrics.New(n.status.Status, n.counters.Histogram, n.store, n.failover, n.disk, n.certs, n.backups)})
 }
 
 // servePages opens the control socket and the HTTPS port.

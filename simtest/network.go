@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"posthouse/appliance/core/config"
@@ -104,7 +105,7 @@ func (w *World) listen(address string) (net.Listener, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.tcp[address] != nil {
-		return nil, fmt.Errorf("listen %s: address in use", address)
+		return nil, fmt.Errorf("listen %s: %w", address, syscall.EADDRINUSE)
 	}
 	l := bufpipe.Listen(addr)
 	w.tcp[address] = l

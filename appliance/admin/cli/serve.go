@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,6 +64,11 @@ runs as the owner of the data directory.`,
 			if err := dataowner.Become(cfg.DataDir, filepath.Dir(cfg.ControlSocket)); err != nil {
 				return &ExitError{exCantCreate, err}
 			}
+			unlock, err := lockData(c.Context(), cfg.DataDir)
+			if err != nil {
+				return err
+			}
+			defer unlock()
 			if err := logs.CaptureCrashes(cfg.DataDir); err != nil {
 				logger.Warn("a crash would be reported only in the system journal", "err", err)
 			}
@@ -102,8 +106,6 @@ func startError(err error) error {
 	}
 	next := "configure an address of this machine, or a different port"
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
-		next = "another program is using the port (see ss -tulpn); stop that program, or configure a different port"
 	case errors.Is(err, os.ErrPermission) && op.Net == "unix":
 		next = "let the owner of the data directory write to the socket's directory, or configure a different control_socket"
 	case errors.Is(err, os.ErrPermission):

@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
 )
 
@@ -27,10 +28,10 @@ func (s *Wizard) Part() part.Part {
 		}}}
 }
 
-// Page returns the wizard's URL and the setup code. The URL is "" if the node has been set up or has no HTTPS port.
+// Page returns the wizard's URL and the setup code. The URL is "" if the node has been set up or has no open HTTPS port.
 func (s *Wizard) Page() (url, code string) {
 	listen := s.h.Config.Listen.HTTPS
-	if s.d.IsMember() || listen == config.Off {
+	if s.d.IsMember() || listen == config.Off || listener.IsClosed(s.h.Alerts.Conditions(), listener.HTTPS) {
 		return "", ""
 	}
 	host := s.h.Config.Host // an IP address is preferred, because the name may not be in the DNS yet

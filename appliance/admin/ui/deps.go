@@ -40,6 +40,8 @@ type Deps struct {
 	Logo     Logo
 	// Lifecycle reports whether the node accepts mail.
 	Lifecycle *lifecycle.State
+	// CheckPorts returns an error while a port that clients need is closed.
+	CheckPorts func() error
 
 	// TwoFactor holds the dependencies of the two-factor authentication pages. The Server fills in
 	// Realm and Paths. If TwoFactor is nil, there are no such pages, and the Gate refuses

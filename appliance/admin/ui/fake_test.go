@@ -435,7 +435,8 @@ func newServer(t *testing.T) (*Server, *fakeOps) {
 	node := &fakeNode{ops: ops, zone: time.Local, isInternal: apitypes.IsLocalAddr, allowedAddr: otherOffice,
 		signedInUser: func(*http.Request) (portal.User, string) { return portal.User{}, "" }}
 	s, err := New(Deps{API: ops.served(), WatchStatus: ops.watch, Company: node, Offices: node, Logins: node, Networks: node, Logo: node,
-		Gate: &fakeGate{}, Lifecycle: new(lifecycle.State), PublicRoutes: map[string]http.Handler{"GET " + layout.Prefix: layout.Static()},
+		CheckPorts: func() error { return nil },
+		Gate:       &fakeGate{}, Lifecycle: new(lifecycle.State), PublicRoutes: map[string]http.Handler{"GET " + layout.Prefix: layout.Static()},
 		Metrics: prometheus.NewRegistry(), Log: slog.New(slog.NewTextHandler(io.Discard, nil))})
 	if err != nil {
 		t.Fatal(err)

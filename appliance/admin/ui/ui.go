@@ -216,6 +216,10 @@ func (s *Server) machines(mux router) {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
+		if err := s.d.CheckPorts(); err != nil { // a load balancer would send clients to the program that has the port
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		if r.URL.Query().Has("serving") && s.d.Offices.IsInMaintenance() {
 			http.Error(w, "this office is in maintenance", http.StatusServiceUnavailable)
 			return

@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
 	"posthouse/mesh/panics"
 )
@@ -31,11 +32,9 @@ type Console interface {
 	RestoreSessions([]byte) error
 }
 
-// Certificates secures the HTTPS port, and owns the HTTP port for ACME challenges.
+// Certificates secures the HTTPS port, and answers ACME challenges on the HTTP port.
 type Certificates interface {
 	TLSConfig(protocols ...string) *tls.Config
-	// ListenHTTP returns nil if the HTTP port is not available.
-	ListenHTTP(context.Context) net.Listener
 	PlainHTTP() http.Handler
 }
 
@@ -50,35 +49,38 @@ type Deps struct {
 // Start opens the listeners and serves them until g is stopped.
 func Start(h part.Host, g *lifecycle.Group, d Deps) error {
 	keepSessions(h, g, d.Console)
-	serve := func(l net.Listener, handler http.Handler) {
+	serve := func(ctx context.Context, l net.Listener, handler http.Handler) error {
 		s := &http.Server{Handler: panics.Handler(h.Log, handler), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 			MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(h.Log.Handler(), slog.LevelDebug),
-			BaseContext: func(net.Listener) context.Context { return g.Context }, ConnContext: d.Console.ConnContext, ConnState: d.Console.ConnState}
-		g.Go("web server", func(ctx context.Context) error {
-			defer context.AfterFunc(ctx, func() { s.Close() })()
-			if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-				return err
-			}
-			return nil
-		})
+			BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: d.Console.ConnContext, ConnState: d.Console.ConnState}
+		defer context.AfterFunc(ctx, func() { s.Close() })()
+		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
+		return nil
 	}
 	control, err := h.Env.Listen(g.Context, "unix", h.Config.ControlSocket)
 	if err != nil {
 		return fmt.Errorf("open the control socket: %w", err)
 	}
-	serve(control, d.Console.ControlHandler())
+	controlHandler := d.Console.ControlHandler()
+	g.Go("control socket", func(ctx context.Context) error { return serve(ctx, control, controlHandler) })
 	if h.Config.Listen.HTTPS == config.Off {
 		return nil
 	}
-	l, err := h.Env.Listen(g.Context, "tcp", h.Config.Listen.HTTPS)
-	if err != nil {
-		return fmt.Errorf("open the HTTPS port: %w", err)
+	pages, plainPages := d.Wrap(d.Console.PublicHandler()), d.Certificates.PlainHTTP()
+	secure := listener.Port{Protocol: listener.HTTPS, ConfigKey: "listen.https", Address: h.Config.Listen.HTTPS,
+		Serve: func(ctx context.Context, l net.Listener) error {
+			return serve(ctx, tls.NewListener(d.Console.LimitListener(l), d.Certificates.TLSConfig("h2", "http/1.1")), pages)
+		}}
+	if err := secure.Start(h, g); err != nil {
+		return err
 	}
-	serve(tls.NewListener(d.Console.LimitListener(l), d.Certificates.TLSConfig("h2", "http/1.1")), d.Wrap(d.Console.PublicHandler()))
-	if l := d.Certificates.ListenHTTP(g.Context); l != nil {
-		serve(d.Console.LimitListener(l), d.Certificates.PlainHTTP())
-	}
-	return nil
+	plain := listener.Port{Protocol: listener.HTTP, ConfigKey: "listen.http", Address: h.Config.Listen.HTTP,
+		Serve: func(ctx context.Context, l net.Listener) error {
+			return serve(ctx, d.Console.LimitListener(l), plainPages)
+		}}
+	return plain.Start(h, g)
 }
 
 // keepSessions restores the sessions, and saves them at each change, so that they also survive a power failure.

@@ -190,21 +190,6 @@ func (c *Manager) publicOrders() (authority string, names []string, kept string)
 	return c.ACMEDirectory(), slices.DeleteFunc(names, c.Uploaded.IsSufficient), kept
 }
 
-// ListenHTTP opens port 80. It returns nil if the port is turned off or unavailable, which only prevents public certificates.
-func (c *Manager) ListenHTTP(ctx context.Context) net.Listener {
-	if c.h.Config.Listen.HTTP == config.Off || c.h.Config.Listen.HTTP == "" {
-		return nil
-	}
-	l, err := c.h.Env.Listen(ctx, "tcp", c.h.Config.Listen.HTTP)
-	if err != nil {
-		c.h.Alerts.Set(alerts.Condition{Name: alerts.HTTPPortUnavailable, Severity: alerts.SeverityNotice,
-			Text:     apitypes.FormatSentence("browsers are not redirected to HTTPS, and no public certificate can be obtained: " + err.Error()),
-			NextStep: "Stop the program that is using the port and restart Posthouse, or set listen.http to off."})
-		return nil
-	}
-	return l
-}
-
 // PlainHTTP returns the handler for port 80. It serves ACME challenges and settings for mail clients, and redirects all other
 // requests to HTTPS.
 func (c *Manager) PlainHTTP() http.Handler {

@@ -39,14 +39,13 @@ const (
 // monitor/webhook raises it.
 const WebhookFailing = "webhook.failing"
 
-// Network ports. Package appliance raises HTTPPortUnavailable, and core/listener raises
-// ListenerPortUnavailable.
+// Network ports. Package core/listener raises these alerts.
 const (
 	// HTTPPortUnavailable reports that this office cannot open the HTTP port, which it needs to
 	// redirect browsers to HTTPS and to obtain certificates from a public CA.
 	HTTPPortUnavailable = "http.port"
-	// ListenerPortUnavailable reports that this office cannot open the port of an optional
-	// protocol, such as POP3, which is the alert's Subject.
+	// ListenerPortUnavailable reports that this office cannot open the port of another protocol,
+	// such as IMAP, which is the alert's Subject.
 	ListenerPortUnavailable = "listener.closed"
 )
 
@@ -64,8 +63,7 @@ const (
 	// NotSetUp reports that this office has neither created nor joined a company, so it does not
 	// accept mail.
 	NotSetUp = "mesh.fresh"
-	// Joining reports that this office is joining a company and that its setup page shows the
-	// progress.
+	// Joining reports that this office is joining a company, so it does not accept mail yet.
 	Joining = "mesh.joining"
 	// DownloadingSettings reports that this office has joined and is still downloading the
 	// company's users and settings.

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"strings"
@@ -12,6 +13,10 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/part"
 )
 
 type fakeListener struct{ net.Listener }
@@ -23,24 +28,23 @@ func TestFollowsSettingAndReportsTakenPort(t *testing.T) {
 		var isOn, isTaken, isServing atomic.Bool
 		var changed func()
 		board := alerts.New(nil)
-		o := Optional{Protocol: "POP3", Address: ":995", ConfigKey: "listen.pop3s", IsOn: isOn.Load, Alerts: board,
-			Log:   slog.New(slog.DiscardHandler),
-			Watch: func(f func()) func() { changed = f; return func() {} },
+		h := part.Host{Alerts: board, Log: slog.New(slog.DiscardHandler), Env: &environment.Environment{
 			Listen: func(context.Context, string, string) (net.Listener, error) {
 				if isTaken.Load() {
 					return nil, &net.OpError{Op: "listen", Err: syscall.EADDRINUSE}
 				}
 				return fakeListener{}, nil
-			},
-			Serve: func(ctx context.Context, _ net.Listener) error {
+			}}}
+		o := Optional{IsOn: isOn.Load, Watch: func(f func()) func() { changed = f; return func() {} },
+			Port: Port{Protocol: "POP3", Address: ":995", ConfigKey: "listen.pop3s", Serve: func(ctx context.Context, _ net.Listener) error {
 				isServing.Store(true)
 				<-ctx.Done()
 				isServing.Store(false)
 				return nil
-			}}
+			}}}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
-		go func() { ended <- o.Run(ctx) }()
+		go func() { ended <- o.Run(ctx, h) }()
 		expect := func(step string, wantsServing, wantsAlert bool) {
 			t.Helper()
 			synctest.Wait()
@@ -69,6 +73,58 @@ func TestFollowsSettingAndReportsTakenPort(t *testing.T) {
 		cancel()
 		if err := <-ended; err != nil || isServing.Load() {
 			t.Errorf("Run returned %v; serving is %v", err, isServing.Load())
+		}
+	})
+}
+
+// failingHost returns a host whose ports fail to open with err during the first minute.
+func failingHost(err error) part.Host {
+	end := time.Now().Add(time.Minute)
+	failure := func() error {
+		if time.Now().Before(end) {
+			return &net.OpError{Op: "listen", Err: err}
+		}
+		return nil
+	}
+	return part.Host{Alerts: alerts.New(nil), Log: slog.New(slog.DiscardHandler), Lifecycle: new(lifecycle.State),
+		Config: &config.Config{Listen: config.Listen{Mesh: ":44337"}},
+		Env: &environment.Environment{
+			Listen:       func(context.Context, string, string) (net.Listener, error) { return fakeListener{}, failure() },
+			ListenPacket: func(string) (net.PacketConn, error) { return nil, failure() }}}
+}
+
+func TestOnlyARequiredPortWithAnUnusableAddressStopsTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := lifecycle.NewGroup(func(err error) { t.Error(err) })
+		defer g.Stop()
+		h := failingHost(syscall.EACCES)
+		err := Port{Protocol: HTTP, Address: ":80"}.Start(h, g)
+		if all := h.Alerts.Conditions(); err != nil || !IsClosed(all, HTTP) || CheckOpen(all) != nil {
+			t.Errorf("HTTP: %v, with the alerts %v", err, all)
+		}
+		err = Port{Protocol: SMTP, Address: ":25"}.Start(h, g)
+		if !errors.Is(err, syscall.EACCES) {
+			t.Errorf("SMTP: %v", err)
+		}
+	})
+}
+
+func TestStartWaitsForTheMeshPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := failingHost(syscall.EADDRINUSE)
+		h.Lifecycle.SetStage("starting")
+		ended := make(chan error)
+		go func() {
+			_, err := OpenMesh(t.Context(), h)
+			ended <- err
+		}()
+		synctest.Wait()
+		if err := CheckOpen(h.Alerts.Conditions()); err == nil || !strings.Contains(h.Lifecycle.Stage(), "UDP port 44337") {
+			t.Errorf("while the port is taken: %v, at the stage %q", err, h.Lifecycle.Stage())
+		}
+		err := <-ended
+		if all := h.Alerts.Conditions(); err != nil || len(all) != 0 || h.Lifecycle.Stage() != "starting" {
+			t.Errorf("once it is free: %v, with the alerts %v at the stage %q", err, all, h.Lifecycle.Stage())
 		}
 	})
 }

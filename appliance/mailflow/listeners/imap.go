@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
 	"posthouse/appliance/users/login"
@@ -53,9 +54,12 @@ func (s *Service) openIMAP(g *lifecycle.Group, m Mail) (drain func(), err error)
 		defer cancel()
 		imap.Drain(ctx)
 	}
+	port := func(hasImplicitTLS bool) func(context.Context, net.Listener) error {
+		return func(ctx context.Context, l net.Listener) error { return imap.Serve(ctx, l, hasImplicitTLS) }
+	}
 	return drain, errors.Join(
-		s.listen(g, "IMAP port", s.h.Config.Listen.IMAP, func(ctx context.Context, l net.Listener) error { return imap.Serve(ctx, l, false) }),
-		s.listen(g, "IMAPS port", s.h.Config.Listen.IMAPS, func(ctx context.Context, l net.Listener) error { return imap.Serve(ctx, l, true) }))
+		s.listen(g, listener.IMAP, "listen.imap", s.h.Config.Listen.IMAP, port(false)),
+		s.listen(g, listener.IMAPS, "listen.imaps", s.h.Config.Listen.IMAPS, port(true)))
 }
 
 // imapLogin implements imapd.Deps.Login.

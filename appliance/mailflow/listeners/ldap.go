@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
@@ -28,7 +29,10 @@ func (s *Service) LDAPPart(addressList func() []davd.Principal) part.Part {
 	server := ldapd.New(ldapd.Deps{LogIn: s.ldapLogin, AddressList: addressList, Revision: s.state.Applied, TLS: s.d.TLS(),
 		OnHandshake: s.d.ObserveTLS("LDAP"), Log: s.d.Logger("ldapd")})
 	return part.Part{Name: "LDAP address book", Run: []func(context.Context) error{
-		s.optionalListener("LDAP", "listen.ldaps", s.h.Config.Listen.LDAPS, LDAP, server.Serve).Run,
+		func(ctx context.Context) error {
+			return s.serveWhileOn(ctx, LDAP,
+				listener.Port{Protocol: "LDAP", ConfigKey: "listen.ldaps", Address: s.h.Config.Listen.LDAPS, Serve: server.Serve})
+		},
 		// A session does not depend on the user's home, so it continues after a move.
 		func(ctx context.Context) error { return s.endSessions(ctx, func(mesh.ID) {}, server.Recheck) },
 	}}

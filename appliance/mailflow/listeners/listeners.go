@@ -6,7 +6,6 @@ package listeners
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -15,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/signin"
@@ -97,17 +96,9 @@ func (s *Service) Open(g *lifecycle.Group, m Mail) (drain func(), err error) {
 	}, err
 }
 
-// listen serves a port, unless it is off.
-func (s *Service) listen(g *lifecycle.Group, what, address string, serve func(context.Context, net.Listener) error) error {
-	if address == config.Off {
-		return nil
-	}
-	l, err := s.h.Env.Listen(g.Context, "tcp", address)
-	if err != nil {
-		return fmt.Errorf("open the %s: %w", what, err)
-	}
-	g.Go(what, func(ctx context.Context) error { return serve(ctx, l) })
-	return nil
+// listen serves a port. See listener.Port for the arguments.
+func (s *Service) listen(g *lifecycle.Group, protocol, configKey, address string, serve func(context.Context, net.Listener) error) error {
+	return listener.Port{Protocol: protocol, ConfigKey: configKey, Address: address, Serve: serve}.Start(s.h, g)
 }
 
 // endSessions calls end for each user whose password changes, who is disabled or deleted, or whose mailbox moves. It calls

@@ -2,7 +2,6 @@ package listeners
 
 import (
 	"context"
-	"net"
 
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/setting"
@@ -24,17 +23,17 @@ func PutSwitch(state *domain.Machine, key setting.Key[bool], isOn *bool, values 
 	return key.Put(values, *isOn)
 }
 
-// optionalListener returns a listener that is open while a setting is on. See listener.Optional for the other arguments.
-func (s *Service) optionalListener(protocol, configKey, address string, key setting.Key[bool],
-	serve func(context.Context, net.Listener) error) listener.Optional {
-	return listener.Optional{Protocol: protocol, ConfigKey: configKey, Address: address, Serve: serve,
-		IsOn:   func() bool { return key.Get(s.state) },
-		Listen: s.h.Env.Listen, Alerts: s.h.Alerts, Log: s.d.Logger("listener"),
+// serveWhileOn keeps a port open while a setting is on, until ctx is done.
+func (s *Service) serveWhileOn(ctx context.Context, key setting.Key[bool], port listener.Port) error {
+	h := s.h
+	h.Log = s.d.Logger("listener")
+	return listener.Optional{Port: port,
+		IsOn: func() bool { return key.Get(s.state) },
 		Watch: func(changed func()) func() {
 			return s.state.Watch(func(c domain.Change) {
 				if c.Parts&domain.Values != 0 {
 					changed()
 				}
 			})
-		}}
+		}}.Run(ctx, h)
 }

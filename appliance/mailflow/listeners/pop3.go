@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
@@ -42,7 +43,8 @@ func (s *Service) POP3Part(mailbox func(mesh.MailboxID) (*access.Mailbox, error)
 		},
 		Run: []func(context.Context) error{
 			func(ctx context.Context) error {
-				return s.optionalListener("POP3", "listen.pop3s", s.h.Config.Listen.POP3S, POP3, server().Serve).Run(ctx)
+				return s.serveWhileOn(ctx, POP3,
+					listener.Port{Protocol: "POP3", ConfigKey: "listen.pop3s", Address: s.h.Config.Listen.POP3S, Serve: server().Serve})
 			},
 			// Account.IsValid covers every reason to end a session.
 			func(ctx context.Context) error { return s.endSessions(ctx, func(mesh.ID) {}, server().Recheck) },

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
 	"posthouse/appliance/users/login"
@@ -57,9 +58,9 @@ func (s *Service) openSMTP(g *lifecycle.Group, m Mail) (drain func(), err error)
 		}
 	}
 	return drain, errors.Join(
-		s.listen(g, "SMTP port", s.h.Config.Listen.SMTP, port(smtpd.PortMX)),
-		s.listen(g, "submission port", s.h.Config.Listen.Submission, port(smtpd.PortSubmission)),
-		s.listen(g, "submissions port", s.h.Config.Listen.Submissions, port(smtpd.PortSubmissions)))
+		s.listen(g, listener.SMTP, "listen.smtp", s.h.Config.Listen.SMTP, port(smtpd.PortMX)),
+		s.listen(g, listener.Submission, "listen.submission", s.h.Config.Listen.Submission, port(smtpd.PortSubmission)),
+		s.listen(g, listener.Submissions, "listen.submissions", s.h.Config.Listen.Submissions, port(smtpd.PortSubmissions)))
 }
 
 // authenticator implements smtpd.Authenticator. A user whose home is unreachable sends from this office,

@@ -138,8 +138,9 @@ func ok(check, format string, args ...any) Finding {
 func (d *doctor) ports(ctx context.Context) Finding {
 	const check = "ports"
 	l := d.Config.Listen
-	// Connecting cannot reveal an optional port that the node failed to open, because another program may answer on it.
-	if taken := d.ownAlerts(alerts.ListenerPortUnavailable); len(taken) > 0 {
+	// Connecting cannot reveal a port that the node failed to open, because another program may answer on it.
+	taken := append(d.ownAlerts(alerts.ListenerPortUnavailable), d.ownAlerts(alerts.HTTPPortUnavailable)...)
+	if len(taken) > 0 {
 		return Finding{Check: check, Text: taken[0].Text, NextStep: taken[0].NextStep}
 	}
 	var good []string

@@ -31,11 +31,17 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 		}
 		add(c.WithSince(o.h.Lifecycle.Began.UTC()))
 		return out
-	case mesh.Joining: // the join has its own alert for a delay
+	case mesh.Joining:
+		c := alerts.Noticef(alerts.Joining, "", "This office is joining the company.").WithSince(o.h.Lifecycle.Began.UTC())
 		if page, code := o.d.SetupPage(); page != "" {
-			add(alerts.Noticef(alerts.Joining, "", "This office is joining the company.").WithSince(o.h.Lifecycle.Began.UTC()).
-				WithNext("To follow the progress or choose another method, open %s in a browser and enter the code %s.", page, code))
+			c = c.WithNext("To follow the progress or choose another method, open %s in a browser and enter the code %s.", page, code)
 		}
+		hasFailure := slices.ContainsFunc(o.h.Alerts.Conditions(), func(c alerts.Condition) bool { return c.Subject == "join" })
+		if !hasFailure { // a failed attempt is already reported as the problem
+			c = c.WithText("This office is joining the company and does not accept mail yet.")
+			c.Severity = alerts.SeverityCritical
+		}
+		add(c)
 		return out
 	}
 	if m.IsRejected {
