@@ -32,7 +32,7 @@ func (o *bringOptions) checkArgs(c *cobra.Command, args []string) error {
 	if o.cancel {
 		return cobra.NoArgs(c, args)
 	}
-	return cobra.MinimumNArgs(1)(c, args)
+	return nil // the command itself explains a missing target
 }
 
 func (a *app) cancelJoin(ctx context.Context, n *api.Client) error {

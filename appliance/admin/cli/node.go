@@ -103,6 +103,9 @@ even if you interrupt the command. There are three ways to join:
                                              compare the code of the responding office
                                              with the code in its admin console.
 
+Without an argument, the command joins nothing. It names the master that the DNS of the
+local network suggests, if there is one.
+
 If other offices were replaced while this office was offline, run the command again with
 the host name of a current office. This only updates the list of offices. This office
 keeps its ID, key and mail.
@@ -122,6 +125,9 @@ leaves it as it was.`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if bring.cancel {
 				return a.cancelJoin(c.Context(), n)
+			}
+			if len(args) == 0 {
+				return missingJoinTarget(c.Context(), n)
 			}
 			r.Target = strings.Join(args, " ") // the whole line, perhaps
 			if r.Admin != "" && r.Code == "" {
@@ -234,6 +240,7 @@ With --check, intended for monitoring, prints only the summary and exits with:
 				return a.print(s, "", nil)
 			}
 			a.printStatus(s)
+			a.suggestIfFresh(c.Context(), n, s)
 			if err := nodes.print(a, s.Members); err != nil {
 				return err
 			}
@@ -275,7 +282,7 @@ func (a *app) printStatus(s apitypes.Status) {
 		line("%s", c.Text)
 	}
 	for _, x := range append(alarms, s.Notices()...) {
-		line("%s: %s %s", strings.ToUpper(x.SeverityName[:1])+x.SeverityName[1:], x.Text, x.NextStep)
+		line("%s", describeCondition(x))
 	}
 	if s.Health.OutboundSummary != "" {
 		line("%s", s.Health.OutboundSummary)
@@ -301,6 +308,11 @@ func (a *app) printStatus(s apitypes.Status) {
 		}
 	}
 	fmt.Fprintln(a.Out)
+}
+
+// describeCondition returns an alert with its severity and its next step.
+func describeCondition(c alerts.Condition) string {
+	return strings.TrimSpace(fmt.Sprintf("%s: %s %s", strings.ToUpper(c.SeverityName[:1])+c.SeverityName[1:], c.Text, c.NextStep))
 }
 
 func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

@@ -41,6 +41,8 @@ type Node interface {
 	// ProbeJoinAddress returns the address and verification code of the node that responds at a
 	// join address, without joining (see api.ProbeJoinAddress).
 	ProbeJoinAddress(context.Context, string) (apitypes.JoinEndpoint, error)
+	// SuggestJoin returns the office that the local network's DNS suggests (see api.SuggestJoin).
+	SuggestJoin(context.Context) (apitypes.JoinSuggestion, error)
 	// Join starts joining this node to an existing mesh (see api.Join).
 	Join(context.Context, apitypes.JoinRequest) error
 	// CreateToken creates a token that lets a new office join the mesh (see api.CreateToken).
@@ -284,8 +286,14 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Wizard) joinForm(w http.ResponseWriter, r *http.Request, err error) {
-	s.render(w, r, status(err), "join", &page{Title: i18n.Text("Join existing offices"), Host: s.h.Config.Host, Form: form(r, "at", "shown"),
-		Error: err})
+	f := form(r, "at", "shown")
+	var suggestion apitypes.JoinSuggestion
+	if r.Method == http.MethodGet {
+		suggestion, err = s.d.Node.SuggestJoin(r.Context())
+		f["at"] = suggestion.Target
+	}
+	s.render(w, r, status(err), "join", &page{Title: i18n.Text("Join existing offices"), Host: s.h.Config.Host, Form: f, Error: err,
+		Body: suggestion})
 }
 
 // look probes the node at an address and offers the ways to join it. A pasted join command has both the address and the token,

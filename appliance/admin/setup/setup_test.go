@@ -39,6 +39,10 @@ func (n *node) ProbeJoinAddress(context.Context, string) (apitypes.JoinEndpoint,
 	return apitypes.JoinEndpoint{Address: "192.0.2.1:44337", Code: "ABCD-EFGH"}, nil
 }
 
+func (n *node) SuggestJoin(context.Context) (apitypes.JoinSuggestion, error) {
+	return apitypes.JoinSuggestion{Target: "praha.company.test", Domain: "company.test"}, nil
+}
+
 func (n *node) Join(_ context.Context, r apitypes.JoinRequest) error {
 	n.asked = append(n.asked, r)
 	return n.fail
@@ -126,6 +130,18 @@ func TestNothingIsDoneWithoutTheCode(t *testing.T) {
 	}
 	if _, page := b.post("/setup/code", "code", "AAAA-AAAA"); !strings.Contains(page, "Incorrect setup code") {
 		t.Error("a wrong code is taken")
+	}
+	if len(b.node.asked) != 0 {
+		t.Errorf("the node was asked %+v", b.node.asked)
+	}
+}
+
+func TestTheSuggestedOfficeIsOfferedButNotJoined(t *testing.T) {
+	b := open(t)
+	b.post("/setup/code", "code", b.code)
+	_, page := b.get("/setup/join")
+	if !strings.Contains(page, `value="praha.company.test"`) || !strings.Contains(page, "DNS of this network (company.test)") {
+		t.Errorf("the page lacks the suggestion:\n%s", page)
 	}
 	if len(b.node.asked) != 0 {
 		t.Errorf("the node was asked %+v", b.node.asked)

@@ -15,6 +15,9 @@ var (
 	// CancelBringUsers cancels a merge into another company that BringUsers started. It fails if
 	// the office has already left its former company.
 	CancelBringUsers = newOp[None, None]("join/cancel", companyAdmin, harmless)
+	// SuggestJoin returns an office to join, from the SRV record of the domain that DHCP or the DNS search list
+	// gives this machine. It joins nothing, and the result is empty if this node already belongs to a company.
+	SuggestJoin = newRead[apitypes.JoinSuggestion]("join/suggestion", companyAdmin)
 	// ProbeJoinAddress returns the address and verification code of the node that responds at a
 	// join address, without joining. The request is a DNS name or network address, with an optional
 	// port.

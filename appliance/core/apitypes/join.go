@@ -75,6 +75,12 @@ type JoinEndpoint struct {
 	Code string `json:"code"`
 }
 
+// JoinSuggestion is an office that the DNS of the local network names. It is not verified, so an administrator must confirm it.
+type JoinSuggestion struct {
+	Target string `json:"target"` // host name, or host:port; empty if there is no suggestion
+	Domain string `json:"domain"` // domain whose _posthouse._udp SRV record names the office
+}
+
 // JoinApproval approves a new office's request to join the company.
 type JoinApproval struct {
 	ID string `json:"id"` // ID prefix, name or verification code of the requesting office

@@ -50,6 +50,8 @@ type Environment struct {
 	// SearchResolver resolves server names that an administrator entered, such as "dc1", with the machine's
 	// search list. WithDefaults sets it.
 	SearchResolver resolver.Resolver
+	// LocalDomains returns the domains of the machine's network, which are untrusted text. If it is nil, they are unknown.
+	LocalDomains func() []string
 	// Disk is the file system that holds the message log.
 	Disk log.FS
 	// ProbeDisk writes to the disk that holds dir, and returns when the write is durable. If it is nil, only the message
@@ -120,6 +122,7 @@ func System(dnsServer string, logger *slog.Logger) Environment {
 			return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
 		},
 		IsInstalled:  func(pattern string) bool { found, _ := filepath.Glob(pattern); return len(found) > 0 },
+		LocalDomains: func() []string { return resolver.LocalDomains(os.DirFS("/")) },
 		OpenElection: func(dir string) (election.Storage, error) { return election.NewFileStorage(dir) },
 		Resolver:     r, PublicResolver: resolver.Public{Resolver: r, Server: dnsServer},
 		Disk: log.Disk{}, ProbeDisk: probeDisk, Files: osFiles{}, Random: rand.Reader, Logger: logger,

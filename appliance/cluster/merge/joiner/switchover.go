@@ -127,7 +127,10 @@ func New(h part.Host, office Office, report func(line string)) *Switchover {
 	return &Switchover{h: h, office: office, report: report}
 }
 
-func (s *Switchover) path() string { return filepath.Join(s.h.Config.DataDir, "switchover.json") }
+// PlanFile is the file in the data directory that holds the Plan.
+const PlanFile = "switchover.json"
+
+func (s *Switchover) path() string { return filepath.Join(s.h.Config.DataDir, PlanFile) }
 
 // Open loads the stored Plan, if there is one. If the stage is Leaving, Open deletes the former
 // company's configuration (see Office.Leave) and advances to Arriving.

@@ -1,0 +1,212 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"posthouse/appliance"
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/dataowner"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/listener"
+	"posthouse/mesh"
+)
+
+// outcomeLimit is how long the installer waits for the first outcome of a start or a join.
+const outcomeLimit = 10 * time.Second
+
+// installer returns the commands that the package's scripts call. They ship together, so the commands may change.
+func (a *app) installer() *cobra.Command {
+	c := &cobra.Command{Use: "installer", Short: "Support the package's installation scripts", Hidden: true}
+	c.AddCommand(
+		&cobra.Command{Use: "host NAME [DOMAIN]", Short: "Check a host name, and print it completed with the domain", Hidden: true,
+			Args: usage(cobra.RangeArgs(1, 2)), RunE: a.printHost},
+		&cobra.Command{Use: "suggest", Short: "Print the master that the local network's DNS suggests", Hidden: true,
+			Args: usage(cobra.NoArgs), RunE: a.printSuggestion},
+		&cobra.Command{Use: "is-new", Short: "Succeed only if this machine has never created or joined a company", Hidden: true,
+			Args: usage(cobra.NoArgs), RunE: a.checkNew},
+		&cobra.Command{Use: "forget", Short: "Discard a stopped machine's unfinished setup", Hidden: true,
+			Args: usage(cobra.NoArgs), RunE: a.forgetSetup},
+		&cobra.Command{Use: "outcome [ADDRESS]", Short: "Wait briefly, then print the office's state and the next step", Hidden: true,
+			Args: usage(cobra.MaximumNArgs(1)), RunE: a.on(a.showOutcome)})
+	return c
+}
+
+func (a *app) printHost(_ *cobra.Command, args []string) error {
+	host, err := completeHost(args[0], strings.Join(args[1:], ""))
+	if err != nil {
+		return &ExitError{exUsage, err}
+	}
+	a.line(host)
+	return nil
+}
+
+// completeHost adds the domain to a short host name. If the domain is "", the name stays short.
+func completeHost(typed, domain string) (string, error) {
+	host := strings.ToLower(strings.TrimSuffix(strings.TrimSpace(typed), "."))
+	if !join.IsHostName(host) {
+		return "", fmt.Errorf("%q cannot be this server's host name; use a name such as plzen.company.com", typed)
+	}
+	if full := host + "." + strings.ToLower(domain); !strings.Contains(host, ".") && join.IsHostName(full) {
+		return full, nil
+	}
+	return host, nil
+}
+
+func (a *app) printSuggestion(c *cobra.Command, _ []string) error {
+	cfg, err := a.loadForInstaller()
+	if err != nil {
+		return err
+	}
+	a.line(join.Suggest(c.Context(), installerEnvironment(cfg).WithDefaults(), cfg.Host).Target)
+	return nil
+}
+
+func (a *app) checkNew(*cobra.Command, []string) error {
+	cfg, err := a.loadForInstaller()
+	if err != nil {
+		return err
+	}
+	return checkNotSetUp(cfg)
+}
+
+func checkNotSetUp(cfg *config.Config) error {
+	isSetUp, err := appliance.IsSetUp(installerEnvironment(cfg), cfg.DataDir)
+	if isSetUp {
+		return &ExitError{exConflict, errors.New("this office already belongs to a company, so the installer's answers no longer apply")}
+	}
+	return err
+}
+
+func (a *app) forgetSetup(c *cobra.Command, _ []string) error {
+	cfg, err := a.loadForInstaller()
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(cfg.DataDir, "node.json")); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err := dataowner.Become(cfg.DataDir); err != nil {
+		return err
+	}
+	unlock, err := lockData(c.Context(), cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := checkNotSetUp(cfg); err != nil {
+		return err
+	}
+	return appliance.ForgetSetup(installerEnvironment(cfg), cfg.DataDir)
+}
+
+// loadForInstaller tolerates a missing configuration file and a wrong host name, which the installer is about to correct.
+func (a *app) loadForInstaller() (*config.Config, error) {
+	text, err := os.ReadFile(a.config)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	cfg, problems := config.Parse(string(text))
+	if cfg == nil || slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Key != "host" && p.Key != "name" }) {
+		return a.load()
+	}
+	return cfg, nil
+}
+
+func installerEnvironment(cfg *config.Config) environment.Environment {
+	return environment.System(cfg.Resolver, slog.New(slog.DiscardHandler))
+}
+
+// showOutcome takes this machine's IP address as an argument, because its name may not be in the DNS yet.
+func (a *app) showOutcome(c *cobra.Command, n *api.Client, args []string) error {
+	cfg, err := a.load()
+	if err != nil {
+		return err
+	}
+	s, err := awaitOutcome(c.Context(), func(ctx context.Context) (apitypes.Status, error) { return api.Status.Call(ctx, n) })
+	if errors.Is(err, api.ErrNoResponse) {
+		return &ExitError{exUnavailable, errors.New("the service is not running")}
+	}
+	if err != nil {
+		return err
+	}
+	a.line(describeOutcome(s, cfg.Listen.HTTPS, strings.Join(args, ""))...)
+	a.suggestIfFresh(c.Context(), n, s)
+	return nil
+}
+
+// awaitOutcome returns the first status that has an outcome, or the last one within outcomeLimit.
+func awaitOutcome(ctx context.Context, status func(context.Context) (apitypes.Status, error)) (apitypes.Status, error) {
+	end := time.Now().Add(outcomeLimit)
+	ctx, cancel := context.WithTimeout(ctx, 2*outcomeLimit) // also ends a request to a node that hangs
+	defer cancel()
+	for {
+		s, err := status(ctx)
+		if err == nil && hasOutcome(s) || time.Now().After(end) || !sleep(ctx, 200*time.Millisecond) {
+			return s, err
+		}
+	}
+}
+
+// isStarted reports whether the status comes from a node that has finished starting. Until then, its State means nothing.
+func isStarted(s apitypes.Status) bool { return s.Code != "" }
+
+func hasOutcome(s apitypes.Status) bool {
+	has := func(match func(alerts.Condition) bool) bool { return slices.ContainsFunc(s.Conditions, match) }
+	switch {
+	case !isStarted(s):
+		return has(func(c alerts.Condition) bool { return c.Name == alerts.CannotStart })
+	case s.State == string(mesh.Joining):
+		return has(func(c alerts.Condition) bool { return c.Subject == "join" })
+	case s.State == string(mesh.Serving):
+		return s.Master != "" && !has(func(c alerts.Condition) bool { return c.Name == alerts.DownloadingSettings })
+	}
+	return true
+}
+
+// describeOutcome returns the lines that end an installation. They leave out the other offices' alerts.
+func describeOutcome(s apitypes.Status, httpsAddress, ownIP string) (lines []string) {
+	isMember := isStarted(s) && s.State == string(mesh.Serving)
+	if isMember {
+		lines = append(lines, fmt.Sprintf("This server (%s) is the office %s of %s.", s.Host, s.Node, s.Domain))
+	}
+	shown := s.Alerts()
+	if !isMember {
+		shown = append(shown, s.Notices()...)
+	}
+	for _, c := range shown {
+		if c.Office == "" {
+			lines = append(lines, describeCondition(c))
+		}
+	}
+	if !hasOutcome(s) && len(s.JoinProgress) > 0 {
+		lines = append(lines, "Latest step: "+s.JoinProgress[len(s.JoinProgress)-1])
+	}
+	if !hasOutcome(s) || len(shown) > 0 {
+		lines = append(lines, "To see the current state, run: posthouse status")
+	}
+	if isMember && httpsAddress != config.Off && !listener.IsClosed(s.Conditions, listener.HTTPS) {
+		host, port, _ := net.SplitHostPort(httpsAddress)
+		if net.ParseIP(host).IsUnspecified() {
+			host = ""
+		}
+		address := net.JoinHostPort(cmp.Or(host, ownIP, s.Host), port)
+		lines = append(lines, "Sign in at https://"+strings.TrimSuffix(address, ":443")+"/")
+	}
+	return lines
+}
