@@ -1,0 +1,187 @@
+package packaging
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// fakeProgram replaces posthouse for the installer's scripts. Package cli tests the real commands.
+const fakeProgram = `#!/bin/sh
+case $2 in
+host) case ${4-$3} in "" | localhost) exit 64 ;; *.*) echo "$4" ;; *) echo "${4-$3}${5:+.$5}" ;; esac ;;
+suggest) echo suggested.company.test ;;
+is-new) [ ! -e "$DPKG_ROOT/member" ] ;;
+esac
+`
+
+const configFile = "etc/posthouse/posthouse.toml"
+
+// scriptRoot is a directory in which the installer's scripts run without changing the host. They and debconf find it in DPKG_ROOT.
+type scriptRoot struct {
+	t   *testing.T
+	dir string
+}
+
+func newScriptRoot(t *testing.T, files map[string]string) scriptRoot {
+	r := scriptRoot{t, t.TempDir()}
+	r.write("bin/posthouse", fakeProgram)
+	r.write("bin/hostname", "#!/bin/sh\necho plzen\n")
+	r.write("bin/chgrp", "#!/bin/sh\n")
+	r.write("bin/chown", "#!/bin/sh\n")
+	r.write("var/lib/posthouse/node.json", "")
+	database := func(name, options string) string {
+		return "\nName: " + name + "\nDriver: File\nFilename: /" + name + ".dat\n" + options
+	}
+	r.write("etc/debconf.conf", "Config: all\nTemplates: templates\n"+database("public", "Reject-Type: password\n")+
+		database("secret", "Accept-Type: password\n")+database("templates", "")+"\nName: all\nDriver: Stack\nStack: public, secret\n")
+	for name, text := range files {
+		r.write(name, text)
+	}
+	return r
+}
+
+func (r scriptRoot) write(name, text string) {
+	r.t.Helper()
+	file := filepath.Join(r.dir, name)
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		r.t.Fatal(err)
+	}
+	if err := os.WriteFile(file, []byte(text), 0o755); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// read returns "" for a missing file.
+func (r scriptRoot) read(name string) string {
+	text, _ := os.ReadFile(filepath.Join(r.dir, name))
+	return string(text)
+}
+
+func (r scriptRoot) run(input string, env []string, args ...string) string {
+	r.t.Helper()
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Env = append(env, "PATH="+r.dir+"/bin:/usr/bin:/bin", "HOME="+r.dir, "DPKG_ROOT="+r.dir)
+	cmd.Stdin = strings.NewReader(input)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		r.t.Fatalf("%s: %v\n%s", args, err, out)
+	}
+	return string(out)
+}
+
+// answer returns the value that a database of debconf stores for a question.
+func (r scriptRoot) answer(database, question string) string {
+	for entry := range strings.SplitSeq(r.read(database+".dat"), "\n\n") {
+		if strings.HasPrefix(entry, "Name: posthouse/"+question+"\n") {
+			_, value, _ := strings.Cut(entry, "\nValue: ")
+			value, _, _ = strings.Cut(value, "\n")
+			return value
+		}
+	}
+	return ""
+}
+
+func TestInstallerQuestions(t *testing.T) {
+	if _, err := os.Stat("/usr/share/debconf/frontend"); err != nil {
+		t.Skip("debconf is not installed")
+	}
+	const joins = "posthouse posthouse/mesh select join\n"
+	token := "PH1-" + strings.Repeat("A", 70)
+	command := "posthouse join " + token + " --at hq.company.test"
+	configured := map[string]string{configFile: ""}
+	for _, tc := range []struct {
+		name, preseed, typed, frontend string
+		reconfigures                   bool
+		files                          map[string]string
+		wantHost, wantAt               string
+		wantToken, wantShown           string // nothing may be shown if wantShown is ""
+	}{
+		{name: "one name", typed: "1\nhq.company.test\n\n", wantHost: "plzen", wantAt: "hq.company.test", wantShown: "master"},
+		{name: "accepted suggestion", preseed: joins, frontend: "editor", wantHost: "plzen", wantAt: "suggested.company.test",
+			wantShown: "suggested.company.test"},
+		{name: "unattended suggestion", preseed: joins, frontend: "noninteractive", wantHost: "plzen"},
+		{name: "suggestion without input", preseed: joins + "posthouse posthouse/host string plzen\n", wantHost: "plzen", wantShown: "master"},
+		{name: "command", typed: "1\n" + command[:40] + "\n" + command + "\n\n", wantHost: "plzen", wantToken: command, wantShown: "cut off"},
+		{name: "bare token", typed: "1\n" + token + "\nhq\n\n", wantHost: "plzen", wantAt: "hq", wantToken: token, wantShown: "master"},
+		{name: "localhost", typed: "3\nlocalhost\nbrno.company.test\n", wantHost: "brno.company.test", wantShown: "Invalid host name"},
+		{name: "first office", typed: "2\ncompany.test\n\nanna\ncorrect horse\n", wantHost: "plzen.company.test", wantShown: "domain"},
+		{name: "released preseed", wantHost: "brno.company.test", wantToken: command,
+			preseed: joins + "posthouse posthouse/host string brno.company.test\nposthouse posthouse/token password " + command + "\n"},
+		{name: "not unpacked", files: map[string]string{"bin/posthouse": "#!/bin/sh\nexit 127\n"}},
+		{name: "update", files: configured},
+		{name: "correction", files: configured, reconfigures: true, typed: "1\nhq\nbrno\n", wantHost: "brno", wantAt: "hq", wantShown: "master"},
+		{name: "member", files: map[string]string{configFile: "", "member": ""}, reconfigures: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			r := newScriptRoot(t, tc.files)
+			source := scriptRoot{t, "debian"}
+			r.write("posthouse.config", source.read("posthouse.config"))
+			r.write("posthouse.templates", strings.NewReplacer("\n__", "\n", "\n_", "\n").Replace(source.read("posthouse.templates")))
+			if tc.preseed != "" {
+				r.run(tc.preseed, nil, "debconf-set-selections")
+			}
+			action := "configure"
+			if tc.reconfigures {
+				action = "reconfigure"
+			}
+			env := []string{"DEBIAN_FRONTEND=" + cmp.Or(tc.frontend, "teletype"), "EDITOR=cat"} // cat accepts every default
+			shown := r.run(tc.typed, env, r.dir+"/posthouse.config", action)
+			if !strings.Contains(shown, tc.wantShown) || tc.wantShown == "" && shown != "" {
+				t.Errorf("want %q to be shown:\n%s", tc.wantShown, shown)
+			}
+			got := [...]string{r.answer("public", "host"), r.answer("public", "at"), r.answer("secret", "token")}
+			if want := [...]string{tc.wantHost, tc.wantAt, tc.wantToken}; got != want {
+				t.Errorf("the host, master and token are %q, want %q\n%s", got, want, shown)
+			}
+			if public := r.read("public.dat") + r.read("public.dat-old"); strings.Contains(public, "PH1-") {
+				t.Errorf("everyone can read the token:\n%s", public)
+			}
+		})
+	}
+}
+
+func TestFirstSettingsReplacesOnlyTheAnswers(t *testing.T) {
+	const (
+		own      = "data = \"/srv/mail\"\n[listen]\nhttps = \":8443\"\n"
+		oldJoin  = "join = \"PH1-OLD\"\njoin_at = \"old\"\n"
+		existing = "host = \"praha\"\n" + oldJoin + own
+	)
+	for _, tc := range []struct{ name, before, env, want, wantWish, wantShown string }{
+		{name: "first office", env: "HOST=hq DOMAIN=company.test PASSWORD=secret", want: "host = \"hq.company.test\"\n",
+			wantWish: "company.test\nadmin\nsecret\n"},
+		{name: "addresses", env: "JOIN=PH1-A AT=[2001:db8::1]:44337,https://hq:8443",
+			want: "join = \"PH1-A\"\njoin_at = \"[2001:db8::1]:44337,https://hq:8443\"\n"},
+		{name: "no password", env: "DOMAIN=company.test", wantShown: "password is missing"},
+		{name: "invalid host", env: "HOST=localhost JOIN=hq DOMAIN=company.test PASSWORD=secret", wantShown: "not applied"},
+		{name: "correction", before: existing, env: "HOST=brno JOIN=hq", want: "host = \"brno\"\njoin = \"hq\"\n" + own,
+			wantShown: "no longer used"},
+		{name: "same token", before: existing, env: "HOST=brno KEEP_JOIN=yes", want: "host = \"brno\"\n" + oldJoin + own},
+		{name: "invalid correction", before: existing, env: "HOST=localhost JOIN=hq", want: existing, wantShown: "not applied"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			r := newScriptRoot(t, nil)
+			r.run("", nil, "sh", "debian/first-settings")
+			header := r.read(configFile)
+			if tc.before != "" {
+				r.write(configFile, header+tc.before)
+			} else if err := os.Remove(filepath.Join(r.dir, configFile)); err != nil {
+				t.Fatal(err)
+			}
+			shown := r.run("", strings.Fields(tc.env), "sh", "debian/first-settings")
+			if got := r.read(configFile); got != header+tc.want {
+				t.Errorf("the file has\n%swant\n%s", got, header+tc.want)
+			}
+			if got := r.read("var/lib/posthouse/found"); got != tc.wantWish {
+				t.Errorf("the new company is %q, want %q", got, tc.wantWish)
+			}
+			if !strings.Contains(shown, tc.wantShown) || tc.wantShown == "" && shown != "" {
+				t.Errorf("printed %q, want %q", shown, tc.wantShown)
+			}
+		})
+	}
+}
