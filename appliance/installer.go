@@ -28,7 +28,7 @@ func IsSetUp(env environment.Environment, dataDir string) (bool, error) {
 	return err == nil, err
 }
 
-// ForgetSetup discards the host name and the join that were entered in a browser or with a command, so that the
+// ForgetSetup discards the names and the join that were entered in a browser or with a command, so that the
 // configuration file applies. The node must have run before, must be stopped, and must not be set up.
 func ForgetSetup(env environment.Environment, dataDir string) error {
 	f := record.New(env.Files, dataDir)
@@ -38,5 +38,6 @@ func ForgetSetup(env environment.Environment, dataDir string) error {
 	return f.Update(func(r *record.Record) {
 		r.Intent = join.Intent{}
 		r.Host = ""
+		r.Names = record.Names{}
 	})
 }

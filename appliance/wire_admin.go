@@ -143,21 +143,20 @@ func (n *Node) servePages(g *lifecycle.Group) error {
 		}})
 }
 
-// ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns
-// cfg unchanged if the configuration file sets a host name or none was saved.
-func ApplySavedHost(cfg *config.Config, env environment.Environment) *config.Config {
+// ApplySavedNames returns cfg with the name and the host name under which the node runs; see record.Record.Apply.
+func ApplySavedNames(cfg *config.Config, env environment.Environment) *config.Config {
 	f := record.New(env.Files, cfg.DataDir)
-	if cfg.HasExplicitHost() || f.Open(env.Random) != nil || f.Get().Host == "" {
+	if f.Open(env.Random) != nil {
 		return cfg // Run reports a damaged record
 	}
-	return cfg.WithHost(f.Get().Host)
+	return f.Get().Apply(cfg)
 }
 
 func newFirstSetup(n *Node) (*setup.Wizard, error) {
 	return setup.New(n.host("setup"), setup.Deps{Node: n.cluster.Members, Status: n.status.Status, CancelJoin: n.cluster.Members.CancelJoin,
 		DNSRecords: n.sending.FirstRecords, HTTPSPort: autoconfig.PortOf(n.cfg.Listen.HTTPS, 443),
 		IsMember:   func() bool { return n.record.Get().Member },
-		SaveHost:   func(host string) error { return n.record.Update(func(r *record.Record) { r.Host = host }) },
+		SaveHost:   func(host string) error { return n.cluster.Members.SaveNames(n.cfg.WithHost(host).Name, host) },
 		Restart:    func(a *setup.Access) { n.life.Running.Fail(&RestartError{access: a}) },
 		SourceAddr: func() (netip.Addr, error) { return n.env.SourceAddr(dnscheck.Unassigned[0]) }})
 }
@@ -168,6 +167,8 @@ func newConfirmations(n *Node) *confirm.Builder {
 		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.cluster.Elections.Promote,
 		UnreachableVoters: n.cluster.Elections.UnreachableVoters,
 		PromotionAdvice:   n.mailboxes.Restores.PromotionAdvice,
+		CheckNewHost:      n.cluster.Members.CheckNewHost,
+		RecordsForHost:    n.sending.RecordsForHost,
 		MailboxSizes:      n.mailboxes.Sizes,
 		ArchiveStatus:     func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
 		BackupStatus:      func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },

@@ -69,7 +69,8 @@ func (n *Node) retryPeer(id mesh.NodeID) {
 // restartToJoin implements membership.Deps.Restart.
 func (n *Node) restartToJoin(in join.Intent) {
 	restart := &RestartError{intent: in}
-	if n.record.Get().IsKeyTaken { // the setup page may be following the join
+	rec := n.record.Get()
+	if rec.IsKeyTaken || !rec.Rejoining && n.cluster.Members.HasNewNames() { // the setup page may be following the join
 		restart.access = n.setup.Access
 	}
 	n.life.Running.Fail(restart)

@@ -204,7 +204,7 @@ func (o *Office) start() {
 		},
 		Logger: slog.New(&recorder{to: o.logs}),
 	}
-	node, err := appliance.New(o.cfg, env, "sim")
+	node, err := appliance.New(appliance.ApplySavedNames(o.cfg, env), env, "sim")
 	p.node = node
 	if err == nil {
 		p.api = node.API()

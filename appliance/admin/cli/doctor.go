@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"posthouse/appliance"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/resolver"
@@ -38,6 +39,7 @@ blocklists answer this office's queries.`,
 			if err != nil {
 				return err
 			}
+			cfg = appliance.ApplySavedNames(cfg, environment.System(cfg.Resolver, nil))
 			names := resolver.Client{Servers: []string{cfg.Resolver}}
 			if cfg.Resolver == "" {
 				if names, err = resolver.NewSystemClient(); err != nil {

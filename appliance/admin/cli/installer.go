@@ -171,6 +171,8 @@ func hasOutcome(s apitypes.Status) bool {
 	switch {
 	case !isStarted(s):
 		return has(func(c alerts.Condition) bool { return c.Name == alerts.CannotStart })
+	case s.State == string(mesh.Draining), isAdoptingHost(s):
+		return false
 	case s.State == string(mesh.Joining):
 		return has(func(c alerts.Condition) bool { return c.Subject == "join" })
 	case s.State == string(mesh.Serving):

@@ -74,7 +74,7 @@ To add more offices afterward, create a token for each with posthouse token add.
 				"Alerts and postmaster mail go to the mailbox %[1]s. To read these messages, set the mailbox password: posthouse user passwd %[1]s\n"+
 					"Mail clients at every office connect to %[2]s. To see the DNS records that your domain needs: posthouse domain dns\n"+
 					"To add an office, run posthouse token add. It prints the join command to run at the new office.\n", got.User, got.ClientName)
-			return nil
+			return awaitHostName(c.Context(), n)
 		})}
 	c.Flags().StringVar(&r.AdminName, "admin", "admin", "name of the first administrator and of the first mailbox")
 	c.Flags().StringVar(&r.AdminPassword, "password", "", "administrator password (default: prompt for it)")
@@ -106,6 +106,9 @@ even if you interrupt the command. There are three ways to join:
 Without an argument, the command joins nothing. It names the master that the DNS of the
 local network suggests, if there is one.
 
+If the name or host name is taken, choose another with --name or --host. Each also changes
+the other, unless you give both. Without NAME or TOKEN, they continue the last join.
+
 If other offices were replaced while this office was offline, run the command again with
 the host name of a current office. This only updates the list of offices. This office
 keeps its ID, key and mail.
@@ -121,12 +124,13 @@ leaves it as it was.`,
   posthouse join mail.company.com --admin anna --code 2F0K-9XTB-41QM-ZC7R < password.txt
   posthouse join mail.company.com --branch-only
   posthouse join PH1-… --at mail.company.com --bring-users
+  posthouse join --name brno
   posthouse join --cancel`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if bring.cancel {
 				return a.cancelJoin(c.Context(), n)
 			}
-			if len(args) == 0 {
+			if len(args) == 0 && r.Name == "" && r.Host == "" {
 				return missingJoinTarget(c.Context(), n)
 			}
 			r.Target = strings.Join(args, " ") // the whole line, perhaps
@@ -161,6 +165,8 @@ leaves it as it was.`,
 	c.Flags().BoolVar(&r.BranchOnly, "branch-only", false,
 		"join as a branch-only office, which never becomes master or stores other offices' secrets")
 	c.Flags().StringVar(&r.DisplayName, "display-name", "", shownAs)
+	c.Flags().StringVar(&r.Name, "name", "", "name of this office, such as brno (default: the first part of its host name)")
+	c.Flags().StringVar(&r.Host, "host", "", "host name of this office; a single label is completed with the company's first domain")
 	c.Flags().StringVar(&r.At, "at", "",
 		"with a token, the host or host:port of an existing office; separate several with commas; \"incoming\" waits for an office to connect")
 	c.Flags().StringVar(&r.Admin, "admin", "", "name of the administrator whose password authorizes the join")
@@ -202,7 +208,25 @@ func (a *app) followJoin(ctx context.Context, n *api.Client) error {
 			return &apitypes.Error{Kind: apitypes.Denied, Code: c.Name, Text: c.Text, NextStep: c.NextStep}
 		}
 	}
+	if err != nil {
+		return err
+	}
+	return awaitHostName(ctx, n)
+}
+
+// awaitHostName waits for the restart of a node whose host name the company has completed, so that the next command finds it.
+func awaitHostName(ctx context.Context, n *api.Client) error {
+	_, err := watchThroughRestarts(ctx, n, func(s apitypes.Status) bool {
+		return !isStarted(s) || s.State == "draining" || isAdoptingHost(s)
+	})
 	return err
+}
+
+// isAdoptingHost reports whether a node is about to restart under the host name that the company has for it.
+func isAdoptingHost(s apitypes.Status) bool {
+	isOther := func(m apitypes.Member) bool { return m.Path == "self" && !strings.EqualFold(m.Host, s.Host) }
+	isKept := func(c alerts.Condition) bool { return c.Name == alerts.HostNameDiffers }
+	return slices.ContainsFunc(s.Members, isOther) && !slices.ContainsFunc(s.Conditions, isKept)
 }
 
 // Exit codes of status --check, as monitoring plugins have them.

@@ -253,11 +253,11 @@ The office's users need new passwords, and if it was a master candidate, all use
 
 func (a *app) setNode() *cobra.Command {
 	var (
-		candidate, mx      bool
-		priority           int
-		replaces, outbound string
-		client, shown      string
-		limit, limitHours  string
+		candidate, mx           bool
+		priority                int
+		replaces, outbound      string
+		client, shown           string
+		limit, limitHours, host string
 	)
 	c := a.asks(&cobra.Command{Use: "set OFFICE", Short: "Change an office's settings, or have it replace a lost office",
 		Args: usage(cobra.ExactArgs(1)),
@@ -267,6 +267,9 @@ The master candidate with the highest --priority becomes the master. A master ca
 stores the password hashes of all users, so if its machine is stolen, every user needs a
 new password. With --candidate=false, the office stops receiving those hashes but may keep
 the hashes that it already has. If that is a concern, change the passwords.
+
+With --host, the office restarts under another host name and keeps its name. An office that
+is off does so when it returns. The confirmation lists the DNS records to publish.
 
 With --mx, the office has an MX record and accepts external mail. This applies even if a
 test found that the office is not reachable from the Internet.
@@ -294,6 +297,7 @@ If the new office has the same name or no users of its own, it also inherits the
 office's automatic groups, access rules, administrators and settings.`,
 		Example: `  posthouse office set praha --mx
   posthouse office set plzen --candidate=false
+  posthouse office set plzen --host pilsen.company.com
   posthouse office set plzen --outbound direct
   posthouse office set plzen --client-name plzen.company.com
   posthouse office set plzen --copy-limit 1Mbit --copy-limit-hours 7-18
@@ -304,10 +308,10 @@ office's automatic groups, access rules, administrators and settings.`,
 			r := apitypes.NodeChange{Name: args[0], Replaces: replaces, Candidate: ifSet(c, "candidate", candidate), MX: ifSet(c, "mx", mx),
 				Priority: ifSet(c, "priority", priority), Outbound: ifSet(c, "outbound", outbound),
 				ClientName: ifSet(c, "client-name", client), DisplayName: ifSet(c, "display-name", shown),
-				CopyLimit: ifSet(c, "copy-limit", limit), CopyLimitHours: ifSet(c, "copy-limit-hours", limitHours)}
+				CopyLimit: ifSet(c, "copy-limit", limit), CopyLimitHours: ifSet(c, "copy-limit-hours", limitHours), Host: ifSet(c, "host", host)}
 			if r == (apitypes.NodeChange{Name: args[0]}) {
 				return &ExitError{exUsage,
-					errors.New("no settings specified; use --candidate, --client-name, --copy-limit, --mx, --outbound, --priority, " +
+					errors.New("no settings specified; use --candidate, --client-name, --copy-limit, --host, --mx, --outbound, --priority, " +
 						"--replaces or --display-name\nFor details, see posthouse office set --help")}
 			}
 			var moved []string
@@ -350,6 +354,7 @@ office's automatic groups, access rules, administrators and settings.`,
 		})})
 	c.Flags().BoolVar(&candidate, "candidate", true,
 		"make the office a master candidate; if its machine is stolen, every user needs a new password")
+	c.Flags().StringVar(&host, "host", "", "host name of the office; a single label is completed with the company's first domain")
 	c.Flags().BoolVar(&mx, "mx", false, "give the office an MX record and accept external mail there (default for master candidates)")
 	c.Flags().StringVar(&outbound, "outbound", "master",
 		"how the office sends mail to the Internet: master (through the master), direct or none")

@@ -84,7 +84,7 @@ runs as the owner of the data directory.`,
 					return fmt.Errorf("install restored data: %w", dataowner.AddRemedy(err, cfg.DataDir))
 				}
 				env := machine(cfg.Resolver, logger)
-				n, err := appliance.New(appliance.ApplySavedHost(cfg, env), env, a.version)
+				n, err := appliance.New(appliance.ApplySavedNames(cfg, env), env, a.version)
 				if err != nil {
 					return err
 				}

@@ -27,17 +27,24 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // It reconnects when the node restarts.
 func (a *app) watchJoin(ctx context.Context, n *api.Client, isJoining func(apitypes.Status) bool) (last apitypes.Status, err error) {
 	printed := map[string]bool{}
+	return watchThroughRestarts(ctx, n, func(s apitypes.Status) bool {
+		for _, line := range s.JoinProgress {
+			if !printed[line] {
+				printed[line] = true
+				fmt.Fprintln(a.Out, multiline(line))
+			}
+		}
+		return isJoining(s)
+	})
+}
+
+// watchThroughRestarts passes each status to isWaiting until that returns false, and returns the last one.
+func watchThroughRestarts(ctx context.Context, n *api.Client, isWaiting func(apitypes.Status) bool) (last apitypes.Status, err error) {
 	var lostAt time.Time
 	for {
 		err := n.Watch(ctx, func(s apitypes.Status) bool {
 			last, lostAt = s, time.Time{}
-			for _, line := range s.JoinProgress {
-				if !printed[line] {
-					printed[line] = true
-					fmt.Fprintln(a.Out, multiline(line))
-				}
-			}
-			return isJoining(s)
+			return isWaiting(s)
 		})
 		if lostAt.IsZero() {
 			lostAt = time.Now()

@@ -29,6 +29,10 @@ type Replicas interface {
 
 // Deps holds the dependencies of a Builder.
 type Deps struct {
+	// CheckNewHost returns the complete form of a host name that an office may take.
+	CheckNewHost func(office *domain.Node, host string) (string, error)
+	// RecordsForHost returns the DNS records that are new if an office takes a host name.
+	RecordsForHost func(ctx context.Context, office *domain.Node, host string) []apitypes.DNSRecord
 	// Outbound returns the route for external mail from an office's users: through the master,
 	// directly, or none.
 	Outbound func(mesh.NodeID) mesh.Outbound

@@ -141,6 +141,11 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 			q = q.WithLine("%v", text).WithAction("%v", change).WithSuccess("%v", saved)
 		}
 	}
+	if r.Host != nil {
+		if q, err = b.confirmNewHost(ctx, x, *r.Host); err != nil {
+			return q, err
+		}
+	}
 	mx := r.MX
 	if mx == nil {
 		mx = r.Candidate // each candidate has an MX record

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
@@ -24,6 +25,9 @@ type Access struct {
 	// Code is the setup code: 8 letters and digits. Its 40 bits are too many to guess over the
 	// network while a node is being set up.
 	Code string
+
+	// found is kept here so that the last page survives the restart under a completed host name.
+	found atomic.Pointer[founded]
 
 	mu       sync.Mutex
 	sessions map[string]bool
@@ -47,6 +51,7 @@ func (a *Access) Inherit(old *Access) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.Code, a.sessions = old.Code, old.sessions
+	a.found.Store(old.found.Load())
 }
 
 // enter starts a session for a browser that has submitted the correct code.

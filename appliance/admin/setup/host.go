@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/hostname"
+	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
+	"posthouse/mesh"
 )
 
 // restartDelay gives a browser the time to load the page that announces the restart, with its styles.
@@ -46,18 +50,30 @@ func (s *Wizard) Page() (url, code string) {
 	return "https://" + host + "/", s.Access.Code
 }
 
+// rename continues a join under another name or host name. The node restarts for that.
+func (s *Wizard) rename(w http.ResponseWriter, r *http.Request) {
+	name := strings.TrimSpace(r.PostFormValue("name"))
+	q := apitypes.JoinRequest{Name: name}
+	if strings.Contains(name, ".") || hostname.Check(s.h.Config.Host) != nil {
+		q = apitypes.JoinRequest{Host: name}
+	}
+	if err := s.d.Node.Join(r.Context(), q); err != nil {
+		s.renderProgress(w, r, err)
+		return
+	}
+	s.render(w, r, http.StatusOK, "wait",
+		&page{Title: i18n.Text("Posthouse is restarting"), RefreshURL: Path + "/progress", RefreshSeconds: 6})
+}
+
 // setHost saves a new host name and restarts the node under it.
 func (s *Wizard) setHost(host string) error {
 	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
-	for _, p := range s.h.Config.WithHost(host).Validate() {
-		if p.Key == "host" || p.Key == "name" {
-			return apitypes.Errorf(apitypes.Usage, "node.host", "%q is not a valid host name. Enter a fully qualified name such as hq.company.com.",
-				host)
-		}
+	if err := hostname.Check(host); err != nil {
+		return err
 	}
-	if err := s.d.SaveHost(host); err != nil {
+	if err := s.d.SaveHost(mesh.DomainKey(host)); err != nil {
 		return err
 	}
 	s.h.Lifecycle.Running.Go("rename", func(ctx context.Context) error {

@@ -17,12 +17,12 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/layout"
@@ -76,10 +76,9 @@ type Wizard struct {
 	// Access restricts the wizard to browsers that have submitted the setup code.
 	Access *Access
 
-	h     part.Host
-	d     Deps
-	t     layout.Templates
-	found atomic.Pointer[founded]
+	h part.Host
+	d Deps
+	t layout.Templates
 }
 
 // founded describes a new mesh for the last page.
@@ -152,6 +151,7 @@ func (s *Wizard) Handler() http.Handler {
 	mux.HandleFunc("GET "+Path+"/join", s.inside(func(w http.ResponseWriter, r *http.Request) { s.joinForm(w, r, nil) }))
 	mux.HandleFunc("POST "+Path+"/join", s.inside(s.look))
 	mux.HandleFunc("POST "+Path+"/enter", s.inside(s.join))
+	mux.HandleFunc("POST "+Path+"/rename", s.inside(s.rename))
 	mux.HandleFunc("POST "+Path+"/again", s.inside(s.again))
 	mux.HandleFunc("GET "+Path+"/progress", s.known(s.progress))
 	mux.HandleFunc("GET "+Path+"/done", s.known(s.done))
@@ -208,7 +208,7 @@ func (s *Wizard) start(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	host := s.h.Config.Host
-	if !s.h.Config.HasExplicitHost() && !strings.Contains(host, ".") {
+	if !s.h.Config.HasExplicitHost() && !hostname.IsValid(host) {
 		host = "" // other machines cannot resolve an unqualified name
 	}
 	s.render(w, r, http.StatusOK, "start", &page{Title: i18n.Text("Set up this office"), Host: host})
@@ -221,7 +221,7 @@ func (s *Wizard) host(w http.ResponseWriter, r *http.Request) {
 		next = Path + "/join"
 	}
 	host := strings.ToLower(strings.Trim(r.PostFormValue("host"), " ."))
-	if s.h.Config.HasExplicitHost() || strings.EqualFold(host, s.h.Config.Host) && strings.Contains(host, ".") {
+	if s.h.Config.HasExplicitHost() || strings.EqualFold(host, s.h.Config.Host) && hostname.IsValid(host) {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
 	}
@@ -281,7 +281,7 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 	} else {
 		x.JoinCommand = fmt.Sprintf("posthouse join %s --at %s", t.Secret, t.At)
 	}
-	s.found.Store(x)
+	s.Access.found.Store(x)
 	http.Redirect(w, r, Path+"/done", http.StatusSeeOther)
 }
 
@@ -362,7 +362,9 @@ func (s *Wizard) again(w http.ResponseWriter, r *http.Request) {
 }
 
 // progress shows the steps of a join until it is complete.
-func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
+func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) { s.renderProgress(w, r, nil) }
+
+func (s *Wizard) renderProgress(w http.ResponseWriter, r *http.Request, wrong error) {
 	st, err := s.d.Status(r.Context())
 	if err != nil {
 		s.render(w, r, status(err), "wait", &page{Title: i18n.Text("Joining"), Error: err, RefreshURL: Path + "/progress", RefreshSeconds: 3})
@@ -375,10 +377,12 @@ func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
 	var b struct {
 		Steps     []string
 		Condition *alerts.Condition
+		NeedsName bool
 	}
 	for _, c := range st.Conditions {
 		if c.Subject == "join" {
 			b.Condition = &c
+			b.NeedsName = c.Name == join.CodeNameTaken || c.Name == join.CodeInvalidHost
 		}
 	}
 	for _, l := range st.JoinProgress {
@@ -388,10 +392,11 @@ func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	p := &page{Title: i18n.Text("Joining"), Host: s.h.Config.Host, Body: b, RefreshURL: Path + "/progress", RefreshSeconds: 2}
-	if st.State == "fresh" { // the join has failed and needs the administrator
+	if st.State == "fresh" || b.NeedsName { // the join needs the administrator, and a refresh would clear the field
 		p.RefreshURL = ""
 	}
-	s.render(w, r, http.StatusOK, "progress", p)
+	p.Error = wrong
+	s.render(w, r, status(wrong), "progress", p)
 }
 
 // done shows the remaining steps. The setup ends when this page expires.
@@ -405,7 +410,7 @@ func (s *Wizard) done(w http.ResponseWriter, r *http.Request) {
 		s.render(w, r, status(err), "wait", &page{Title: i18n.Text("Setup"), Error: err, RefreshURL: Path + "/done", RefreshSeconds: 3})
 		return
 	}
-	x := s.found.Load()
+	x := s.Access.found.Load()
 	if x != nil && time.Since(x.at) > lastPage {
 		s.Access.end()
 		http.Redirect(w, r, "/", http.StatusSeeOther)

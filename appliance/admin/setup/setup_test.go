@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/part/parttest"
@@ -123,7 +124,7 @@ func (b *browser) read(r *http.Response, err error) (string, string) {
 
 func TestNothingIsDoneWithoutTheCode(t *testing.T) {
 	b := open(t)
-	for _, path := range []string{"/setup/host", "/setup/found", "/setup/join", "/setup/enter", "/setup/again"} {
+	for _, path := range []string{"/setup/host", "/setup/found", "/setup/join", "/setup/enter", "/setup/again", "/setup/rename"} {
 		if _, page := b.post(path, "domain", "company.test", "at", "hq.company.test", "way", "ask"); !strings.Contains(page, `name="code"`) {
 			t.Errorf("%s does not ask for the code", path)
 		}
@@ -250,5 +251,20 @@ func TestTheSetUpKnowsLanguageAndTimeZoneOfTheBrowser(t *testing.T) {
 	}
 	if _, page := b.post("/setup/found", "password", "a", "again", "b"); !strings.Contains(page, "Hesla se neshodují.") {
 		t.Errorf("the language is forgotten, or a refusal is English:\n%s", page)
+	}
+}
+
+func TestTakenNameIsChangedOnTheProgressPage(t *testing.T) {
+	b := open(t)
+	b.post("/setup/code", "code", b.code)
+	b.node.state = apitypes.Status{State: "joining", Conditions: []alerts.Condition{alerts.Criticalf("join.name-taken", "join", "Taken.")}}
+	if _, page := b.get("/setup"); !strings.Contains(page, `action="/setup/rename"`) || strings.Contains(page, `http-equiv="refresh"`) {
+		t.Fatalf("the page has no field, or reloads while the user types:\n%s", page)
+	}
+	b.post("/setup/rename", "name", "brno")
+	b.post("/setup/rename", "name", "brno.company.test")
+	if got := b.node.asked; len(got) != 2 || got[0] != (apitypes.JoinRequest{Name: "brno"}) ||
+		got[1] != (apitypes.JoinRequest{Host: "brno.company.test"}) {
+		t.Errorf("the node was asked %+v", got)
 	}
 }

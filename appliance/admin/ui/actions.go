@@ -198,7 +198,7 @@ func (s *Server) acts() map[string]action {
 		"mail-restore":    s.restoreMail, "mail-import": s.importMail, "old-server": s.saveOldServer, "old-mail": s.copyOldMail,
 		"old-mail-schedule": s.changeImportSchedule, "old-mail-deletions": s.decideImportDeletions, "old-mail-cutover": s.startCutover,
 		"old-mail-accept": s.acceptCutoverItem,
-		"office-new":      s.changeNewPeople, "office-set": s.changeOffice, "office-name": s.nameOffice,
+		"office-new":      s.changeNewPeople, "office-set": s.changeOffice, "office-name": s.nameOffice, "office-host": s.changeOfficeHost,
 		"office-stolen": s.sayStolen, "stolen-letters": s.stolenLetters, "office-replace": s.replaceOffice,
 		"twin-choose": s.chooseTwin, "twin-decline": simple(s, "/system", api.DeclineTwin),
 		"node-drain": s.drainOffice, "node-resume": s.resumeOffice, "recover": s.recoverOffice,

@@ -146,6 +146,12 @@ func (s *Server) nameOffice(ctx context.Context, r *http.Request) (done, error) 
 	return done{Back: officePath(c.Name), Message: i18n.Text("Saved.")}, api.ChangeNode.Do(ctx, s.node, c)
 }
 
+// changeOfficeHost sets an office's host name.
+func (s *Server) changeOfficeHost(ctx context.Context, r *http.Request) (done, error) {
+	c := apitypes.NodeChange{Name: r.PostFormValue("name"), Host: new(r.PostFormValue("host"))}
+	return done{Back: officePath(c.Name), Message: i18n.Text("Saved.")}, api.ChangeNode.Do(ctx, s.node, c)
+}
+
 // changeOffice sets an office's role and its route for external mail.
 func (s *Server) changeOffice(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.NodeChange{Name: r.PostFormValue("name")}

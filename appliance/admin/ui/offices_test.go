@@ -107,7 +107,7 @@ func TestOfficePageOffersOnlyTheActionsOfTheRole(t *testing.T) {
 	s, ops := newServer(t)
 	h := s.PublicHandler()
 	ops.status = fourOffices()
-	actions := []string{"office-new", "office-set", "office-name", "node-drain", "node-lead", "node-revoke"}
+	actions := []string{"office-new", "office-set", "office-name", "office-host", "node-drain", "node-lead", "node-revoke"}
 	for role, allowed := range map[apitypes.Role]int{apitypes.CompanyAdmin: len(actions), apitypes.DomainAdmin: 1, apitypes.OfficeAdmin: 0} {
 		ops.role = role
 		cookie := login(t, h)

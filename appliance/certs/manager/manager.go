@@ -27,6 +27,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/autoconfig"
@@ -367,7 +368,7 @@ func (c *Manager) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	if !x.Candidate() && !strings.EqualFold(common, x.Host) {
 		without = []string{common}
 	}
-	allowed := func(h string) bool { return h == x.Host || h == x.ClientName || h == common }
+	allowed := func(h string) bool { return strings.EqualFold(h, x.Host) || h == x.ClientName || h == common }
 	return a.Issue(csr, allowed, c.h.Now(), c.h.Env.Random, without...)
 }
 
@@ -444,6 +445,11 @@ func (c *Manager) atMaster(wake *task.Signal, renew task.Step) func(context.Cont
 func (c *Manager) renewOwn(ctx context.Context) (time.Duration, error) {
 	if !c.d.WaitUntilFounded(ctx) {
 		return 0, ctx.Err()
+	}
+	self, ok := c.state.Node(c.h.Offices.Self())
+	if ok && (!strings.EqualFold(self.Host, c.h.Config.Host) || !hostname.IsValid(self.Host)) {
+		c.h.Alerts.Clear(alerts.CertificateMissing, "") // the company CA would refuse, and membership names the remedy
+		return renewal.OfficeCheckInterval, nil
 	}
 	if err := c.Renew(ctx, c.requestFromCandidate); err != nil && !c.Uploaded.IsSufficient(c.h.Config.Host) {
 		c.h.Alerts.Set(missingCertificate(err))

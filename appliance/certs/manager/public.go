@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/autoconfig"
@@ -175,7 +176,9 @@ func (c *Manager) publicOrders() (authority string, names []string, kept string)
 	if c.h.Config.TLS.Certificate != "" || c.h.Config.Listen.HTTP == config.Off {
 		return "", nil, "" // the office's administrator has opted out
 	}
-	names = []string{strings.ToLower(c.h.Config.Host)}
+	if hostname.IsValid(c.h.Config.Host) {
+		names = []string{strings.ToLower(c.h.Config.Host)}
+	}
 	self, _ := c.state.Node(c.h.Offices.Self())
 	if self != nil && self.ClientName != "" && !strings.EqualFold(self.ClientName, c.h.Config.Host) {
 		names = append(names, strings.ToLower(self.ClientName))

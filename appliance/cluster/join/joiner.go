@@ -46,6 +46,9 @@ const CodeKeyTaken = "join.key-taken"
 // CodeNameTaken is the Failure code for a name or host name that a member has.
 const CodeNameTaken = "join.name-taken"
 
+// CodeInvalidHost is the Failure code for a host name that cannot be completed, such as localhost or an IP address.
+const CodeInvalidHost = "join.host"
+
 // failures maps the codes that a Server returns to the next step, and to whether a retry is pointless.
 var failures = map[string]struct {
 	next  string
@@ -56,10 +59,12 @@ var failures = map[string]struct {
 	"join.version":   {"Install the same version of Posthouse as the other offices.", true},
 	"join.pending":   {"An administrator must verify the code and then run at the other office: posthouse office approve NAME.", false},
 	"join.no-master": {"No action is needed. This office keeps retrying automatically.", false},
-	CodeNameTaken:    {"Choose a different name in the configuration, or first revoke access for the existing office with that name.", true},
 	"join.refused":   {"Ask the company administrator for the reason, or for a join token.", true},
 	"join.password":  {"Check the administrator name and password.", true},
 	"join.not-here":  {"Run the join command again with one of those host names.", true},
+	CodeInvalidHost:  {"Choose another host name: posthouse join --host HOST.", true},
+	CodeNameTaken: {"Choose another name: posthouse join --name NAME. " +
+		"To replace the existing office instead, an administrator must first revoke it.", true},
 }
 
 // Intent holds the join parameters that the joining node's administrator entered.
@@ -410,9 +415,15 @@ func (j *Joiner) requestAdmission(ctx context.Context, addr string, in Intent, t
 				a.Text = "The company uses two-factor authentication, so a password alone cannot add an office. " + a.Text
 			}
 			j.pendingAt = addr
+			if a.IsNameTaken { // not permanent: the request can be approved once that office is revoked
+				return nil, &Failure{Code: CodeNameTaken, NextStep: failures[CodeNameTaken].next,
+					Text: fmt.Sprintf("The company already has an office with the name %s or with this host name. The code of this request is %s.",
+						q.Name, j.codes.Get(own, s.PeerKey))}
+			}
 		}
 		known := failures[a.Code]
-		return nil, &Failure{Code: a.Code, Text: a.Text, NextStep: strings.Replace(known.next, "NAME", q.Name, 1), Permanent: known.final}
+		next := strings.Replace(known.next, "approve NAME", "approve "+q.Name, 1)
+		return nil, &Failure{Code: a.Code, Text: a.Text, NextStep: next, Permanent: known.final}
 	}
 	if secret != nil && !hmac.Equal(a.ServerProof, mac(secret, "mesh", s.Exporter, own, s.PeerKey)) {
 		return nil, impostor(addr)

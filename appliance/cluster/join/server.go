@@ -21,6 +21,9 @@ type Verdict struct {
 	Text string // a sentence that explains a failure
 	// Node is the ID of the admitted node.
 	Node mesh.NodeID
+	// IsNameTaken is set with "join.pending" if a member has the name or the host name. The caller has no credentials, so
+	// it learns nothing else about that member.
+	IsNameTaken bool
 }
 
 // Server is the mesh's side of the join protocol.
@@ -41,6 +44,8 @@ type Server struct {
 	// formatted for use in a message. It returns "" if this node accepts join requests itself. Only
 	// offices that can become the master accept them.
 	RedirectHosts func() string
+	// CompleteHost, if set, returns the host name that Admit and Merge get in place of the requested one, or a refusal.
+	CompleteHost func(key mesh.KeyHash, q *Request) (host string, refusal *Verdict)
 	// Admit asks the mesh to admit the node with the given key. The request is authorized by a
 	// token (token is set) or by an administrator's password (actor is set). If both are zero, an
 	// administrator must approve the request.
@@ -136,12 +141,19 @@ func (d *Server) decide(ctx context.Context, s *Session, q *Request, from netip.
 		}
 		actor, mutual = q.Admin, mac(secret, "mesh", s.Exporter, s.PeerKey, d.Key.Hash())
 	}
+	if d.CompleteHost != nil {
+		host, refusal := d.CompleteHost(s.PeerKey, q)
+		if refusal != nil {
+			return &Response{Code: refusal.Code, Text: refusal.Text}
+		}
+		q.Host = host
+	}
 	if isMerge {
 		return d.serveMerge(ctx, s, Caller{Key: s.PeerKey, Request: q, From: from, Token: token, Admin: actor}, mutual)
 	}
 	v := d.Admit(ctx, s.PeerKey, q, from, token, actor)
 	if v.Code != "admitted" {
-		return &Response{Code: v.Code, Text: v.Text}
+		return &Response{Code: v.Code, Text: v.Text, IsNameTaken: v.IsNameTaken}
 	}
 	a := &Response{Code: "admitted", Node: v.Node, ServerProof: mutual}
 	d.FillResponse(a)

@@ -3,13 +3,14 @@ package join
 import (
 	"context"
 	"net"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/hostname"
+	"posthouse/mesh"
 )
 
 const (
@@ -19,14 +20,9 @@ const (
 	maxLocalDomains = 6
 )
 
-var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
-
 // IsHostName reports whether other machines could know a server by this lowercase name (RFC 1123 section 2.1).
 func IsHostName(name string) bool {
-	labels := strings.Split(name, ".")
-	last := labels[len(labels)-1]
-	isLoopback := labels[0] == "localhost" || last == "localhost"
-	return len(name) <= 253 && hostName.MatchString(name) && !isLoopback && net.ParseIP(name) == nil
+	return name == mesh.DomainKey(name) && hostname.Check(name) == nil
 }
 
 // Suggest returns the office that the SRV record of the local network's domain prefers, other than ownHost, or the zero

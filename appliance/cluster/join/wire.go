@@ -97,6 +97,8 @@ type Response struct {
 	Merge []byte `cbor:"14,keyasint,omitempty"`
 	// Twin is the reply to Joiner.AskAboutTwin.
 	Twin *TwinAnswer `cbor:"15,keyasint,omitempty"`
+	// IsNameTaken is Verdict.IsNameTaken. Versions before 1.4 ignore it, and keep showing their comparison code.
+	IsNameTaken bool `cbor:"16,keyasint,omitempty"`
 }
 
 // Peer is an office in the mesh that the node has joined.

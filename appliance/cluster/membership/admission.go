@@ -68,6 +68,7 @@ func (ms *Members) newJoinServer() *join.Server {
 			return ""
 		},
 		RedirectHosts: ms.redirectHosts,
+		CompleteHost:  ms.completeHost,
 		RecordFailure: func(name string, from netip.Addr) time.Duration {
 			return cl.d.AdminFailures.Failed(from, name, time.Now())
 		},

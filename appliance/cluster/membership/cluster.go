@@ -60,7 +60,7 @@ func New(h part.Host, rec *record.File, version string) *Cluster {
 	cl.Peers.View.Store(&mesh.View{})
 	cl.Elections = &Elections{cl: cl, admitted: make(chan struct{}), restored: make(chan struct{})}
 	cl.Elections.becomeMember = sync.OnceFunc(func() { close(cl.Elections.admitted) })
-	cl.Members = &Members{cl: cl}
+	cl.Members = &Members{cl: cl, hosts: hostFollower{cl: cl}}
 	cl.Recovery = newRecovery(cl)
 	cl.CatchUp = &CatchUp{cl: cl, done: make(chan struct{}), confirming: make(chan struct{}, 1)}
 	return cl

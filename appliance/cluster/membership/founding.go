@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -31,6 +32,14 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if _, err := mesh.ParseAddress(address); err != nil || !strings.Contains(r.Domain, ".") {
 		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Usage, "mesh.domain",
 			"%q is not a valid email address. Enter a domain such as company.com and a name such as admin.", address)
+	}
+	if hostname.Check(cl.Config.Host) != nil {
+		return apitypes.InitResult{}, errUnusableHost(cl.Config.Host).
+			WithNext("Set name and host in the configuration file, and restart Posthouse.")
+	}
+	host, err := hostname.Complete(cl.Config.Host, r.Domain)
+	if err != nil {
+		return apitypes.InitResult{}, err
 	}
 	settings, err := cl.d.FirstSettings(r)
 	if err != nil {
@@ -83,7 +92,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	found := &domain.Found{
 		Lineage: identity.NewID(), // a placeholder for checkFounding
 		Node: domain.AdmitNode{
-			ID: cl.id(), Name: cl.Config.Name, Host: cl.Config.Host, Key: cl.Key.Hash(), Addresses: ms.advertisedAddresses(nil),
+			ID: cl.id(), Name: cl.Config.Name, Host: host, Key: cl.Key.Hash(), Addresses: ms.advertisedAddresses(nil),
 			Voter: true, Priority: 100, Version: cl.version, Level: domain.Level, Seal: to,
 		},
 		Domain: domain.Domain{ID: identity.NewID(), Name: r.Domain},
@@ -102,7 +111,10 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err != nil && result.Code != domain.Founded {
 		return apitypes.InitResult{}, err
 	}
-	if err := cl.Record.Update(func(r2 *record.Record) { r2.Member, r2.Domain = true, cl.state.LocalDomains()[0].Name }); err != nil {
+	if err := cl.Record.Update(func(rec *record.Record) {
+		rec.Member, rec.Domain = true, cl.firstDomain()
+		rec.SetNames(cl.Config, cl.Config.Name, cl.Config.Host)
+	}); err != nil {
 		return apitypes.InitResult{}, err
 	}
 	if err != nil { // an earlier Init was interrupted at its last step, and its mesh remains
@@ -119,11 +131,11 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		}
 	}
 	// The mesh exists even without a certificate. An alert reports the problem, such as a host name outside the domain.
-	if err := cl.d.Certificates.Renew(ctx, noneToAsk); err != nil {
+	if err := cl.d.Certificates.Renew(ctx, noneToAsk); err != nil && host == cl.Config.Host {
 		cl.Log.Warn("could not issue the certificate for mail clients", "err", err)
 	}
 	cl.Log.Info("mesh created", "domain", r.Domain)
-	return apitypes.InitResult{Node: cl.Config.Name, Host: cl.Config.Host, Domain: r.Domain, Admin: first.Name, User: address,
+	return apitypes.InitResult{Node: cl.Config.Name, Host: host, Domain: r.Domain, Admin: first.Name, User: address,
 		ClientName: cl.state.Settings().ClientName, CA: string(cl.state.Authority())}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -30,6 +31,15 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	phase := *cl.Peers.Phase.Load()
 	revoked := cl.Peers.IsRevoked()
 	in := IntentOf(r)
+	hasNames := r.Name != "" || r.Host != ""
+	if hasNames && cl.Record.Get().Member && !revoked {
+		return ErrNamesFixed().WithNext("%v", hostname.Remedy(cl.Config.Name))
+	}
+	if hasNames && in.Target == "" {
+		in = ms.lastIntent()
+		in.BranchOnly = in.BranchOnly || r.BranchOnly
+		in.DisplayName = cmp.Or(r.DisplayName, in.DisplayName)
+	}
 	if in.Target == "" {
 		return ErrNoJoinTarget
 	}
@@ -52,6 +62,9 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 				NextStep: "Ask an administrator to create a new token: posthouse token add."}
 		}
 	}
+	if err := ms.saveJoinNames(r); err != nil {
+		return err
+	}
 	if err := cl.saveIdentity(); err != nil {
 		return err
 	}
@@ -63,6 +76,11 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 		return err
 	}
 	cl.Peers.SetPhase(mesh.Joining)
+	if ms.HasNewNames() {
+		ms.setIntent(in)
+		ms.restartToRename()
+		return nil
+	}
 	ms.StartJoin(in)
 	return nil
 }
@@ -144,6 +162,7 @@ func (ms *Members) StartJoin(in join.Intent) {
 	}
 	ended := make(chan struct{})
 	ms.joinStop, ms.joinEnded = cancel, ended
+	ms.intent = in
 	ms.progress = nil
 	ms.mu.Unlock()
 	ms.cl.Lifecycle.Running.Go("join", func(g context.Context) error {
@@ -153,6 +172,29 @@ func (ms *Members) StartJoin(in join.Intent) {
 		ms.join(ctx, in)
 		return nil
 	})
+}
+
+// stopJoin ends the join loop, if there is one, and waits for it.
+func (ms *Members) stopJoin() {
+	ms.mu.Lock()
+	stop, ended := ms.joinStop, ms.joinEnded
+	ms.mu.Unlock()
+	if stop != nil {
+		stop()
+		<-ended
+	}
+}
+
+func (ms *Members) lastIntent() join.Intent {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return ms.intent
+}
+
+func (ms *Members) setIntent(in join.Intent) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.intent = in
 }
 
 // clearJoinAlerts clears the alerts about failed attempts to join, except the one with the given name.
@@ -170,7 +212,8 @@ func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
 	return &join.Joiner{
 		Key: cl.Key,
 		NewRequest: func() join.Request {
-			return join.Request{Node: cl.id(), Name: cl.Config.Name, Host: cl.Config.Host, Addresses: ms.configuredAddresses(),
+			name, host := cl.Record.Get().JoinNames(cl.Config) // a member that brings its users may have been renamed for that
+			return join.Request{Node: cl.id(), Name: name, Host: host, Addresses: ms.configuredAddresses(),
 				SoftwareVersion: cl.version,
 				CommandLevel:    domain.Level, SealKey: cl.Key.SealKey(), BranchOnly: in.BranchOnly, DisplayName: in.DisplayName}
 		},
@@ -192,10 +235,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 		if f.Code == join.CodeKeyTaken && ms.replaceTakenKey(in) {
 			return
 		}
-		if f.Code == join.CodeNameTaken && cl.Record.Get().Domain != "" && !cl.d.Switchover.IsArriving() { // that office may be its replacement
-			f.NextStep = "If that office has replaced this machine, leave it running. " +
-				"Set another name and host name in the configuration here, and restart Posthouse. This machine then hands over its mail."
-		}
+		ms.adviseOnNames(f)
 		cl.Alerts.Set(alerts.Criticalf(f.Code, "join", "This office has not joined yet: %s", f.Text).WithNext("%s", f.NextStep))
 		ms.ReportProgress(f.Error())
 		ms.clearJoinAlerts(f.Code)
@@ -209,11 +249,13 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	}
 	err = cl.Record.Update(func(r *record.Record) {
 		r.Member, r.Node, r.Intent, r.Peers, r.Domain = true, a.Node, join.Intent{}, a.Peers, a.Domain
+		r.SetNames(cl.Config, cl.Config.Name, cl.Config.Host)
 	})
 	if err != nil {
 		ms.ReportProgress(apitypes.FormatSentence(err.Error()))
 		return
 	}
+	ms.setIntent(join.Intent{})
 	cl.saveHTTPSPorts(a.Peers)
 	ms.clearJoinAlerts("")
 	if a.Node != cl.id() {
@@ -283,13 +325,8 @@ func (ms *Members) CancelJoin() error {
 	if err := cl.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
-	ms.mu.Lock()
-	stop, ended := ms.joinStop, ms.joinEnded
-	ms.mu.Unlock()
-	if stop != nil {
-		stop()
-		<-ended
-	}
+	ms.stopJoin()
+	ms.setIntent(join.Intent{})
 	if cl.Record.Get().Member {
 		return nil // the node was admitted just before the loop stopped
 	}

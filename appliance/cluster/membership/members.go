@@ -27,9 +27,11 @@ type Members struct {
 	lastRefusal atomic.Pointer[refusal]
 	unchosen    atomic.Pointer[unchosen] // nil unless another machine was chosen for this office
 	codes       join.CodeCache
+	hosts       hostFollower
 
-	mu        sync.Mutex // guards what follows
-	progress  []string   // the steps of the current join
+	mu        sync.Mutex  // guards what follows
+	progress  []string    // the steps of the current join
+	intent    join.Intent // of the latest join, until it succeeds or is canceled
 	joinStop  context.CancelFunc
 	joinEnded chan struct{} // closed when the join loop has returned
 }
@@ -59,10 +61,17 @@ func (ms *Members) Part() part.Part {
 		Conditions: func(now time.Time, add func(alerts.Condition)) {
 			ms.joinRequestConditions(now, add)
 			ms.twinConditions(now, add)
+			ms.hostConditions(add)
 			cl.Peers.downgradeConditions(now, add)
 		},
-		OnChange: cl.downgrades.onChange,
-		Tasks:    []task.Task{{Name: "snapshot after finalizing", Wake: &cl.downgrades.wake, Step: cl.prepareForDowngrade}},
+		OnChange: func(c domain.Change) {
+			cl.downgrades.onChange(c)
+			if c.Parts&domain.Nodes != 0 {
+				ms.hosts.wake.Notify()
+			}
+		},
+		Tasks: []task.Task{{Name: "snapshot after finalizing", Wake: &cl.downgrades.wake, Step: cl.prepareForDowngrade},
+			{Name: "host name adoption", Wake: &ms.hosts.wake, Step: ms.hosts.step}},
 	}
 }
 

@@ -45,6 +45,13 @@ func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 	if r.Candidate != nil && !*r.Candidate && ms.cl.state.IsRelay(x.ID) {
 		return errBranchOnlyRelay().WithNext("To stop using it, run: posthouse office remove %s.", x.Name)
 	}
+	if r.Host != nil {
+		host, err := ms.CheckNewHost(x, *r.Host)
+		if err != nil {
+			return err
+		}
+		r.Host = &host
+	}
 	if r.ClientName != nil {
 		if err := ms.checkClientName(ctx, x, *r.ClientName); err != nil {
 			return err
@@ -70,8 +77,8 @@ func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 	} else {
 		r.MX = r.Candidate // each candidate has an MX record
 	}
-	if r.Candidate != nil || r.MX != nil || r.Priority != nil || r.ClientName != nil {
-		c := &domain.UpdateNode{Node: x.ID, Voter: r.Candidate, MX: r.MX, Priority: r.Priority, ClientName: r.ClientName}
+	if r.Candidate != nil || r.MX != nil || r.Priority != nil || r.ClientName != nil || r.Host != nil {
+		c := &domain.UpdateNode{Node: x.ID, Voter: r.Candidate, MX: r.MX, Priority: r.Priority, ClientName: r.ClientName, Host: r.Host}
 		if _, err := ms.cl.Propose(ctx, c); err != nil {
 			return err
 		}

@@ -71,6 +71,9 @@ func (ms *Members) continueAsChosen(ctx context.Context, in join.Intent, incarna
 	if err := errors.Join(store.Mail().RenewAt(ctx, uint32(incarnation)+1), store.Mail().Renew(ctx), store.Rows().Renew(ctx)); err != nil {
 		return fmt.Errorf("renew the mailboxes: %w", err)
 	}
+	if err := ms.SaveNames(ms.cl.Config.Name, ms.cl.Config.Host); err != nil { // the token is for this name, whatever was configured
+		return err
+	}
 	return ms.rejoin(in)
 }
 

@@ -69,11 +69,12 @@ func (cl *Cluster) saveIdentity() error {
 	return err
 }
 
-// replaceTakenKey restarts the node, which then repeats the join with a new key and ID. A join that has caused a
-// restart causes no second one, so that no server can keep the node restarting.
+// replaceTakenKey restarts the node, which then repeats the join with a new key and ID. A join that has renewed
+// the key causes no second restart, so that no server can keep the node restarting.
 func (ms *Members) replaceTakenKey(in join.Intent) (isRestarting bool) {
 	cl := ms.cl
-	if cl.hasHeldCompany() || ms.Resumed == in {
+	isRenewed := ms.Resumed == in && cl.renewal.key != nil // a restart for new names keeps the key
+	if cl.hasHeldCompany() || isRenewed {
 		return false
 	}
 	if err := cl.Record.Update(func(r *record.Record) { r.IsKeyTaken = true }); err != nil {

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -29,22 +30,18 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	}
 	code := ms.codes.Get(key, cl.Key.Hash())
 	waits := join.Verdict{Code: "join.pending", Text: "The office is waiting for an administrator's approval."}
-	for _, p := range cl.state.JoinRequests() { // newest first
-		if p.Key != key {
-			continue
+	_, waits.IsNameTaken = ms.findNamesake(q.Name, q.Host) // the request is stored anyway, because the node may replace that office
+	open, isOpen := cl.state.OpenRequest(key, domain.TimeOf(cl.Now()))
+	switch {
+	case isOpen && !ms.hasNames(open, q) && !merge.IsMergeRequest(open):
+		if refusal := ms.withdrawRequest(ctx, open); refusal != nil {
+			return *refusal
 		}
-		switch p.StateAt(domain.TimeOf(cl.Now())) {
-		case domain.PendingOpen:
-			if p.Code == code {
-				return waits
-			}
-		case domain.PendingRefused:
-			if cl.Now().Sub(p.Decided.Std()) < rejectionPause {
-				return join.Verdict{Code: "join.refused",
-					Text: "An administrator rejected this office's join request. The office can send a new request after one hour."}
-			}
-		}
-		break
+	case isOpen && open.Code == code:
+		return waits
+	case !isOpen && ms.isPaused(key, q):
+		return join.Verdict{Code: "join.refused",
+			Text: "An administrator rejected this office's join request. The office can send a new request after one hour."}
 	}
 	r, err := cl.ProposeAs(ctx, cl.actor(), &domain.AskAdmission{ID: identity.NewID(), Node: q.Node, Key: key, Name: q.Name,
 		Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String(),
@@ -55,12 +52,26 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	return waits
 }
 
+// isPaused reports whether the node's latest request had the names of q and was rejected within rejectionPause.
+func (ms *Members) isPaused(key mesh.KeyHash, q *join.Request) bool {
+	for _, p := range ms.cl.state.JoinRequests() { // newest first
+		if p.Key == key {
+			return p.State == domain.PendingRefused && ms.hasNames(p, q) && ms.cl.Now().Sub(p.Decided.Std()) < rejectionPause
+		}
+	}
+	return false
+}
+
 // PendingNodes implements api.PendingNodes. It lists the join requests that await approval.
 func (ms *Members) PendingNodes(context.Context) ([]apitypes.PendingJoin, error) {
 	out := []apitypes.PendingJoin{}
 	for _, p := range ms.openRequests() {
 		x := apitypes.PendingJoin{ID: p.ID.String(), Name: p.Name, Host: p.Host, From: p.From, Code: p.Code, Since: p.Asked.Std(),
 			State: "pending"}
+		if old, ok := ms.findNamesake(p.Name, p.Host); ok {
+			x.NameConflict = fmt.Sprintf("The office %s has the same host name. If the new office replaces it, revoke the existing one first.",
+				old.Name)
+		}
 		if old, ok := ms.cl.state.NodeByName(p.Name); ok {
 			x.NameConflict = fmt.Sprintf("An office named %s already exists. If the new office replaces it, revoke the existing one first.",
 				old.Name)
@@ -82,9 +93,14 @@ func (ms *Members) joinRequestConditions(_ time.Time, add func(alerts.Condition)
 			WithNext("Review the join requests: posthouse office pending.").WithSince(ps[len(ps)-1].Asked.Std()))
 	default:
 		for _, p := range ps {
-			add(alerts.Noticef(alerts.JoinRequested, p.Name, "%s has requested to join.", p.Name).
+			c := alerts.Noticef(alerts.JoinRequested, p.Name, "%s has requested to join.", p.Name).
 				WithNext("If the new office shows the code %s, approve the request: posthouse office approve %s.", p.Code, p.ID).
-				WithSince(p.Asked.Std()))
+				WithSince(p.Asked.Std())
+			if old, ok := ms.findNamesake(p.Name, p.Host); ok {
+				c = c.WithNext("Its name or host name is taken. Choose another one at the new office, "+
+					"or first revoke the office %s if it is being replaced.", old.Name)
+			}
+			add(c)
 		}
 	}
 }
@@ -120,7 +136,11 @@ func (ms *Members) Approve(ctx context.Context, r apitypes.JoinApproval) error {
 	if err != nil {
 		return err
 	}
-	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: p.Host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate ||
+	host, err := hostname.Complete(p.Host, ms.cl.firstDomain()) // an older office may have stored the request
+	if err != nil {
+		return err
+	}
+	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate ||
 		!p.Plain && ms.NeedsCandidates(), Level: level, Pending: p.ID, Seal: p.Seal}
 	ms.preferRelay(admission)
 	_, err = ms.cl.Propose(ctx, admission)

@@ -33,7 +33,7 @@ func (r *Recovery) EncodeOffice() ([]byte, error) {
 	}
 	now := cl.Record.Get()
 	rec := record.Record{Version: now.Version, Node: cl.id(), BootCount: now.BootCount, Member: true, Domain: now.Domain, Host: self.Host,
-		Restored: true}
+		Names: record.Names{Name: self.Name, CompanyHost: self.Host}, Restored: true}
 	o := backup.Office{NodeKey: key, Lineages: e.State().Lineages}
 	if o.NodeRecord, err = rec.Encode(); err != nil {
 		return nil, err

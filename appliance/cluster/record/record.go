@@ -53,8 +53,9 @@ type Record struct {
 	Domain           string                         `json:"domain,omitempty"`
 	// HTTPSPorts holds the port that each peer has announced, unless it is the default. 0 means that HTTPS is off.
 	HTTPSPorts map[mesh.NodeID]uint16 `json:"https_ports,omitempty"`
-	// Host is the fully qualified host name entered during setup; see appliance.ApplySavedHost.
-	Host string `json:"host,omitempty"`
+	// Host is the host name that was chosen before joining, or adopted from the company; see Apply.
+	Host  string `json:"host,omitempty"`
+	Names Names  `json:"names,omitzero"`
 	// PeerPositions holds the last known position of each peer; see package rollback.
 	PeerPositions map[mesh.NodeID]rollback.Position `json:"seen,omitempty"`
 	// OwnerlessNights counts, for each local mailbox of a deleted user, the nights since the

@@ -72,6 +72,14 @@ const (
 	OfficeRevoked = "node.revoked"
 )
 
+// Host names of offices. Package cluster/membership raises these alerts.
+const (
+	// HostNameDiffers reports that this machine was given another host name than the company has for the office.
+	HostNameDiffers = "node.renamed"
+	// HostNameInvalid reports that the host name of the office in the subject is not fully qualified.
+	HostNameInvalid = "node.host-invalid"
+)
+
 // After a choice between two machines with one key. Package cluster/membership raises these alerts.
 const (
 	// TwinNotChosen reports that another machine continues this office.

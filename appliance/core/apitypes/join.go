@@ -64,6 +64,13 @@ type JoinRequest struct {
 	// users' password hashes.
 	BranchOnly  bool   `json:"member,omitempty"`
 	DisplayName string `json:"shown,omitempty"` // display name of this office; ignored if the office already has one
+	// Name is the name under which this office joins, such as "brno". Without Host, it also replaces the former
+	// name at the start of the host name. If Name or Host is set, an empty Target continues the last join.
+	Name string `json:"name,omitempty"`
+	// Host is the host name under which this office joins. The company completes a single label with its first
+	// domain. Without Name, a name that was the first label of the host name follows it. The office restarts
+	// if either changes.
+	Host string `json:"host,omitempty"`
 }
 
 // JoinEndpoint is an existing office, discovered on the network, that a new office can contact to

@@ -101,6 +101,9 @@ type NodeChange struct {
 	Name string `json:"name"`
 	// DisplayName is the name that users see, such as "Plzeň".
 	DisplayName *string `json:"shown,omitempty"`
+	// Host is the office's host name. A single label is completed with the company's first domain. The
+	// office restarts under the new host name, and keeps its name.
+	Host *string `json:"host,omitempty"`
 	// Candidate sets whether the office is a master candidate, which can become master and read all
 	// password hashes. If it is false, the office can do neither and is called branch-only.
 	Candidate *bool `json:"candidate,omitempty"`

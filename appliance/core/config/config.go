@@ -6,6 +6,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -74,7 +75,8 @@ type Config struct {
 	// Default: no files.
 	TLS TLS `toml:"tls"`
 
-	named, hosted bool // the file has name, host
+	named, hosted bool    // the file has name, host
+	original      *Config // see Original
 }
 
 // Listen holds the node's listen addresses. Each is "address:port", ":port" for all interfaces, or
@@ -214,6 +216,22 @@ func besideIMAPS(imaps, standardPort string) string {
 // HasExplicitHost reports whether the host name is set in the file rather than taken from the
 // machine.
 func (c *Config) HasExplicitHost() bool { return c.hosted }
+
+// HasExplicitName reports whether the node name is set in the file rather than derived from the host name.
+func (c *Config) HasExplicitName() bool { return c.named }
+
+// WithNames returns c, or a copy of it if the node name or the host name differs.
+func (c *Config) WithNames(name, host string) *Config {
+	if name == c.Name && host == c.Host {
+		return c
+	}
+	x := *c
+	x.Name, x.Host, x.original = name, host, c.Original()
+	return &x
+}
+
+// Original returns the configuration as it was before any call of WithNames.
+func (c *Config) Original() *Config { return cmp.Or(c.original, c) }
 
 // WithHost returns a copy of c with another host name. The node name is derived from the new host
 // name unless the file sets it.

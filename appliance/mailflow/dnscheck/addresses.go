@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/mesh"
@@ -93,7 +94,7 @@ func LocalRecord(h part.Host) *apitypes.LocalDNSRecord {
 		name = x.Host // its certificate has no other name
 	}
 	address, err := LocalAddress(h.Env, h.Config.Listen.IMAPS)
-	if err != nil || name == "" {
+	if err != nil || !hostname.IsValid(name) {
 		return nil
 	}
 	return &apitypes.LocalDNSRecord{Office: h.Config.Name, Name: mesh.DomainKey(name), Address: address.String()}

@@ -109,6 +109,9 @@ func (c *Checker) DNS(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DN
 	defer cancel()
 	var records []dnsrecords.Record
 	cfg := c.config(ctx, r.Check)
+	if err := checkExchangers(cfg.Servers); err != nil {
+		return nil, err
+	}
 	for _, name := range cfg.Domains {
 		if r.Domain == "" || mesh.DomainKey(name) == mesh.DomainKey(r.Domain) {
 			cfg.Domain, cfg.Keys = name, c.d.Keys.Records(name)

@@ -11,13 +11,14 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/mesh"
 	"posthouse/transport/mtasts"
 )
 
 // Server describes an office's node as seen from the Internet.
 type Server struct {
-	// Name is the office's name, and Host is its fully qualified host name.
+	// Name is the office's name, and Host is its host name, which no record contains unless it is valid.
 	Name, Host string
 	ClientHost string       // host name for this office's mail clients; "" if they use Config.SharedHost
 	Addresses  []netip.Addr // public addresses; empty if unknown
@@ -128,8 +129,11 @@ func Records(f Config) (out []Record) {
 	domain := mesh.DomainKey(f.Domain)
 	under := func(name string) bool { return strings.HasSuffix(mesh.DomainKey(name), "."+domain) }
 	host := func(name string) bool {
+		if !hostname.IsValid(name) {
+			return false
+		}
 		others := func(d string) bool { return strings.HasSuffix(mesh.DomainKey(name), "."+mesh.DomainKey(d)) }
-		return under(name) || name != "" && len(f.Domains) > 0 && f.Domain == f.Domains[0] && !slices.ContainsFunc(f.Domains, others)
+		return under(name) || len(f.Domains) > 0 && f.Domain == f.Domains[0] && !slices.ContainsFunc(f.Domains, others)
 	}
 	addresses := func(name, why string, as []netip.Addr) {
 		if len(as) == 0 {
@@ -145,7 +149,7 @@ func Records(f Config) (out []Record) {
 	}
 	var exchangers []Server
 	for _, s := range f.Servers {
-		if s.IsMX {
+		if s.IsMX && hostname.IsValid(s.Host) {
 			exchangers = append(exchangers, s)
 		}
 		if host(s.Host) {
@@ -226,7 +230,7 @@ func Records(f Config) (out []Record) {
 	}
 	for _, s := range f.Servers {
 		for _, a := range s.Addresses {
-			if s.SendsOutbound {
+			if s.SendsOutbound && hostname.IsValid(s.Host) {
 				add(reverse(a), "PTR", s.Host+".", "reverse DNS record, set by your Internet provider; large mail providers reject mail without it",
 					pointer{a, s.Host})
 			}

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"blitiri.com.ar/go/spf"
+
+	"posthouse/appliance/core/hostname"
 )
 
 // maxLookups is the limit of DNS lookups for one SPF record. A record that needs more is invalid (RFC 7208 section 4.6.4).
@@ -50,6 +52,9 @@ func (c sender) look(ctx context.Context, r Resolver, name string) (found []stri
 			}
 		}
 		terms := senders(missing, maxLookups-lookups(ctx, r, found[0]))
+		if len(terms) == 0 { // neither a name nor an address can be listed
+			return found, hostname.Remedy(missing[0].Name).String(), nil
+		}
 		return found, fmt.Sprintf("Add %s to the existing record, which does not allow %s to send mail.", strings.Join(terms, " "),
 			strings.Join(addresses, ", ")), nil
 	}
@@ -131,7 +136,7 @@ func join(found, terms []string) string {
 func senders(servers []Server, room int) (terms []string) {
 	servers = slices.DeleteFunc(slices.Clone(servers), func(s Server) bool { return !s.SendsOutbound })
 	for _, s := range servers {
-		if len(servers) <= room || len(s.Addresses) == 0 {
+		if hostname.IsValid(s.Host) && (len(servers) <= room || len(s.Addresses) == 0) {
 			terms = append(terms, "a:"+s.Host)
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
+	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/mtasts"
@@ -114,11 +115,7 @@ func (s *Sender) Policy() *mtasts.Policy {
 	if p.Mode == "" {
 		return nil
 	}
-	for _, x := range s.state.Members() {
-		if x.MX && x.Host != "" {
-			p.MX = append(p.MX, mesh.DomainKey(x.Host))
-		}
-	}
+	p.MX = dnscheck.PolicyHosts(s.state.Members())
 	return p
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
@@ -217,6 +218,9 @@ func (r results) conditions(host string) (out []alerts.Condition) {
 		out = append(out, alerts.Warningf(alerts.BlocklistUnchecked, "",
 			"The blocklists are not checked, because this office's public IP address is unknown.").
 			WithNext("Publish an A record for %s with the public address of this office's router.", host).WithSince(r.At))
+		if !hostname.IsValid(host) {
+			out[0] = out[0].WithNext("Give this office a fully qualified host name, and publish an A record for it.")
+		}
 	}
 	failed := map[string]bool{}
 	for _, c := range r.Checks {

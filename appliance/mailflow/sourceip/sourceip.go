@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/mailflow/dnsrecords"
 )
@@ -183,6 +184,9 @@ func (f *Selector) Condition(now time.Time) (c alerts.Condition, ok bool) {
 	f.mu.Unlock()
 	c = alerts.Condition{Name: alerts.ReverseDNSMissing, Severity: alerts.SeverityNotice, Since: now}
 	set := func(a netip.Addr) *phrase.Message {
+		if !hostname.IsValid(f.Host) {
+			return phrase.New("give this office a fully qualified host name and a matching reverse DNS (PTR) record for %s.", a)
+		}
 		return phrase.New("ask your Internet provider to set the reverse DNS (PTR) record for %s to %s, and make sure that this name "+
 			"resolves to the same address.", a, f.Host)
 	}

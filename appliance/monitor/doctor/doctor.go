@@ -28,6 +28,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
 )
 
@@ -202,6 +203,9 @@ func (d *doctor) names(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
 	host := d.Config.Host
+	if !hostname.IsValid(host) {
+		return []Finding{d.invalidName()}
+	}
 	addrs, err := d.Resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil || len(addrs) == 0 {
 		why := "it has no address record"

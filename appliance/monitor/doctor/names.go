@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/mailflow/sourceip"
 )
 
@@ -72,4 +73,18 @@ func (d *doctor) sender(ctx context.Context) []Finding {
 		return []Finding{ok(check, "%s %s", c.Text, c.NextStep)}
 	}
 	return []Finding{{Check: check, Text: c.Text, NextStep: c.NextStep}}
+}
+
+// invalidName is the finding for a host name that is not fully qualified.
+func (d *doctor) invalidName() Finding {
+	f := Finding{Check: "name", Text: fmt.Sprintf("%s is not a fully qualified host name.", d.Config.Host)}
+	switch {
+	case d.isMember:
+		f.NextStep = hostname.Remedy(d.Config.Name).String()
+	case hostname.Check(d.Config.Host) == nil:
+		f.NextStep = "Set up a company or join one. The name is then completed with the company's domain."
+	default:
+		f.NextStep = "Set name and host in the configuration file, and restart Posthouse."
+	}
+	return f
 }

@@ -22,6 +22,7 @@ const packagedRspamd = "127.0.0.1:11333"
 // nodeState is what the running node reports.
 type nodeState struct {
 	isRunning bool
+	isMember  bool
 	// isGateway reports whether the node sends mail to the Internet itself. One that is not running is assumed to.
 	isGateway bool
 	// reachability is the result of the last test from the Internet, or nil if no other office has run that test.
@@ -56,6 +57,7 @@ func readNode(ctx context.Context, node *api.Client, cfg *config.Config) nodeSta
 		return s
 	}
 	s.isRunning = true
+	s.isMember = status.AppliedIndex > 0
 	s.conditions = status.Conditions
 	self := s.readMembers(status.Members)
 	if filter, err := api.Filter.Call(ctx, node); err == nil {

@@ -32,6 +32,7 @@ var seenByAll = map[string]bool{
 	alerts.Tunneled:             true,
 	alerts.SingleHub:            true,
 	alerts.Maintenance:          true,
+	alerts.HostNameInvalid:      true,
 	alerts.JoinRequested:        true,
 	alerts.HomeRevoked:          true,
 	alerts.MailboxFull:          true,

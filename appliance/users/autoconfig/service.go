@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
@@ -64,7 +65,7 @@ func (s Service) Servers(addressOrDomain string) (Servers, bool) {
 	if !state.IsLocalDomain(name) {
 		return Servers{}, false
 	}
-	out := Servers{Domain: name, Host: cmp.Or(state.Settings().ClientName, s.h.Config.Host), IMAPPort: PortOf(listen.IMAPS, 993),
+	out := Servers{Domain: name, Host: cmp.Or(state.Settings().ClientName, s.ownHost()), IMAPPort: PortOf(listen.IMAPS, 993),
 		SubmissionPort: PortOf(listen.Submissions, 465), HTTPSPort: PortOf(listen.HTTPS, 443), DAVPath: davd.Prefix}
 	out.LDAPPort, out.LDAPBase = s.d.LDAPServer()
 	if s.d.IsPOP3On() {
@@ -83,6 +84,19 @@ func (s Service) Servers(addressOrDomain string) (Servers, bool) {
 		out.CACert = state.Authority()
 	}
 	return out, true
+}
+
+// ownHost returns this office's host name or, if clients cannot resolve that, the one of a master candidate.
+func (s Service) ownHost() string {
+	if hostname.IsValid(s.h.Config.Host) {
+		return s.h.Config.Host
+	}
+	for _, x := range s.h.Company.State().Members() {
+		if x.Candidate() && hostname.IsValid(x.Host) {
+			return x.Host
+		}
+	}
+	return s.h.Config.Host
 }
 
 // OwnServers is like Servers, for a user who has signed in with the given address.

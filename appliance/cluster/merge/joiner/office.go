@@ -155,7 +155,7 @@ func (o *Service) Leave(p Plan) error {
 			delete(nights, u.Mailbox) // the other company starts a new period for restoring deleted users
 		}
 		*r = record.Record{Version: r.Version, Node: r.Node, BootCount: r.BootCount, Host: r.Host, JoinAddresses: r.JoinAddresses,
-			OwnerlessNights: nights}
+			Names: r.Names, OwnerlessNights: nights}
 	})
 }
 

@@ -74,6 +74,9 @@ func (o *Service) plan(ctx context.Context, r apitypes.BringUsersRequest) (p Pla
 	if *o.cluster.Peers.Phase.Load() != mesh.Serving || !o.cluster.Record.Get().Member || !o.state.Founded() || o.cluster.Peers.IsRevoked() {
 		return p, errNoOtherCompany
 	}
+	if r.Name != "" || r.Host != "" {
+		return p, membership.ErrNamesFixed().WithNext("Set name and host in the configuration file, and restart Posthouse.")
+	}
 	if p.Intent = membership.IntentOf(r.JoinRequest); p.Intent.Target == "" {
 		return p, membership.ErrNoJoinTarget
 	}
