@@ -47,13 +47,14 @@ func newCluster(n *Node) *membership.Cluster {
 	return cluster
 }
 
-func meshPart(n *Node) Part {
+func meshPart(n *Node, announcements membership.Announcements) Part {
 	n.cluster.Connect(membership.Deps{
 		Accounts: n.accounts, Merges: n.merges, Certificates: n.certs, Confirmations: n.confirmations, Failover: n.failover,
 		Moves: n.mailboxes.Moves, Restores: n.mailboxes.Restores, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
 		AdminFailures: &n.logins.AdminFailures, SignInPolicy: n.security.policy, Audit: n.audit, Filter: n.filter, Backups: n.backups,
 		Disk: n.diskWatch, Internet: &n.sending.Line, Queue: n.queueAdmin, Repairs: n.mailboxes.Repairs, Switchover: n.switchover,
 		Parts:         &n.parts, // a pointer, because the list is still being built
+		Announcements: announcements,
 		FirstSettings: firstSettings, OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin,
 	})
 	return n.cluster.Members.Part()

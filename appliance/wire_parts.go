@@ -7,6 +7,7 @@ import (
 	"posthouse/appliance/admin/checklist"
 	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/certs/sharedcert"
+	"posthouse/appliance/cluster/expected"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
@@ -56,6 +57,7 @@ import (
 // the secrets in this order.
 var Declared = slices.Concat(
 	migration.Declared, ldapsync.Declared, sso.Declared, backup.Declared, outbound.Declared, webhook.Declared, reputation.Declared,
+	expected.Declared,
 	signing.Declared, checklist.Declared, manager.Declared, sharedcert.Declared, maintenance.Declared, membership.Declared,
 	merge.Declared, reachability.Declared, twins.Declared, updates.Declared, part.Declared, copyrate.Declared, recovery.Declared,
 	replicas.Declared, failover.Declared, retention.Declared, archiving.Declared, filtering.Declared, footers.Declared,
@@ -74,6 +76,7 @@ func makeParts(n *Node) (parts, error) {
 	}
 	snoozed := snooze.New(n.host("snooze"), n.mailAccess.OpenOwn)
 	health := newMeshHealth(n)
+	announced := expected.New(n.host("expected"), n.cluster.Members, updates.SourcePath)
 	all := parts{
 		n.status.Part(),
 		n.status.AcknowledgePart(),
@@ -90,7 +93,8 @@ func makeParts(n *Node) (parts, error) {
 		n.logo.Part(),
 		manual.Part(n.logger("web")),
 		newSettings(n).Part(),
-		meshPart(n),
+		meshPart(n, announced),
+		announced.Part(),
 		n.cluster.Members.TwinsPart(),
 		theftPart(n),
 		n.accounts.Part(),

@@ -253,7 +253,7 @@ func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]by
 	if r := m.allow(c, from); r.Code != OK {
 		return nil, r.Err()
 	}
-	if err := cmp.Or(m.checkUnchanged(c), m.CheckReserve(c), m.checkRelays(c.Body)); err != nil {
+	if err := cmp.Or(m.checkUnchanged(c), m.CheckReserve(c), m.checkRelays(c.Body), m.checkUnverified(c.Body)); err != nil {
 		return nil, err
 	}
 	c.Via, c.At, c.Seal, c.IfUnchanged = from, TimeOf(now), nil, nil

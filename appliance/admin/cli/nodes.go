@@ -39,7 +39,8 @@ var nodes = resourceKind[apitypes.Member]{"office", "the offices as seen from th
 var waitingNodes = resourceKind[apitypes.PendingJoin]{"office", "pending join requests", api.PendingNodes.Call,
 	"ID NAME HOST FROM CODE SINCE STATE NOTE",
 	func(p apitypes.PendingJoin) []any {
-		return []any{p.ID, p.Name, p.Host, p.From, p.Code, apitypes.FormatTime(p.Since, time.Now()), p.State, dash(p.NameConflict)}
+		note := strings.TrimSpace(p.NameConflict + " " + p.AnnouncementNote)
+		return []any{p.ID, p.Name, p.Host, p.From, p.Code, apitypes.FormatTime(p.Since, time.Now()), p.State, dash(note)}
 	}}
 
 var tokens = resourceKind[apitypes.Token]{"token", "tokens", api.Tokens.Call,
@@ -84,7 +85,7 @@ branch-only; see posthouse token add --help.`,
   posthouse office approve 3f2a --candidate`)
 	approve.Flags().BoolVar(&candidate, "candidate", false,
 		"make the office a master candidate; if its machine is stolen, every user needs a new password (default for the first three offices)")
-	c.AddCommand(a.drain(), a.resume())
+	c.AddCommand(a.drain(), a.resume(), a.expect(), a.setupFiles(), a.verifyOffice())
 	c.AddCommand(withHelp(nodes.list(a),
 		`Lists the offices as seen from this office:
 

@@ -30,6 +30,9 @@ func (a *app) showOffice(c *cobra.Command, n *api.Client, args []string) error {
 		for i, title := range strings.Fields(nodes.head) {
 			add(strings.ToLower(title), row[i])
 		}
+		if m.IsUnverified {
+			add("code-to-compare", dash(m.ComparisonCode))
+		}
 		add("copy-limit", describeCopyLimit(m.CopyLimit))
 		addHealthRows(health, add)
 	})

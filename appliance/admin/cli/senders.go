@@ -3,8 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +43,7 @@ func (a *app) importSenders() *cobra.Command {
 comment. Other entries are kept. Both lists together hold about 2,000 entries.`,
 		Example: `  posthouse filter sender import spammers.txt --action block`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
-			data, err := a.readSenderFile(args[0])
+			data, err := a.readLimited(args[0], senderfile.MaxBytes)
 			if err != nil {
 				return &ExitError{exNoInput, fmt.Errorf("read senders: %w", err)}
 			}
@@ -65,19 +63,6 @@ comment. Other entries are kept. Both lists together hold about 2,000 entries.`,
 		})})
 	c.Flags().StringVar(&action, "action", "", "what to do with the senders: allow, block or remove")
 	return c
-}
-
-// readSenderFile reads a file, or standard input for "-", up to one byte beyond the size limit.
-func (a *app) readSenderFile(name string) ([]byte, error) {
-	if name == "-" {
-		return io.ReadAll(io.LimitReader(a.In, senderfile.MaxBytes+1))
-	}
-	file, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	return io.ReadAll(io.LimitReader(file, senderfile.MaxBytes+1))
 }
 
 // printSenderChange prints the result in words, or asJSON for --json.

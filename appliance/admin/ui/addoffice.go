@@ -27,29 +27,43 @@ func newJoinCommand(t apitypes.Token) joinCommand {
 
 // addOfficePage offers the ways to add an office. With the parameter "token", it follows the join that uses that token.
 func (s *Server) addOfficePage(ctx context.Context, x *frame, r *http.Request) error {
-	x.Title, x.Page, x.file, x.Command = "Add office", "system", "office-add", "posthouse token add"
+	x.Title, x.Page, x.file, x.Command = "Add office", "system", "office-add", "posthouse office expect"
 	var body struct {
-		IsCandidateDefault bool
-		RelayEffects       []string
-		Open               []apitypes.Token
-		Pending            []apitypes.PendingJoin
-		Token              *apitypes.Token  // the one that is followed
-		Command            string           // "" if another session has created Token
-		Joined             *apitypes.Member // the office that has used Token
+		IsCandidateDefault  bool
+		RelayEffects        []string
+		AnnouncementEffects []string
+		Expected            []apitypes.ExpectedOffice
+		Waiting             []string // the names of the announced offices that can still join
+		Open                []apitypes.Token
+		Pending             []apitypes.PendingJoin
+		Token               *apitypes.Token  // the one that is followed
+		Command             string           // "" if another session has created Token
+		Joined              *apitypes.Member // the office that has used Token
 	}
 	x.Body, body.RelayEffects = &body, apitypes.RelayServerEffects()
 	tokens, err := api.Tokens.Call(ctx, s.node)
 	if err != nil {
 		return err
 	}
+	body.AnnouncementEffects = apitypes.AnnouncementEffects()
+	if body.Expected, err = api.ExpectedOffices.Call(ctx, s.node); err != nil {
+		return err
+	}
+	isAnnouncement := map[string]bool{}
+	for _, office := range body.Expected {
+		isAnnouncement[office.TokenID] = true
+		if office.State == apitypes.ExpectedWaiting {
+			body.Waiting = append(body.Waiting, office.Name)
+		}
+	}
 	for _, t := range tokens {
-		if t.State == "open" {
+		if t.State == "open" && !isAnnouncement[t.ID] {
 			body.Open = append(body.Open, t)
 		}
 		if t.ID != r.FormValue("token") {
 			continue
 		}
-		body.Token = &t
+		body.Token, x.Command = &t, "posthouse token add"
 		if m, err := findOffice(x, t.UsedBy); err == nil {
 			body.Joined = &m
 		}

@@ -82,7 +82,7 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 	if t := &body.Timeline; len(t.Incidents) > maxOfficeIncidents {
 		t.Incidents, t.Omitted = t.Incidents[:maxOfficeIncidents], t.Omitted+len(t.Incidents)-maxOfficeIncidents
 	}
-	if api.IsAllowed(x.Actor.Role, api.UserDefaults) && !m.Relay {
+	if api.IsAllowed(x.Actor.Role, api.UserDefaults) && !m.Relay && !m.IsUnverified {
 		all, err := api.UserDefaults.Call(ctx, s.node)
 		if err != nil {
 			return err

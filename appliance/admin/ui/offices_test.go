@@ -21,9 +21,10 @@ const joinSecret = "PH1-SECRET"
 
 // fakeOffices serves the health of offices, and one join token.
 type fakeOffices struct {
-	mu      sync.Mutex
-	request apitypes.TokenRequest
-	token   *apitypes.Token
+	mu       sync.Mutex
+	request  apitypes.TokenRequest
+	token    *apitypes.Token
+	expected []apitypes.ExpectedOffice
 }
 
 func (f *fakeOffices) tokens() []apitypes.Token {
@@ -41,6 +42,21 @@ func (f *fakeOffices) useToken(office string) {
 	f.token.State, f.token.UsedBy = "used", office
 }
 
+const comparisonCode = "Q3BF-2JKR-7YDK"
+
+func (f *fakeOffices) expect(_ context.Context, r apitypes.ExpectRequest) ([]apitypes.ExpectedOffice, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.expected = []apitypes.ExpectedOffice{{Announcement: r.Offices[0], State: apitypes.ExpectedWaiting, Code: comparisonCode}}
+	return nil, nil
+}
+
+func (f *fakeOffices) setExpectedState(state string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.expected[0].State = state
+}
+
 func (f *fakeOffices) routes() []api.Route {
 	return []api.Route{
 		api.CreateToken.Handle(func(_ context.Context, r apitypes.TokenRequest) (apitypes.Token, error) {
@@ -48,6 +64,21 @@ func (f *fakeOffices) routes() []api.Route {
 			defer f.mu.Unlock()
 			f.request, f.token = r, &apitypes.Token{ID: "7a", State: "open", Candidate: r.Candidate}
 			return apitypes.Token{ID: "7a", Secret: joinSecret, At: "hq.company.test"}, nil
+		}),
+		api.ExpectOffices.Handle(f.expect),
+		api.ExpectedOffices.Handle(func(context.Context) ([]apitypes.ExpectedOffice, error) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return slices.Clone(f.expected), nil
+		}),
+		api.VerifyOffice.Handle(api.NoResult(func(_ context.Context, r apitypes.OfficeVerification) error {
+			if r == (apitypes.OfficeVerification{Name: "cheb", Code: comparisonCode}) {
+				f.setExpectedState(apitypes.ExpectedJoined)
+			}
+			return nil
+		})),
+		api.CreateSetupFiles.Handle(func(_ context.Context, r apitypes.SetupFilesRequest) (apitypes.SetupFiles, error) {
+			return apitypes.SetupFiles{Preseed: strings.Join(r.DNS, "|"), Disk: []byte(r.Name)}, nil
 		}),
 		api.OfficeHealth.Handle(func(_ context.Context, name string) (apitypes.OfficeHealth, error) {
 			return apitypes.OfficeHealth{Diagnosis: name + " is online, but some of its mail is delayed.", NextStep: evil, AsOf: time.Now(),
@@ -180,12 +211,34 @@ func TestAddOfficeHonorsTheRoleAndKeepsTheSecretInItsSession(t *testing.T) {
 	}
 }
 
+func TestSetupFilesAreDownloads(t *testing.T) {
+	s, _ := newServer(t)
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	for kind, want := range map[string]string{"preseed": "cheb.preseed 192.0.2.1|192.0.2.2", "disk": "cheb-cidata.iso cheb"} {
+		response := browser(h, "POST", "/act/office-files", "name=cheb&dns=192.0.2.1,+192.0.2.2&kind="+kind, cookie)
+		body, _ := io.ReadAll(response.Body)
+		if got := response.Header.Get("Content-Disposition") + " " + string(body); got != "attachment; filename="+want {
+			t.Errorf("%s: got %q", kind, got)
+		}
+	}
+}
+
 func TestPartAddOfficeFollowsTheJoin(t *testing.T) {
 	s, ops := newServer(t)
 	ops.status = fourOffices()
 	b, node := signedInBrowser(t, s)
 	b.Open(node.URL + "/system")
 	b.ClickText(".page-tabs a", "Add office")
+	b.Fill("#announce [name=name]", "cheb")
+	b.Fill("#announce [name=from]", "203.0.113.7")
+	b.ClickText("#announce button", "Announce")
+	b.WaitText("#expected", "203.0.113.7")
+	ops.offices.setExpectedState(apitypes.ExpectedUnverified)
+	b.WaitText("#expected", comparisonCode)
+	b.Audit()
+	b.ClickText("#expected button", "The codes match")
+	b.WaitText("#expected", "The office has joined")
 	b.Click("[name=role][value=candidate]")
 	b.ClickText("#office button", "Create join command")
 	b.WaitText("#join", "has not connected yet")

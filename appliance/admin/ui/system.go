@@ -16,6 +16,7 @@ func (s *Server) routeOffices(mux router) {
 	mux.HandleFunc("GET /system/office", s.page(s.officePage))
 	mux.HandleFunc("GET "+removeOfficePath, s.page(s.removeOfficePage))
 	mux.HandleFunc("GET "+addOfficePath, s.page(s.addOfficePage))
+	s.routeExpected(mux)
 	mux.HandleFunc("GET "+branchStatusPath, s.branchStatusPage)
 	s.routeActions(mux, map[string]action{"office-add": s.addOffice, "token-add": s.addJoinToken,
 		"token-revoke": simple(s, addOfficePath, api.RevokeToken), "approve": s.approveJoin, "refuse": s.rejectJoin})

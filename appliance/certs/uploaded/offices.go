@@ -11,6 +11,8 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/placement"
 	"posthouse/mesh/domain"
 )
 
@@ -133,6 +135,8 @@ func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out ap
 		switch {
 		case len(at.Covers) == 0:
 			at.Problem = "The certificate does not cover any host name of " + x.Name + "."
+		case c.h.Company.State().IsUnverified(x.ID):
+			at.Problem = phrase.New("The code of %s has not been compared yet, so it gets no mailboxes, copies or roles.", x.Name).String()
 		case shows.Source == apitypes.CertificateConfigured:
 			at.Problem, at.NextStep = configured(x.Name)
 		case slices.Contains(now.Outdated, x.Name):
@@ -263,6 +267,9 @@ func (c *Manager) wanted(q apitypes.CertificateFiles) (*pair, []*domain.Node, er
 		return nil, nil, err
 	}
 	for _, x := range offices {
+		if err := placement.CheckVerified(c.h.Company.State(), x.ID); err != nil { // the key may be valid for other offices
+			return nil, nil, err
+		}
 		if at := c.at(x, p); len(at.Covers) == 0 {
 			return nil, nil, unreached(p, at.Uncovered)
 		}

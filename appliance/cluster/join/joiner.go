@@ -109,6 +109,8 @@ type Admission struct {
 	Peers []Peer
 	// Domain is the company's first mail domain.
 	Domain string
+	// ServerKey is the key of the server that answered. The comparison code depends on it.
+	ServerKey mesh.KeyHash
 }
 
 // Joiner is the joining node's side of the join protocol.
@@ -434,7 +436,7 @@ func (j *Joiner) requestAdmission(ctx context.Context, addr string, in Intent, t
 			p.Addresses = append([]string{addr}, p.Addresses...)
 		}
 	}
-	return &Admission{Node: a.Node, Peers: a.Peers, Domain: a.Domain}, nil
+	return &Admission{Node: a.Node, Peers: a.Peers, Domain: a.Domain, ServerKey: s.PeerKey}, nil
 }
 
 // impostor is the failure for a server that does not know the administrator's password.

@@ -80,7 +80,7 @@ func (ms *Members) newJoinServer() *join.Server {
 			return secret
 		},
 		Admit: func(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID, actor string) join.Verdict {
-			v := ms.admit(ctx, key, q, from, token, actor)
+			v := ms.admitCaller(ctx, join.Caller{Key: key, Request: q, From: from, Token: token, Admin: actor})
 			if refusal := checkKeyOwner(cl.state, key, q.Name); refusal != nil { // a copy of the node was admitted meanwhile
 				return *refusal
 			}
@@ -147,6 +147,9 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 	case !token.IsZero(): // the token determines the node's role
 		actor = "join token of " + ms.cl.Config.Name
 	case actor == "", needsApproval:
+		if v, isDecided := ms.admitAnnounced(ctx, join.Caller{Key: key, Request: q, From: from}, *admission); isDecided {
+			return v
+		}
 		return ms.requestApproval(ctx, key, q, addrs, from.Addr())
 	default:
 		admission.Voter = !q.BranchOnly && ms.NeedsCandidates()
@@ -209,5 +212,5 @@ func (ms *Members) checkSignInPolicy(c join.Caller) (needsApproval bool, _ *join
 // CheckMergeJoin returns a refusal if the caller may not offer to join with its users.
 func (ms *Members) CheckMergeJoin(c join.Caller) *join.Verdict {
 	_, refusal := ms.checkSignInPolicy(c)
-	return cmp.Or(refusal, ms.checkRelayJoin(c, true))
+	return cmp.Or(refusal, ms.cl.d.Announcements.CheckJoin(c, true), ms.checkRelayJoin(c, true))
 }

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
@@ -74,6 +75,9 @@ func (ms *Members) planChoice(ctx context.Context, r apitypes.TwinChoice) (*doma
 			WithNext("Make the choice at another master candidate.")
 	}
 	if err := cl.CheckCanAdminister(); err != nil {
+		return nil, twins.Choice{}, err
+	}
+	if err := placement.CheckVerified(cl.state, x.ID); err != nil { // the chosen machine joins again with a token
 		return nil, twins.Choice{}, err
 	}
 	addresses := ms.twinAddresses(x.ID)

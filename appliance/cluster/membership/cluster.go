@@ -83,6 +83,7 @@ type Deps struct {
 	Merges   *merge.Target
 	// AdminFailures delays the response to an administrator's wrong password.
 	AdminFailures *passwords.FailureTracker
+	Announcements Announcements
 
 	Certificates interface {
 		Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error)

@@ -250,6 +250,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	err = cl.Record.Update(func(r *record.Record) {
 		r.Member, r.Node, r.Intent, r.Peers, r.Domain = true, a.Node, join.Intent{}, a.Peers, a.Domain
 		r.SetNames(cl.Config, cl.Config.Name, cl.Config.Host)
+		r.AdmittingKey = a.ServerKey.String()
 	})
 	if err != nil {
 		ms.ReportProgress(apitypes.FormatSentence(err.Error()))

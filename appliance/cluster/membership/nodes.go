@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
@@ -35,6 +36,10 @@ func (ms *Members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error 
 func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 	x, err := ms.cl.Company.NodeByName(r.Name)
 	if err != nil {
+		return err
+	}
+	addsRole := r.Candidate != nil && *r.Candidate || r.MX != nil && *r.MX || r.ClientName != nil && *r.ClientName != ""
+	if err := placement.CheckVerified(ms.cl.state, x.ID); err != nil && addsRole {
 		return err
 	}
 	if r.Candidate != nil && *r.Candidate && !x.Candidate() {

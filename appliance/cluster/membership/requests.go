@@ -67,7 +67,7 @@ func (ms *Members) PendingNodes(context.Context) ([]apitypes.PendingJoin, error)
 	out := []apitypes.PendingJoin{}
 	for _, p := range ms.openRequests() {
 		x := apitypes.PendingJoin{ID: p.ID.String(), Name: p.Name, Host: p.Host, From: p.From, Code: p.Code, Since: p.Asked.Std(),
-			State: "pending"}
+			State: "pending", AnnouncementNote: ms.cl.d.Announcements.Explain(p)}
 		if old, ok := ms.findNamesake(p.Name, p.Host); ok {
 			x.NameConflict = fmt.Sprintf("The office %s has the same host name. If the new office replaces it, revoke the existing one first.",
 				old.Name)

@@ -46,6 +46,24 @@ func (ms *Members) Tokens(context.Context) ([]apitypes.Token, error) {
 // offices with the highest priority to become the master, which are the most likely to be online.
 func (ms *Members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (apitypes.Token, error) {
 	cl := ms.cl
+	t, err := ms.IssueToken(ctx, r)
+	if err == nil && r.ConnectTo == "" {
+		t.At = cl.withHTTPSPort(ms.withAddress(ctx, cl.d.Reachability.BestJoinAddress(ms.pinnedOffices())))
+	}
+	return t, err
+}
+
+// pinnedOffices returns the other candidates whose keys a token contains.
+func (ms *Members) pinnedOffices() []*domain.Node {
+	members := ms.cl.state.Members()
+	slices.SortStableFunc(members, func(a, b *domain.Node) int { return b.Priority - a.Priority })
+	members = slices.DeleteFunc(members, func(x *domain.Node) bool { return x.ID == ms.cl.id() || !x.Voter })
+	return members[:min(len(members), identity.MaxPins-1)]
+}
+
+// IssueToken is like CreateToken, but does not look for the address to join at, which can take seconds.
+func (ms *Members) IssueToken(ctx context.Context, r apitypes.TokenRequest) (apitypes.Token, error) {
+	cl := ms.cl
 	if r.Hours == 0 {
 		r.Hours = 24
 	}
@@ -68,12 +86,8 @@ func (ms *Members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (ap
 			return apitypes.Token{}, unavailable(err)
 		}
 	}
-	members := cl.state.Members()
-	slices.SortStableFunc(members, func(a, b *domain.Node) int { return b.Priority - a.Priority })
-	members = slices.DeleteFunc(members, func(x *domain.Node) bool { return x.ID == cl.id() || !x.Voter })
-	members = members[:min(len(members), identity.MaxPins-1)]
 	keys := []mesh.KeyHash{cl.Key.Hash()}
-	for _, x := range members {
+	for _, x := range ms.pinnedOffices() {
 		keys = append(keys, x.Key)
 	}
 	t, err := identity.NewToken(cl.Env.Random, keys)
@@ -94,11 +108,10 @@ func (ms *Members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (ap
 			return apitypes.Token{}, err
 		}
 	}
-	at := join.Incoming
+	at := ""
 	if r.ConnectTo != "" {
+		at = join.Incoming
 		ms.invite(r.ConnectTo, c.ID)
-	} else {
-		at = cl.withHTTPSPort(ms.withAddress(ctx, cl.d.Reachability.BestJoinAddress(members)))
 	}
 	return apitypes.Token{ID: c.ID.String(), Secret: t.Encode(), At: at, Reusable: r.Reusable, Name: r.Name, Candidate: candidate,
 		Relay: r.Relay, Expires: cl.Now().Add(time.Duration(r.Hours) * time.Hour), State: "open"}, nil

@@ -34,6 +34,8 @@ type Record struct {
 	// IsKeyUsed is set before the node first requests to join or founds a company. Until then, the stored ID and key may
 	// be those of a VM template, and the node does not use them.
 	IsKeyUsed bool `json:"key_used,omitempty"`
+	// AdmittingKey is the key hash of the office that admitted this node, in hexadecimal. The comparison code depends on it.
+	AdmittingKey string `json:"admitting_key,omitempty"`
 	// IsKeyTaken is set when the company has refused the key because it belongs to another office.
 	IsKeyTaken bool `json:"key_taken,omitempty"`
 	// Rejoining is set when a revoked node joins again. At its next start, the node creates a new

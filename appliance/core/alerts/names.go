@@ -88,11 +88,14 @@ const (
 	TwinMail = "node.twin-mail"
 )
 
-// Requests from servers that want to join this company. Package appliance raises JoinRequested, and
-// cluster/merge raises the others. In a merge, the joining server brings its existing users.
+// Requests from servers that want to join this company. Package appliance raises JoinRequested, cluster/expected
+// OfficeUnverified, and cluster/merge the others. In a merge, the joining server brings its existing users.
 const (
 	// JoinRequested reports that a new office is waiting for an administrator's approval to join.
 	JoinRequested = "node.asks"
+	// OfficeUnverified reports that an office has joined by its announced address, and gets no mailboxes until an
+	// administrator has compared its code.
+	OfficeUnverified = "node.unverified"
 	// MergeRequested reports that a server is waiting for an administrator's approval to join with
 	// its existing users.
 	MergeRequested = "merge.asks"

@@ -157,4 +157,6 @@ type PendingJoin struct {
 	Since        time.Time `json:"since"`
 	State        string    `json:"state"`           // always "pending"; approved, rejected and expired requests are not listed
 	NameConflict string    `json:"clash,omitempty"` // warning in English if an office with the same name exists
+	// AnnouncementNote says in English why an announcement of this name has not admitted the office.
+	AnnouncementNote string `json:"announcement_note,omitempty"`
 }

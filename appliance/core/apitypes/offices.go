@@ -26,6 +26,10 @@ type Member struct {
 	Candidate bool `json:"candidate"`
 	// Relay is true for a relay server: a master candidate that stores no mailboxes, replicas, archive copies or backups.
 	Relay bool `json:"relay,omitempty"`
+	// IsUnverified is true for an office that joined by its announced address, until an administrator has compared its code.
+	IsUnverified bool `json:"unverified,omitempty"`
+	// ComparisonCode is the code to compare while the office is unverified.
+	ComparisonCode string `json:"comparison_code,omitempty"`
 	// MX is true if the office has an MX record and accepts mail from the Internet.
 	MX bool `json:"mx"`
 	// Outbound is the route for external mail sent by the office's users: "master" (through the

@@ -14,9 +14,9 @@ func RelayServerEffects() []string {
 	}
 }
 
-// HomeOffices returns the members that can store mailboxes and copies: all except relay servers.
+// HomeOffices returns the members that can store mailboxes and copies: all except relay servers and unverified offices.
 func (s Status) HomeOffices() []Member {
-	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return m.Relay })
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return m.Relay || m.IsUnverified })
 }
 
 // DefaultHome returns the office that forms propose for a new mailbox: the responding office or, at a relay server, the

@@ -64,8 +64,9 @@ func sentences(m *phrase.Message) (all []span) {
 		if i > 0 {
 			s.args = append(s.args, m.Args[i-1])
 		}
-		if rest, ok := strings.CutPrefix(literal, " "); ok && len(s.args) == 1 && s.literals[0] == "" && endsSentence(s.args[0].String()) {
-			all, s, literal = append(all, span{[]string{"", ""}, s.args, " "}), span{}, rest
+		hasSpace := strings.HasPrefix(literal, " ") || strings.HasPrefix(literal, "\n")
+		if hasSpace && len(s.args) == 1 && s.literals[0] == "" && endsSentence(s.args[0].String()) {
+			all, s, literal = append(all, span{[]string{"", ""}, s.args, literal[:1]}), span{}, literal[1:]
 		}
 		for at := end.FindStringIndex(literal); at != nil; at = end.FindStringIndex(literal) {
 			all = append(all, span{append(s.literals, literal[:at[0]+1]), s.args, literal[at[0]+1 : at[1]]})

@@ -1,6 +1,6 @@
 // Package placement says which offices may store the company's data. Every member may, except a relay server (see
-// domain.Machine.IsRelay). Features use it wherever they choose or accept an office for a mailbox, a replica, a copy of
-// an archive or a backup.
+// domain.Machine.IsRelay) and an unverified office (see domain.Machine.IsUnverified). Features use it wherever they choose or
+// accept an office for a mailbox, a replica, a copy of an archive or a backup.
 package placement
 
 import (
@@ -13,9 +13,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Offices returns the members that are not relay servers, sorted by name.
+// Offices returns the members that may store data, sorted by name.
 func Offices(state *domain.Machine) []*domain.Node {
-	return slices.DeleteFunc(state.Members(), func(x *domain.Node) bool { return state.IsRelay(x.ID) })
+	return slices.DeleteFunc(state.Members(), func(x *domain.Node) bool { return state.IsRelay(x.ID) || state.IsUnverified(x.ID) })
 }
 
 // CanKeepCopies reports whether x may store the data of other offices: it is a master candidate, but not a relay server.
@@ -23,10 +23,21 @@ func CanKeepCopies(state *domain.Machine, x *domain.Node) bool {
 	return x.Candidate() && !state.IsRelay(x.ID)
 }
 
-// Check returns a user-facing error if the node is a relay server.
+// CheckVerified returns a user-facing error if the node is unverified.
+func CheckVerified(state *domain.Machine, id mesh.NodeID) error {
+	if !state.IsUnverified(id) {
+		return nil
+	}
+	name := state.NodeName(id)
+	return apitypes.Errorf(apitypes.Conflict, "node.unverified",
+		"The code of %s has not been compared yet, so it gets no mailboxes, copies or roles.", name).
+		WithNext("Read the code from the status at that office, and confirm it: posthouse office verify %s CODE.", name)
+}
+
+// Check returns a user-facing error if the node is a relay server or unverified.
 func Check(state *domain.Machine, id mesh.NodeID) error {
 	if !state.IsRelay(id) {
-		return nil
+		return CheckVerified(state, id)
 	}
 	var names []string
 	for _, x := range Offices(state) {
@@ -49,7 +60,7 @@ func CheckSuccessor(state *domain.Machine, old, by *domain.Node) error {
 	return nil
 }
 
-// ByName is like Company.NodeByName, but refuses a relay server.
+// ByName is like Company.NodeByName, but refuses what Check does.
 func ByName(c part.Company, name string) (*domain.Node, error) {
 	x, err := c.NodeByName(name)
 	if err == nil {
@@ -61,10 +72,10 @@ func ByName(c part.Company, name string) (*domain.Node, error) {
 	return x, nil
 }
 
-// Default returns the office to use if a request to the node self names none. That is self, unless it is a relay server.
+// Default returns the office to use if a request to the node self names none. That is self, unless Check refuses it.
 // Then it is the main office: the candidate with the highest priority, and of several the one that joined first.
 func Default(state *domain.Machine, self mesh.NodeID) mesh.NodeID {
-	if !state.IsRelay(self) {
+	if !state.IsRelay(self) && !state.IsUnverified(self) {
 		return self
 	}
 	offices := Offices(state)

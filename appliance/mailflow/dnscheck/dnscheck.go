@@ -153,7 +153,7 @@ func (c *Checker) config(ctx context.Context, isCheck bool) dnsrecords.Config {
 		SharedHost: settings.ClientName, Smarthost: settings.Smarthost, DAVPath: davd.Prefix,
 		IMAPPort: listenPort(listen.IMAPS, 993), SubmissionPort: listenPort(listen.Submissions, 465),
 		StartTLSPort: listenPort(listen.Submission, 587), HTTPSPort: listenPort(listen.HTTPS, 443), MeshPort: listenPort(listen.Mesh, 44337)}
-	members := slices.DeleteFunc(c.state.Members(), func(x *domain.Node) bool { return x.Host == "" })
+	members := slices.DeleteFunc(c.state.Members(), func(x *domain.Node) bool { return x.Host == "" || c.state.IsUnverified(x.ID) })
 	slices.SortStableFunc(members, func(a, b *domain.Node) int { return b.Priority - a.Priority })
 	if x := LocalRecord(c.h); x != nil {
 		cfg.LANAddress, _ = netip.ParseAddr(x.Address)

@@ -26,6 +26,7 @@ var seenByAll = map[string]bool{
 	alerts.DiskHung:             true,
 	alerts.OfficeDowngraded:     true,
 	alerts.OfficeRevoked:        true,
+	alerts.OfficeUnverified:     true,
 	alerts.Twins:                true,
 	alerts.DirectConnectionLost: true,
 	alerts.NoDirectConnection:   true,

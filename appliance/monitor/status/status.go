@@ -211,6 +211,9 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		if d, ok := state.Node(m.ID); ok {
 			x.Priority, x.Candidate, x.MX, x.ClientName = d.Priority, d.Candidate(), d.MX, d.ClientName
 			x.Relay = state.IsRelay(d.ID)
+			if state.IsUnverified(d.ID) {
+				x.IsUnverified, x.ComparisonCode = true, o.d.Cluster.Members.ComparisonCode(d.ID)
+			}
 			if c, ok := twins.Unrecovered(state, d); ok {
 				x.UnrecoveredTwins = c.Others
 			}

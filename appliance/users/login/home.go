@@ -157,6 +157,9 @@ func (s *Service) Receive(ctx context.Context, stream *link.Conn, service string
 	if err := s.d.WaitForCatchUp(ctx); err != nil {
 		return who, err
 	}
+	if s.state.IsUnverified(stream.Peer()) {
+		return who, ErrIncorrect
+	}
 	policy := &homePolicy{s: s, peer: stream.Peer(), protocol: signin.Submission}
 	switch service {
 	case ServiceIMAP:

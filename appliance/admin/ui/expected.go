@@ -1,0 +1,66 @@
+package ui
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+)
+
+func (s *Server) routeExpected(mux router) {
+	s.routeActions(mux, map[string]action{"office-expect": s.expectOffices, "office-verify": s.verifyOffice,
+		"office-withdraw": simple(s, addOfficePath, api.WithdrawAnnouncement)})
+	mux.HandleFunc("POST /act/office-files", s.downloadSetupFile)
+}
+
+// expectOffices announces the office in the form's fields, or those in its list.
+func (s *Server) expectOffices(ctx context.Context, r *http.Request) (done, error) {
+	days, _ := strconv.Atoi(r.PostFormValue("days")) // 0 means the default
+	request := apitypes.ExpectRequest{List: []byte(r.PostFormValue("list")), Hours: days * 24, SkipCodeCheck: r.PostFormValue("waive") != ""}
+	office := apitypes.Announcement{Name: r.PostFormValue("name"), From: r.PostFormValue("from"), Host: r.PostFormValue("host"),
+		DisplayName: r.PostFormValue("shown")}
+	if office != (apitypes.Announcement{}) {
+		request.Offices = append(request.Offices, office)
+	}
+	return done{Back: addOfficePath}, api.ExpectOffices.Do(ctx, s.node, request)
+}
+
+func (s *Server) verifyOffice(ctx context.Context, r *http.Request) (done, error) {
+	request := apitypes.OfficeVerification{Name: r.PostFormValue("name"), Code: r.PostFormValue("code")}
+	back := "/system/office?name=" + url.QueryEscape(request.Name)
+	if r.PostFormValue("page") == "add" {
+		back = addOfficePath
+	}
+	return done{Back: back}, api.VerifyOffice.Do(ctx, s.node, request)
+}
+
+// downloadSetupFile responds with the preseed file or the disk of an announced office.
+func (s *Server) downloadSetupFile(w http.ResponseWriter, r *http.Request) {
+	ctx, ok := s.authorize(w, r, addOfficePath)
+	if !ok {
+		return
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, 8<<10)
+	list := func(field string) []string {
+		return strings.Fields(strings.ReplaceAll(r.PostFormValue(field), ",", " "))
+	}
+	request := apitypes.SetupFilesRequest{Name: r.PostFormValue("name"), Addresses: list("address"), Gateways: list("gateway"),
+		DNS: list("dns")}
+	files, err := api.CreateSetupFiles.Call(ctx, s.node, request)
+	if err != nil {
+		s.sorry(w, r, err, addOfficePath)
+		return
+	}
+	name := url.QueryEscape(request.Name)
+	if r.PostFormValue("kind") == "preseed" {
+		attach(w, "text/plain; charset=utf-8", name+".preseed")
+		w.Write([]byte(files.Preseed))
+		return
+	}
+	attach(w, "application/x-iso9660-image", name+"-cidata.iso")
+	w.Write(files.Disk)
+}

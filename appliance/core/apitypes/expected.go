@@ -1,0 +1,97 @@
+package apitypes
+
+import "time"
+
+// MaxAnnouncementListBytes limits ExpectRequest.List.
+const MaxAnnouncementListBytes = 256 << 10
+
+// Announcement describes a branch-only office that is about to join.
+type Announcement struct {
+	// Name is the name under which the machine asks to join, such as "plzen": by default, the first part of its host name.
+	Name string `json:"name"`
+	// From is the IP address that the machine calls from, or a DNS name that resolves to it. If it is empty, the office
+	// joins only with its setup files or after an approval.
+	From string `json:"from,omitempty"`
+	// Host is the office's host name. The default is Name in the company's first domain.
+	Host string `json:"host,omitempty"`
+	// DisplayName is the name that users see, such as "Plzeň".
+	DisplayName string `json:"display_name,omitempty"`
+}
+
+// ExpectRequest announces offices. An earlier announcement of the same name is replaced. If any office is invalid, none is announced.
+type ExpectRequest struct {
+	// Offices lists the offices. It must be empty if List is set.
+	Offices []Announcement `json:"offices,omitempty"`
+	// List is a CSV file or a workbook with one office per row: name, address, host name and display name.
+	List []byte `json:"list,omitempty"`
+	// Hours is how long the announcements are valid: 1 to 720. The default is 336, which is 14 days.
+	Hours int `json:"hours,omitempty"`
+	// SkipCodeCheck lets the offices receive mailboxes although no administrator has compared their codes.
+	SkipCodeCheck bool `json:"skip_code_check,omitempty"`
+}
+
+// The values of ExpectedOffice.State.
+const (
+	ExpectedWaiting    = "waiting"
+	ExpectedExpired    = "expired"
+	ExpectedUnverified = "unverified"
+	ExpectedJoined     = "joined"
+)
+
+// ExpectedOffice is an announcement and its outcome.
+type ExpectedOffice struct {
+	Announcement
+	// State is "waiting", "expired", "unverified" (it has joined, and its code must be compared) or "joined".
+	State string `json:"state"`
+	// Code is the code to compare while the office is unverified.
+	Code string `json:"code,omitempty"`
+	// SkipCodeCheck is true if the comparison was waived.
+	SkipCodeCheck bool `json:"skip_code_check,omitempty"`
+	// Expires is when the announcement ends.
+	Expires time.Time `json:"expires,omitzero"`
+	// TokenID identifies the join token that admits the office.
+	TokenID string `json:"token_id"`
+}
+
+// OfficeVerification states that an office's machine shows a code.
+type OfficeVerification struct {
+	// Name is the name of the office.
+	Name string `json:"name"`
+	// Code is the code in the status of the office's own machine.
+	Code string `json:"code"`
+}
+
+// SetupFilesRequest asks for the files that set up an announced office without any input.
+type SetupFilesRequest struct {
+	// Name is the name of the announced office.
+	Name string `json:"name"`
+	// Addresses has at most one static address of each IP version, such as "192.168.1.10/24". If it is empty, DHCP is used.
+	Addresses []string `json:"addresses,omitempty"`
+	// Gateways has at most one router for each address.
+	Gateways []string `json:"gateways,omitempty"`
+	// SSHKeys are public keys for the disk, each as the line of a .pub file.
+	SSHKeys []string `json:"ssh_keys,omitempty"`
+	// DNS lists the addresses of the DNS servers.
+	DNS []string `json:"dns,omitempty"`
+}
+
+// SetupFiles set up an announced office. Both contain the same single-use join token.
+type SetupFiles struct {
+	// Preseed is the input of debconf-set-selections, for the package.
+	Preseed string `json:"preseed"`
+	// Disk is an ISO image with the label cidata, for cloud-init.
+	Disk []byte `json:"disk"`
+	// Expires is when the token ends.
+	Expires time.Time `json:"expires"`
+}
+
+// AnnouncementEffects returns the sentences that an administrator sees when announcing an office. The first one also
+// applies if the code check is waived.
+func AnnouncementEffects() []string {
+	return []string{
+		"An address is weak proof: any machine behind it can join under the announced name. " +
+			"It then receives the list of users and the company's settings, gets a certificate for its own host name, and can send mail.",
+		"Until you have compared its code, the office gets no mailboxes, password hashes, copies, roles or DNS records, " +
+			"and no user can sign in there.",
+	}
+}

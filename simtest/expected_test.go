@@ -1,0 +1,106 @@
+package simtest
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// expectUnverifiedIsRefused tries the ways to give data or a role to plzen.
+func (a replicaAdmin) expectUnverifiedIsRefused() {
+	plzen, address := new("plzen"), "new@"+Domain
+	id, err := mesh.ParseNodeID(a.w.Office("hq").sees("plzen").ID)
+	a.must(err)
+	company := a.w.Office("hq").process().node.Company()
+	_, mailbox := company.Propose(Ctx(),
+		&domain.CreateUser{User: domain.User{ID: mesh.ID{7}, Mailbox: mesh.MailboxID{7}, Address: address, Home: id}})
+	_, vote := company.Propose(Ctx(), &domain.UpdateNode{Node: id, Voter: new(true)})
+	for what, err := range map[string]error{
+		"mailbox command": mailbox,
+		"role command":    vote,
+		"user":            api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: address, Home: plzen}),
+		"move":            api.MoveMailbox.Do(Ctx(), a.at, apitypes.MoveRequest{User: "hq@" + Domain, To: "plzen"}),
+		"backup":          api.ChangeBackup.Do(Ctx(), a.at, apitypes.BackupChange{To: "plzen"}),
+		"home rule":       api.ChangeDirectory.Do(Ctx(), a.at, apitypes.DirectoryChange{Name: "company", HomeRules: []string{"plzen"}}),
+		"candidate":       api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "plzen", Candidate: new(true)}),
+		"MX":              api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "plzen", MX: new(true)}),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "has not been compared") {
+			a.t.Errorf("%s: got %v", what, err)
+		}
+	}
+	if c, err := a.w.smtp("plzen", 587, "hq@"+Domain, testPassword); err == nil {
+		c.close()
+		a.t.Error("a user can sign in at an unverified office")
+	}
+}
+
+func TestAnnouncedOfficesJoinWithoutApproval(t *testing.T) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 1, func(t *testing.T, w *World) {
+		hq := w.Office("hq")
+		a := replicaAdmin{t: t, w: w, at: hq.API()}
+		announce := func(list string, isWaived bool) {
+			a.must(api.ExpectOffices.Do(Ctx(), a.at, apitypes.ExpectRequest{List: []byte(list), SkipCodeCheck: isWaived}))
+		}
+		awaitJoin := func(name string) {
+			o := w.Office(name)
+			w.Until(name+" serves", time.Minute, func() bool {
+				return o.Status().State == serving && !o.has(alerts.DownloadingSettings) && o.sees(name).Host != "" && hq.sees(name).State == serving
+			})
+			time.Sleep(10 * time.Second) // it replays the changes up to its own admission
+		}
+		plzenAddress := w.Office("plzen").Addr.String()
+		announce("plzen,"+plzenAddress+",,Plzeň\npraha,"+plzenAddress+"\nbrno", false)
+		w.join(t, "praha", apitypes.JoinRequest{Target: "hq." + Domain})
+		w.Until("the approver sees the real address", time.Minute, func() bool {
+			pending, _ := api.PendingNodes.Call(Ctx(), a.at)
+			return len(pending) == 1 && strings.Contains(pending[0].AnnouncementNote, "came from "+w.Office("praha").Addr.String())
+		})
+
+		w.join(t, "plzen", apitypes.JoinRequest{Target: "hq." + Domain})
+		awaitJoin("plzen")
+		w.Kill("plzen")
+		w.Start("plzen")
+		awaitJoin("plzen")
+		seen, code := hq.sees("plzen"), w.Office("plzen").sees("plzen").ComparisonCode
+		if !seen.IsUnverified || seen.Candidate || seen.DisplayName != "Plzeň" || code == "" || seen.ComparisonCode != code {
+			t.Fatalf("plzen shows the code %q, and hq sees %+v", code, seen)
+		}
+		if !hq.has(alerts.OfficeUnverified) || !w.Office("plzen").has(alerts.OfficeUnverified) {
+			t.Error("an end has no alert")
+		}
+		a.expectUnverifiedIsRefused()
+		expectRefusal(t, api.VerifyOffice.Do(Ctx(), a.at, apitypes.OfficeVerification{Name: "plzen", Code: "AAAA-AAAA-AAAA"}), "This is not")
+		a.must(api.VerifyOffice.Do(Ctx(), a.at, apitypes.OfficeVerification{Name: "plzen", Code: code}))
+
+		announce("praha,praha."+Domain, true) // its request is still waiting
+		awaitJoin("praha")
+
+		secrets := make([]string, 2)
+		for i := range secrets {
+			files, err := api.CreateSetupFiles.Call(Ctx(), a.at, apitypes.SetupFilesRequest{Name: "brno"})
+			a.must(err)
+			secrets[i] = regexp.MustCompile(`PH1-\S+`).FindString(files.Preseed)
+		}
+		w.join(t, "brno", apitypes.JoinRequest{Target: secrets[0], At: w.joinAddress("hq")})
+		w.Until("the earlier files are refused", time.Minute, func() bool { return w.Office("brno").has("join.token") })
+		w.join(t, "brno", apitypes.JoinRequest{Target: secrets[1], At: w.joinAddress("hq")})
+		awaitJoin("brno")
+
+		for _, name := range []string{"plzen", "praha", "brno"} {
+			w.userAt(t, name)
+		}
+		w.works("after the joins")
+		if slices.ContainsFunc(w.Offices, func(o *Office) bool { return o.has(alerts.OfficeUnverified) }) {
+			t.Error("the alert remains")
+		}
+	})
+}
