@@ -185,9 +185,9 @@ func maintenancePart(n *Node) Part {
 	}).Part()
 }
 
-func updatesPart(n *Node) Part {
+func updatesPart(n *Node, describeMachine func() apitypes.Machine) Part {
 	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status, Merges: n.merges.List,
-		IsDowngraded: n.cluster.Peers.IsDowngraded}).Part()
+		IsDowngraded: n.cluster.Peers.IsDowngraded, Machine: describeMachine}).Part()
 }
 
 // Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.

@@ -33,6 +33,7 @@ import (
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/monitor/clocks"
+	"posthouse/appliance/monitor/machine"
 	"posthouse/appliance/monitor/webhook"
 	"posthouse/appliance/security/accessrules"
 	"posthouse/appliance/security/credentials"
@@ -77,6 +78,7 @@ func makeParts(n *Node) (parts, error) {
 	snoozed := snooze.New(n.host("snooze"), n.mailAccess.OpenOwn)
 	health := newMeshHealth(n)
 	announced := expected.New(n.host("expected"), n.cluster.Members, updates.SourcePath)
+	server := machine.New(n.host("machine"))
 	all := parts{
 		n.status.Part(),
 		n.status.AcknowledgePart(),
@@ -90,6 +92,7 @@ func makeParts(n *Node) (parts, error) {
 		health.Part(),
 		scenarioPart(n, health),
 		clocks.Part(n.host("clocks")),
+		server.Part(),
 		n.logo.Part(),
 		manual.Part(n.logger("web")),
 		newSettings(n).Part(),
@@ -175,7 +178,7 @@ func makeParts(n *Node) (parts, error) {
 		checklistPart(n),
 		n.reachability.Part(),
 		maintenancePart(n),
-		updatesPart(n),
+		updatesPart(n, server.Local),
 		n.setup.Part(),
 	}
 	return all, err

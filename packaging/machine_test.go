@@ -21,6 +21,10 @@ type machine struct {
 	name string
 	root string
 	init string // the PID of its init process in the host's namespace
+
+	shared string // the directory at /srv/dist
+	boots  int
+	ended  chan struct{} // closed when the current boot has ended
 }
 
 // waitTimeout bounds operations that take seconds on an idle host.
@@ -48,7 +52,7 @@ func run(t *testing.T, name string, args ...string) string {
 // boot starts a machine from a tar file, with the directory shared mounted read-only at /srv/dist.
 func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 	t.Helper()
-	m := &machine{t: t, name: name, root: filepath.Join(t.TempDir(), name)}
+	m := &machine{t: t, name: name, root: filepath.Join(t.TempDir(), name), shared: shared}
 	if err := os.Mkdir(m.root, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -56,10 +60,19 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 	m.write("/etc/hostname", name+".company.test\n")
 	m.write("/etc/hosts", hosts)
 	run(t, "sh", "-c", "rm -rf "+m.root+"/etc/apt/sources.list*; mkdir "+m.root+"/etc/apt/sources.list.d")
+	m.start()
+	return m
+}
 
-	// Each machine needs its own control group. Its processes and mounts go away when unshare is killed
+// start boots the machine, which has no network until connect.
+func (m *machine) start() {
+	t, name, shared := m.t, m.name, m.shared
+	t.Helper()
+	m.boots++
+
+	// Each boot needs its own control group. Its processes and mounts go away when unshare is killed
 	// at the end of the test.
-	group := "posthouse-" + t.Name() + "-" + name
+	group := "posthouse-" + t.Name() + "-" + name + "-" + strconv.Itoa(m.boots)
 	mark := "POSTHOUSE_TEST=" + group + strconv.Itoa(os.Getpid())
 	cmd := exec.Command("unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child=KILL", "--mount-proc",
 		"sh", "-ec", `
@@ -76,6 +89,7 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 		t.Fatal(err)
 	}
 	ended := make(chan struct{})
+	m.init, m.ended = "", ended
 	go func() { cmd.Wait(); close(ended) }()
 	t.Cleanup(func() {
 		cmd.Process.Kill()
@@ -97,7 +111,6 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 		out, _ := m.command("systemctl", "is-system-running").Output()
 		return bytes.HasPrefix(out, []byte("running")) || bytes.HasPrefix(out, []byte("degraded"))
 	})
-	return m
 }
 
 // findInitPID returns the PID of the container init whose environment contains variable, or "" if there is none.
@@ -124,16 +137,22 @@ func findInitPID(variable string) string {
 func connect(t *testing.T, ms ...*machine) {
 	t.Helper()
 	first := ms[0]
-	first.run("ip", "link", "add", "eth0", "type", "bridge")
+	first.run("ip", "link", "add", "eth0", "address", "02:00:00:00:00:01", "type", "bridge") // by default, it changes with the ports
 	for i, m := range ms {
-		if i > 0 {
-			port := fmt.Sprintf("port%d", i)
-			run(t, "ip", "link", "add", port, "netns", first.init, "type", "veth", "peer", "name", "eth0", "netns", m.init)
-			first.run("ip", "link", "set", port, "master", "eth0", "up")
-		}
-		m.run("ip", "addr", "add", fmt.Sprintf("10.77.0.%d/24", i+1), "dev", "eth0")
-		m.run("ip", "link", "set", "eth0", "up")
+		plug(t, first, m, i)
 	}
+}
+
+// plug connects m to the bridge of first, as the machine with index i.
+func plug(t *testing.T, first, m *machine, i int) {
+	t.Helper()
+	if i > 0 {
+		port := fmt.Sprintf("port%d", i)
+		run(t, "ip", "link", "add", port, "netns", first.init, "type", "veth", "peer", "name", "eth0", "netns", m.init)
+		first.run("ip", "link", "set", port, "master", "eth0", "up")
+	}
+	m.run("ip", "addr", "add", fmt.Sprintf("10.77.0.%d/24", i+1), "dev", "eth0")
+	m.run("ip", "link", "set", "eth0", "up")
 }
 
 func (m *machine) write(file, text string) {

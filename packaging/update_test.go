@@ -30,7 +30,7 @@ func serveRepository(t *testing.T, m *machine, folder string) {
 // before replying may already have accepted them. A second loop polls a mailbox and appends the time of each
 // success to /seen.
 const workloadScript = `
-	n=0
+	n=$(date +%%s)000
 	while [ ! -e /stop ]; do
 		n=$((n + 1))
 		for to in %[2]s; do
@@ -48,9 +48,21 @@ const workloadScript = `
 	done &
 	wait`
 
+// workloadUnit runs workloadScript at each boot. At a shutdown, it finishes its round while the node still runs, so that /sent is complete.
+const workloadUnit = `[Unit]
+After=posthouse.service
+[Service]
+ExecStartPre=rm -f /stop
+ExecStart=sh /people
+ExecStop=sh -c 'touch /stop; while [ -d "/proc/${MAINPID}/task" ]; do sleep 0.1; done'
+[Install]
+WantedBy=multi-user.target
+`
+
 // TestPartOfficesAreUpdatedInARow installs the latest release at three offices and updates them one at a time while
 // users send mail: first with apt to the current version, then with posthouse update to a later one. A final update,
-// to a version that does not start, must be rolled back. With -short, only the update with apt is made.
+// to a version that does not start, must be rolled back. Then the machines are restarted one at a time.
+// With -short, only the update with apt is made.
 func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "python3"} {
@@ -112,7 +124,8 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	for i, m := range all {
 		to := "to" + names[(i+1)%3] + " to" + names[(i+2)%3]
 		m.write("/people", fmt.Sprintf(workloadScript, m.name, to))
-		m.run("systemd-run", "--quiet", "--unit=people", "sh", "/people")
+		m.write("/etc/systemd/system/people.service", workloadUnit)
+		m.run("systemctl", "enable", "--now", "people")
 	}
 	version := func(m *machine, version string) {
 		t.Helper()
@@ -158,6 +171,8 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		for _, m := range all {
 			version(m, later)
 		}
+
+		restartInARow(t, all, step)
 	}
 
 	// Every accepted message is delivered once; only a retried one may have a duplicate.

@@ -71,6 +71,8 @@ type Office struct {
 	isUnaware   atomic.Bool   // it was restored without its line, and may still lead in a term of that image
 	gateway     bool          // may send mail directly to the external server
 
+	runFiles atomic.Pointer[environment.Files] // holds the files outside the data directory, or nil for the real disk
+
 	isBranchOnly   bool         // set before it starts
 	surveyBookings atomic.Int32 // of its first room
 
@@ -514,7 +516,17 @@ func (f files) Write(name string, content []byte, mode fs.FileMode) error {
 	if f.p.dead.Load() {
 		return errDead
 	}
-	return f.Files.Write(name, content, mode)
+	return f.holding(name).Write(name, content, mode)
+}
+
+func (f files) Read(name string) ([]byte, error) { return f.holding(name).Read(name) }
+
+// holding returns the storage of the named file.
+func (f files) holding(name string) environment.Files {
+	if run := f.p.o.runFiles.Load(); run != nil && !strings.HasPrefix(name, f.p.o.cfg.DataDir) {
+		return *run
+	}
+	return f.Files
 }
 
 // ring keeps the last lines that a node logged.

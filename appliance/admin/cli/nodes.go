@@ -65,8 +65,9 @@ then approve or reject the request.`,
 	pending.Use, pending.Short = "pending", "List pending join requests"
 	show := withHelp(nodes.show(a),
 		`Shows the details of one office, one field per line, followed by its health: a diagnosis,
-what to check, its links, queued mail, disk, traffic and services. For the other fields, see
-posthouse office list --help, and posthouse office set --help for the copy limit.`,
+what to check, its links, queued mail, disk, traffic, services and operating system. For
+the other fields, see posthouse office list --help, and posthouse office set --help
+for the copy limit.`,
 		`  posthouse office show plzen
   posthouse office show plzen --json`)
 	show.Short, show.RunE = "Show office details", a.on(a.showOffice)

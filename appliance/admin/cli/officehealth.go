@@ -23,10 +23,15 @@ func (a *app) showOffice(c *cobra.Command, n *api.Client, args []string) error {
 	if err != nil && !errors.Is(err, api.ErrUnknownPath) { // the service may not have restarted since an update
 		return err
 	}
+	machine, err := api.Machine.Call(c.Context(), n, m.Name)
+	if err != nil && !errors.Is(err, api.ErrUnknownPath) {
+		return err
+	}
 	return a.print(struct {
 		apitypes.Member
-		Health apitypes.OfficeHealth `json:"health,omitzero"`
-	}{m, health}, "FIELD VALUE", func(add func(...any)) {
+		Health  apitypes.OfficeHealth `json:"health,omitzero"`
+		Machine apitypes.Machine      `json:"machine,omitzero"`
+	}{m, health, machine}, "FIELD VALUE", func(add func(...any)) {
 		for i, title := range strings.Fields(nodes.head) {
 			add(strings.ToLower(title), row[i])
 		}
@@ -35,6 +40,7 @@ func (a *app) showOffice(c *cobra.Command, n *api.Client, args []string) error {
 		}
 		add("copy-limit", describeCopyLimit(m.CopyLimit))
 		addHealthRows(health, add)
+		addMachineRows(machine, add)
 	})
 }
 

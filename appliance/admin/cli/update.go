@@ -111,12 +111,9 @@ Specify off to turn off nightly updates.`,
 		Example: `  posthouse update schedule 3
   posthouse update schedule off`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
-			hour, err := strconv.Atoi(strings.TrimSuffix(args[0], ":00"))
-			switch {
-			case args[0] == "off":
-				hour = -1
-			case err != nil || hour < 0:
-				return &ExitError{exUsage, fmt.Errorf("%s: expected an hour from 0 to 23, or off", args[0])}
+			hour, err := parseNightlyHour(args[0])
+			if err != nil {
+				return err
 			}
 			said := "Nightly updates are turned off."
 			if hour >= 0 {
@@ -126,6 +123,18 @@ Specify off to turn off nightly updates.`,
 		})}
 	c.AddCommand(status, check, now, all, schedule, a.updateFinalize(), a.updateSource())
 	return c
+}
+
+// parseNightlyHour parses the argument HOUR|off. It returns -1 for off.
+func parseNightlyHour(arg string) (int, error) {
+	if arg == "off" {
+		return -1, nil
+	}
+	hour, err := strconv.Atoi(strings.TrimSuffix(arg, ":00"))
+	if err != nil || hour < 0 {
+		return 0, &ExitError{exUsage, fmt.Errorf("%s: expected an hour from 0 to 23, or off", arg)}
+	}
+	return hour, nil
 }
 
 // updateSource connects this machine to the company's package repository. It requires root, because the repository's owner gains

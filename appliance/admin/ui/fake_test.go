@@ -57,6 +57,8 @@ type fakeOps struct {
 	did          []string     // to people who were chosen
 	left         atomic.Int32 // messages that wait no more, the first ones
 	updates      apitypes.Updates
+	restarts     apitypes.Restarts
+	machine      apitypes.Machine
 	updated      string // an office
 	leaver       *apitypes.User
 	rules        *apitypes.MailRules // of the leaver; nil: the office is away
@@ -300,6 +302,8 @@ func (f *fakeOps) served() []api.Route {
 		}),
 		api.Logo.Handle(func(context.Context) (apitypes.Logo, error) { return apitypes.Logo{}, nil }),
 		api.Updates.Handle(func(context.Context) (apitypes.Updates, error) { return f.updates, nil }),
+		api.Restarts.Handle(func(context.Context) (apitypes.Restarts, error) { return f.restarts, nil }),
+		api.Machine.Handle(func(context.Context, string) (apitypes.Machine, error) { return f.machine, nil }),
 		api.StartUpdate.Handle(api.NoResult(func(_ context.Context, office string) error { f.updated = office; return nil })),
 		api.UserDefaults.Handle(func(context.Context) ([]apitypes.UserDefaults, error) {
 			return []apitypes.UserDefaults{{Office: evil, Groups: []string{evil}}}, nil

@@ -173,7 +173,7 @@ func placeKeywords() map[string]string {
 		mailSettingsPath:      i18n.Text("smart host, smarthost, relay, message size, quota, recall, footer, disclaimer"),
 		clientSettingsPath:    i18n.Text("POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
 		alertSettingsPath:     i18n.Text("postmaster, abuse, notifications, webhook, test alert"),
-		updatesPath:           i18n.Text("version, upgrade, release notes"),
+		updatesPath:           i18n.Text("version, upgrade, release notes, restart, reboot"),
 	}
 }
 

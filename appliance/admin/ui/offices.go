@@ -61,6 +61,7 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 	var body struct {
 		Office      listedOffice
 		Health      apitypes.OfficeHealth
+		Machine     apitypes.Machine
 		BranchURL   string // "" for a master candidate
 		Period      period
 		Timeline    apitypes.Timeline
@@ -69,6 +70,9 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 	}
 	x.Body, body.BranchURL, body.Period = &body, s.d.Offices.BranchURL(m.Name), s.periodOf(ctx, r)
 	if body.Health, err = api.OfficeHealth.Call(ctx, s.node, m.Name); err != nil {
+		return err
+	}
+	if body.Machine, err = api.Machine.Call(ctx, s.node, m.Name); err != nil {
 		return err
 	}
 	offices, err := s.listOffices(ctx, x)

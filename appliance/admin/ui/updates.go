@@ -9,24 +9,58 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-const updatesPath = "/updates"
+const (
+	updatesPath  = "/updates"
+	restartsPath = updatesPath + "#restarts"
+)
 
 // updates is the body of the Updates page.
 type updates struct {
 	apitypes.Updates
-	Newest       *apitypes.OfficeUpdate // an office that has detected the newest version; nil if all offices already run that version
-	Updatable    int                    // number of offices that can be updated from the console now
-	HasChecked   bool                   // at least one office has checked for updates
-	Hours        [24]int
-	SelectedHour int // one of Hours, or -1
+	Newest          *apitypes.OfficeUpdate // an office that has detected the newest version; nil if all offices already run that version
+	Updatable       int                    // number of offices that can be updated from the console now
+	HasChecked      bool                   // at least one office has reached its repository
+	Schedule        schedule
+	Restarts        apitypes.Restarts
+	RestartSchedule schedule
+}
+
+// schedule is a nightly hour, with the choices of its form.
+type schedule struct {
+	Hours    [24]int
+	Selected int // one of Hours, or -1
+}
+
+func newSchedule(hour *int) schedule {
+	s := schedule{Selected: -1}
+	if hour != nil {
+		s.Selected = *hour
+	}
+	for h := range s.Hours {
+		s.Hours[h] = h
+	}
+	return s
+}
+
+// postedHour returns the hour that a schedule's form has submitted.
+func postedHour(r *http.Request) (int, error) {
+	hour, err := strconv.Atoi(r.PostFormValue("hour"))
+	if err != nil {
+		return 0, apitypes.Errorf(apitypes.Usage, "update.hour", "%q is not a valid hour.", r.PostFormValue("hour"))
+	}
+	return hour, nil
 }
 
 func (s *Server) updatesPage(ctx context.Context, x *frame, _ *http.Request) (err error) {
 	x.Page, x.Command, x.JSON = "updates", "posthouse update status", "/api/v1/updates"
 	var out updates
-	out.Updates, err = api.Updates.Call(ctx, s.node)
+	if out.Updates, err = api.Updates.Call(ctx, s.node); err != nil {
+		return err
+	}
 	for i, o := range out.Offices {
-		out.HasChecked = out.HasChecked || !o.LastChecked.IsZero()
+		if o.Text == "" && !o.LastChecked.IsZero() { // Text explains a missing or unreachable repository
+			out.HasChecked = true
+		}
 		if o.Newest == "" {
 			continue
 		}
@@ -37,13 +71,8 @@ func (s *Server) updatesPage(ctx context.Context, x *frame, _ *http.Request) (er
 			out.Updatable++
 		}
 	}
-	out.SelectedHour = -1
-	if out.Hour != nil {
-		out.SelectedHour = *out.Hour
-	}
-	for h := range out.Hours {
-		out.Hours[h] = h
-	}
+	out.Restarts, err = api.Restarts.Call(ctx, s.node)
+	out.Schedule, out.RestartSchedule = newSchedule(out.Hour), newSchedule(out.Restarts.Hour)
 	x.Body = out
 	return err
 }
@@ -63,14 +92,27 @@ func (s *Server) routeUpdates(mux router) {
 			api.ChangeUpdates.Do(ctx, s.node, apitypes.UpdatesChange{Now: true})
 	}
 	acts["updates-night"] = func(ctx context.Context, r *http.Request) (done, error) {
-		hour, err := strconv.Atoi(r.PostFormValue("hour"))
+		hour, err := postedHour(r)
 		if err != nil {
-			return done{Back: updatesPath}, apitypes.Errorf(apitypes.Usage, "update.hour", "%q is not a valid hour.", r.PostFormValue("hour"))
+			return done{Back: updatesPath}, err
 		}
 		return done{Back: updatesPath, Message: "Saved."}, api.ChangeUpdates.Do(ctx, s.node, apitypes.UpdatesChange{Hour: &hour})
 	}
 	acts["updates-finalize"] = func(ctx context.Context, _ *http.Request) (done, error) {
 		return done{Back: updatesPath}, api.FinalizeUpdate.Do(ctx, s.node, api.None{})
+	}
+	acts["restart"] = func(ctx context.Context, r *http.Request) (done, error) {
+		return done{Back: restartsPath}, api.RestartOffice.Do(ctx, s.node, apitypes.RestartRequest{Office: r.PostFormValue("name")})
+	}
+	acts["restarts-all"] = func(ctx context.Context, _ *http.Request) (done, error) {
+		return done{Back: restartsPath}, api.RestartAll.Do(ctx, s.node, api.None{})
+	}
+	acts["restarts-night"] = func(ctx context.Context, r *http.Request) (done, error) {
+		hour, err := postedHour(r)
+		if err != nil {
+			return done{Back: restartsPath}, err
+		}
+		return done{Back: restartsPath, Message: "Saved."}, api.ScheduleRestarts.Do(ctx, s.node, apitypes.RestartSchedule{Hour: &hour})
 	}
 	s.routeActions(mux, acts)
 }

@@ -42,8 +42,15 @@ func TestAnOfficeIsUpdatedByOneClick(t *testing.T) {
 		LastChecked: time.Now()}}}
 	shows(true, "No updates found.", `<option value="-1">`)
 	shows(false, "Update all offices one at a time</button>", "Update hq")
-	ops.updates.Offices[0].LastChecked = time.Time{}
-	shows(true, "No office has checked for updates yet.")
+	for _, o := range []apitypes.OfficeUpdate{
+		{State: apitypes.UpdateIdle},
+		{State: apitypes.UpdateManual, LastChecked: time.Now(), Text: "This office is not connected to the company's package repository."},
+		{State: apitypes.UpdateIdle, LastChecked: time.Now(), Text: "The repository is not responding."},
+	} {
+		ops.updates.Offices[0] = o
+		shows(true, "it is unknown whether updates exist")
+		shows(false, "No updates found.")
+	}
 }
 
 func TestUpdatesPageOffersFinalizingOnce(t *testing.T) {
@@ -57,6 +64,33 @@ func TestUpdatesPageOffersFinalizingOnce(t *testing.T) {
 		hasLimits := strings.Contains(string(body), "The limits are 4")
 		if hasButton != (finalization == nil) || hasLimits == hasButton {
 			t.Errorf("with %+v, the button is shown: %v; the limits: %v", finalization, hasButton, hasLimits)
+		}
+	}
+}
+
+func TestUnknownMachineFactsAreNotGreen(t *testing.T) {
+	s, ops := newServer(t)
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	healthy := apitypes.Machine{AsOf: time.Now(), System: "<Debian>", Clock: apitypes.ClockSynchronized, SecurityUpdates: new(0),
+		Restart: apitypes.RestartNotNeeded, IsRestartAllowed: true}
+	for _, x := range []struct {
+		machine apitypes.Machine
+		green   int
+		want    string
+	}{
+		{apitypes.Machine{WhyUnknown: "The office is not responding."}, 0, "The office is not responding."},
+		{apitypes.Machine{AsOf: time.Now(), Clock: "?", Restart: "?"}, 0, "touch /etc/posthouse/allow-restart"},
+		{apitypes.Machine{AsOf: time.Now(), SecurityUpdates: new(3), IsRestartAllowed: true}, 0, "pending: 3"},
+		{healthy, 3, "&lt;Debian&gt;"},
+	} {
+		ops.machine = x.machine
+		body, _ := io.ReadAll(browser(h, "GET", officePath("hq"), "", cookie).Body)
+		_, card, _ := strings.Cut(string(body), `id="machine"`)
+		card, _, _ = strings.Cut(card, "</section>")
+		hasButton := strings.Contains(card, "/act/restart")
+		if strings.Count(card, `class="pill"`) != x.green || !strings.Contains(card, x.want) || hasButton != x.machine.IsRestartAllowed {
+			t.Errorf("%+v is shown as %s", x.machine, card)
 		}
 	}
 }

@@ -1,8 +1,10 @@
 package updates
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,25 +12,94 @@ import (
 	"posthouse/appliance/core/setting"
 )
 
-// A rollout updates all offices, one at a time. The master runs it and is updated last, so the next master has nothing
-// left to do. The progress is not stored; it follows from the status that the offices report.
-
 const (
-	// rolloutWindow is how long after its start a rollout may begin to update another office.
+	// rolloutWindow is how long after its start a rollout may begin with another office.
 	rolloutWindow = 4 * time.Hour
-	// recoveryLimit is how long an office may take to become healthy after its update.
+	// recoveryLimit is how long a rollout waits for all offices to become healthy.
 	recoveryLimit = 10 * time.Minute
-	// rolloutActor is the name of a rollout in the audit log.
-	rolloutActor = "update of all offices"
+	// alertDuration is how long a stopped rollout raises an alert.
+	alertDuration = 7 * 24 * time.Hour
+	// maxFailureBytes limits each text of a stored failure.
+	maxFailureBytes = 1000
+	// The delays between two steps while a rollout has work, and otherwise.
+	busyInterval = 5 * time.Second
+	idleInterval = time.Minute
 )
 
-// rolloutStart returns when the current rollout began. ok is false if there is none.
-func rolloutStart(state setting.State, now time.Time) (at time.Time, ok bool) {
-	if since, err := time.Parse(time.RFC3339, sinceKey.Get(state)); err == nil {
+// rolloutKeys are the values in which one kind of rollout stores its nightly hour, its last manual start and its last failure.
+type rolloutKeys struct{ hour, since, stopped setting.Key[string] }
+
+var (
+	updateKeys  = rolloutKeys{hourKey, sinceKey, stoppedKey}
+	restartKeys = rolloutKeys{restartHourKey, restartSinceKey, restartStoppedKey}
+)
+
+// A rollout updates or restarts all offices that need it, one at a time. The master runs it and comes last. The progress
+// follows from the status that the offices report, so another master can continue it.
+type rollout struct {
+	rolloutKeys
+	actor  string // its name in the audit log
+	resume string // the next step after it has stopped
+	// survey asks all offices for their status.
+	survey func(context.Context) (survey, error)
+	// begin starts the work at one office.
+	begin func(ctx context.Context, office string) error
+	// isEndedWhenDone ends a manual start once no office is due, instead of after rolloutWindow.
+	isEndedWhenDone bool
+
+	// started identifies the rollout that this office is running, and lastProgress is when it last advanced.
+	started, lastProgress time.Time
+}
+
+// survey is the status of all offices.
+type survey struct {
+	offices     []progress // in rollout order
+	unreachable []string
+}
+
+// progress is the status of one office.
+type progress struct {
+	office           string
+	isDue, isRunning bool
+	failure          *apitypes.RolloutFailure // of the last attempt, or nil
+	problem          string                   // see rolloutProblem
+}
+
+// nightlyHour returns nil if there is no schedule.
+func (k rolloutKeys) nightlyHour(state setting.State) *int {
+	hour, err := strconv.Atoi(k.hour.Get(state))
+	if err != nil {
+		return nil
+	}
+	return &hour
+}
+
+// formatHour returns the stored form of a nightly hour, or of -1 for none.
+func formatHour(hour int) (string, error) {
+	switch {
+	case hour == -1:
+		return "", nil
+	case hour < 0 || hour > 23:
+		return "", apitypes.Errorf(apitypes.Usage, "update.hour", "%d is not a valid hour. Enter a number from 0 to 23.", hour)
+	}
+	return strconv.Itoa(hour), nil
+}
+
+func (k rolloutKeys) lastFailure(state setting.State) *apitypes.RolloutFailure {
+	var s apitypes.RolloutFailure
+	if json.Unmarshal([]byte(k.stopped.Get(state)), &s) != nil {
+		return nil // absent, or written by a later version
+	}
+	return &s
+}
+
+// start returns when the current rollout began. ok is false if there is none.
+func (k rolloutKeys) start(state setting.State, now time.Time) (at time.Time, ok bool) {
+	if since, err := time.Parse(time.RFC3339, k.since.Get(state)); err == nil {
 		at = since
 	}
-	if hour, err := strconv.Atoi(hourKey.Get(state)); err == nil {
-		tonight := time.Date(now.Year(), now.Month(), now.Day(), hour, 0, 0, 0, now.Location())
+	if hour := k.nightlyHour(state); hour != nil {
+		tonight := time.Date(now.Year(), now.Month(), now.Day(), *hour, 0, 0, 0, now.Location())
 		if tonight.After(now) {
 			tonight = tonight.AddDate(0, 0, -1)
 		}
@@ -36,97 +107,153 @@ func rolloutStart(state setting.State, now time.Time) (at time.Time, ok bool) {
 			at = tonight
 		}
 	}
-	if s := lastFailure(state); s != nil && !s.At.Before(at) {
+	if s := k.lastFailure(state); s != nil && !s.At.Before(at) {
 		return at, false
 	}
 	return at, !at.After(now) && now.Sub(at) < rolloutWindow
 }
 
-// nextStep returns the office to update now, or the reason to stop the rollout. It returns neither if the rollout must
-// wait or is finished. moved is the time of the last progress that this office knows of.
-func nextStep(all apitypes.Updates, began, moved, now time.Time) (office string, stop *apitypes.RolloutFailure) {
+// rolloutOrder returns a comparison of office names: branch-only offices, then candidates, then the master.
+func (u *Manager) rolloutOrder() func(a, b string) int {
+	rank := map[string]int{}
+	master := u.h.Offices.View().Master
+	for _, x := range u.h.Company.State().Members() {
+		if x.ID == master {
+			rank[x.Name] = 2
+		} else if x.Candidate() {
+			rank[x.Name] = 1
+		}
+	}
+	return func(a, b string) int { return cmp.Or(rank[a]-rank[b], cmp.Compare(a, b)) }
+}
+
+// nextStep returns the office to begin with now, or the reason to stop the rollout. It returns neither if the rollout must
+// wait or is finished.
+func (r *rollout) nextStep(all survey, now time.Time) (office string, stop *apitypes.RolloutFailure) {
 	left := ""
-	for _, o := range all.Offices {
+	for _, o := range all.offices {
 		switch {
-		case o.State == apitypes.UpdateRunning:
+		case o.isRunning:
 			return "", nil
-		case o.State == apitypes.UpdateFailed && !o.At.Before(began):
-			return "", &apitypes.RolloutFailure{Office: o.Office, Text: o.Text, NextStep: o.NextStep}
-		case left == "" && o.Newest != "" && o.State != apitypes.UpdateManual:
-			left = o.Office
+		case o.failure != nil && !o.failure.At.Before(r.started):
+			return "", o.failure
+		case left == "" && o.isDue:
+			left = o.office
 		}
 	}
 	if left == "" {
 		return "", nil
 	}
-	// Continue only while all offices are healthy, especially the one that was just updated.
-	for _, o := range all.Offices {
-		if o.Problem != "" {
-			stop = &apitypes.RolloutFailure{Office: o.Office, Text: o.Problem}
+	// Continue only while all offices are healthy, especially the previous one.
+	for _, o := range all.offices {
+		if o.problem != "" {
+			stop = &apitypes.RolloutFailure{Office: o.office, Text: o.problem}
 		}
 	}
-	if len(all.Unreachable) > 0 {
-		stop = &apitypes.RolloutFailure{Office: all.Unreachable[0], Text: "The office is not responding."}
+	if len(all.unreachable) > 0 {
+		stop = &apitypes.RolloutFailure{Office: all.unreachable[0], Text: "The office is not responding."}
 	}
 	if stop == nil {
 		return left, nil
 	}
-	if now.Sub(moved) < recoveryLimit {
+	if now.Sub(r.lastProgress) < recoveryLimit {
 		return "", nil
 	}
-	stop.NextStep = "After fixing the problem, update the remaining offices: posthouse update all"
+	stop.NextStep = r.resume
 	return "", stop
 }
 
-// rollOut advances the current rollout by one step, if this office is the master.
+// rollOut advances one kind of work by one step, so that updates and restarts never overlap: a pending restart, or else the
+// updates, or else the restarts.
 func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: rolloutActor, Role: apitypes.CompanyAdmin})
+	if u.watchRestart(u.restarts.acting(ctx)) {
+		u.updates.started, u.restarts.started = time.Time{}, time.Time{} // the wait does not count toward recoveryLimit
+		return busyInterval, nil
+	}
+	if u.advance(ctx, u.updates) {
+		u.restarts.started = time.Time{}
+		return busyInterval, nil
+	}
+	if u.advance(ctx, u.restarts) {
+		return busyInterval, nil
+	}
+	return idleInterval, nil
+}
+
+// acting returns a context in which the rollout is the caller.
+func (r *rollout) acting(ctx context.Context) context.Context {
+	return apitypes.WithActor(ctx, apitypes.Actor{Name: r.actor, Role: apitypes.CompanyAdmin})
+}
+
+// advance takes the next step of a rollout, if this office is the master, and reports whether work remains.
+func (u *Manager) advance(ctx context.Context, r *rollout) (isUnfinished bool) {
+	ctx = r.acting(ctx)
 	now := u.h.Company.Now()
-	start, ok := rolloutStart(setting.Snapshot(u.h.Company.State()), now)
+	start, ok := r.start(setting.Snapshot(u.h.Company.State()), now)
 	if !ok || u.h.Offices.Master() != u.h.Offices.Self() {
-		u.rolloutStart = time.Time{}
-		return time.Minute, nil
+		r.started = time.Time{}
+		return false
 	}
-	if !start.Equal(u.rolloutStart) {
-		u.rolloutStart, u.lastProgress = start, now
+	if !start.Equal(r.started) {
+		r.started, r.lastProgress = start, now
 	}
-	all, err := u.list(ctx)
+	all, err := r.survey(ctx)
 	if err != nil {
-		u.h.Log.Info("could not query the offices' update status", "err", err)
-		return time.Minute, nil
+		u.h.Log.Info("could not query the offices' status", "rollout", r.actor, "err", err)
+		return false
 	}
-	office, stop := nextStep(all, start, u.lastProgress, now)
+	office, stop := r.nextStep(all, now)
 	if office != "" {
-		if err := u.start(ctx, office); err != nil {
+		if err := r.begin(ctx, office); err != nil && u.h.Offices.Master() == u.h.Offices.Self() { // else the next master tries
 			stop = &apitypes.RolloutFailure{Office: office, Text: err.Error()}
 		}
-		u.lastProgress = now
+		r.lastProgress = now
 	}
 	if stop != nil {
-		u.stop(ctx, *stop)
-	} else if isUnfinished(all) {
-		return 5 * time.Second, nil
+		err := setting.Edit(ctx, u.h.Company, func(changes map[string]string) error { return r.putFailure(changes, *stop, now) })
+		u.reportStop(ctx, r, *stop, err)
+		return false
 	}
-	return time.Minute, nil
+	isUnfinished = slices.ContainsFunc(all.offices, func(o progress) bool { return o.isRunning || o.isDue })
+	if !isUnfinished && r.isEndedWhenDone && len(all.unreachable) == 0 {
+		u.end(ctx, r)
+	}
+	return isUnfinished
 }
 
-// isUnfinished reports whether an office is being updated or still needs an update.
-func isUnfinished(all apitypes.Updates) bool {
-	for _, o := range all.Offices {
-		if o.State == apitypes.UpdateRunning || o.Newest != "" && o.State != apitypes.UpdateManual {
-			return true
-		}
-	}
-	return false
-}
-
-// stop ends the rollout and stores the reason for all offices to show.
-func (u *Manager) stop(ctx context.Context, s apitypes.RolloutFailure) {
-	s.At = u.h.Company.Now().UTC()
-	s.Text, s.NextStep = s.Text[:min(len(s.Text), 1000)], s.NextStep[:min(len(s.NextStep), 1000)]
+// putFailure adds the change that ends the rollout and stores the reason for all offices to show.
+func (r *rollout) putFailure(changes map[string]string, s apitypes.RolloutFailure, now time.Time) error {
+	s.At = now.UTC()
+	s.Text, s.NextStep = s.Text[:min(len(s.Text), maxFailureBytes)], s.NextStep[:min(len(s.NextStep), maxFailureBytes)]
 	text, err := json.Marshal(s)
-	if err == nil {
-		_, err = u.h.Company.ProposeAs(ctx, rolloutActor, stoppedKey.Command(string(text)))
+	changes[r.stopped.Name] = string(text)
+	return err
+}
+
+// reportStop logs a failure. storeErr is the result of storing it; after an error, the next step finds the failure again.
+func (u *Manager) reportStop(ctx context.Context, r *rollout, s apitypes.RolloutFailure, storeErr error) {
+	u.h.Log.Warn("a rollout stopped", "rollout", r.actor, "office", s.Office, "why", s.Text, "err", storeErr)
+	if storeErr == nil {
+		u.record(ctx, "Stopped at the office "+s.Office+": "+s.Text[:min(len(s.Text), maxFailureBytes)])
 	}
-	u.h.Log.Warn("the update of all offices stopped", "office", s.Office, "why", s.Text, "err", err)
+}
+
+// end forgets the manual start of a finished rollout, and the failure of an earlier one.
+func (u *Manager) end(ctx context.Context, r *rollout) {
+	err := setting.Edit(ctx, u.h.Company, func(changes map[string]string) error {
+		if start, ok := r.start(setting.Snapshot(u.h.Company.State()), u.h.Company.Now()); ok && start.Equal(r.started) {
+			changes[r.since.Name], changes[r.stopped.Name] = "", ""
+		}
+		return nil
+	})
+	if err != nil {
+		u.h.Log.Info("could not end a rollout", "rollout", r.actor, "err", err)
+	}
+}
+
+// record adds an event that has already happened to the audit log.
+func (u *Manager) record(ctx context.Context, text string) {
+	if err := u.h.Company.RecordAudit(ctx, text); err != nil && ctx.Err() == nil {
+		u.h.Log.Warn("could not write to the audit log", "err", err)
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/debversion"
 	"posthouse/mesh"
 )
 
@@ -100,7 +101,7 @@ func (u *Manager) officeUpdate(ctx context.Context) (apitypes.OfficeUpdate, erro
 	if is.LastChecked = look.at; install.at.After(look.at) && install.reachedRepository() {
 		look.newest, is.LastChecked = install.newest, install.at
 	}
-	if compareVersions(u.d.Version, look.newest) < 0 {
+	if debversion.Compare(u.d.Version, look.newest) < 0 {
 		is.Newest = look.newest
 		news, _ := u.h.Env.Files.Read(u.dir + "-update/news")
 		is.ReleaseNotes = releaseNotes(string(news))
@@ -128,7 +129,7 @@ func (u *Manager) officeUpdate(ctx context.Context) (apitypes.OfficeUpdate, erro
 		is.Text, is.NextStep = explain(install)
 	case look.step == "unconnected":
 		is.State, is.Text = apitypes.UpdateManual, "This office is not connected to the company's package repository."
-		is.NextStep = "Run as root at that office: posthouse update from https://packages.company.com"
+		is.NextStep = "Run as root at that office: posthouse update source https://packages.company.com"
 	case look.failed():
 		is.Text, is.NextStep = explain(look)
 	}
@@ -170,7 +171,7 @@ var reasons = []struct {
 	{[]string{"NO_PUBKEY", "is not signed", "signatures were invalid", "signature couldn't be verified", "BADSIG", "EXPKEYSIG",
 		"does not have a Release file"},
 		"The repository is not signed with the key that this office trusts.",
-		"Contact the package maintainer. If the company has a new signing key, run as root at that office: posthouse update from " +
+		"Contact the package maintainer. If the company has a new signing key, run as root at that office: posthouse update source " +
 			"https://packages.company.com"},
 	{[]string{"Could not get lock", "Unable to acquire the dpkg frontend lock"},
 		"Another program is installing packages on the server.", "Try again in a few minutes."},

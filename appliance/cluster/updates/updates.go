@@ -1,21 +1,17 @@
-// Package updates coordinates Posthouse updates, either at one office on request or as a rolling
-// update of all offices, which can also run nightly. It also finalizes an update.
+// Package updates coordinates Posthouse updates and restarts of the offices' servers, either at one
+// office on request or as a rollout to all offices, which can also run nightly. It also finalizes an update.
 //
-// A node lacks the privileges to install anything. It writes a request file, and
-// posthouse-update.service, running as root, installs the package from the company's signed
-// repository (see packaging/debian/update). This package reads the status files that the service
-// writes.
+// A node lacks the privileges to install or restart anything. It writes an empty request file, on which a
+// service that runs as root acts (see packaging/debian/update and packaging/debian/restart). This package
+// reads the status files that the update service writes.
 package updates
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -43,7 +39,7 @@ var (
 )
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(hourKey, sinceKey, stoppedKey)
+var Declared = setting.Declare(hourKey, sinceKey, stoppedKey, restartHourKey, restartSinceKey, restartStoppedKey, pendingRestartKey)
 
 // Deps holds what a Manager needs from the node and other features.
 type Deps struct {
@@ -54,9 +50,11 @@ type Deps struct {
 	Merges func(context.Context) ([]apitypes.Merge, error)
 	// IsDowngraded reports whether an office is running a version that cannot read the finalized company's data.
 	IsDowngraded func(mesh.NodeID) bool
+	// Machine describes this office's server.
+	Machine func() apitypes.Machine
 }
 
-// Manager requests updates, reports their status and runs rolling updates. It is safe for
+// Manager requests updates and restarts, reports their status and runs their rollouts. It is safe for
 // concurrent use.
 type Manager struct {
 	h part.Host
@@ -65,24 +63,36 @@ type Manager struct {
 	dir string
 
 	lastRecorded time.Time // the end of the last update in the audit log, or the start of this process
-	// rolloutStart identifies the rollout that this office is running, and lastProgress is when it last started an update.
-	rolloutStart, lastProgress time.Time
+	// Only the task of rollOut changes these.
+	updates, restarts *rollout
+	watched           pendingRestart
+	watchedSince      time.Time // monotonic
 
-	mu        sync.Mutex
-	requested time.Time // when this process last requested an installation
+	mu               sync.Mutex
+	requested        time.Time // when this process last requested an installation
+	restartRequested time.Time // monotonic; when this process last requested a restart
 }
 
 // New creates the update manager. Its background tasks start once it is added to the node (see
 // Manager.Part).
 func New(h part.Host, d Deps) *Manager {
-	return &Manager{h: h, d: d, dir: filepath.Dir(h.Config.ControlSocket), lastRecorded: h.Now()}
+	u := &Manager{h: h, d: d, dir: filepath.Dir(h.Config.ControlSocket), lastRecorded: h.Now()}
+	u.updates = &rollout{rolloutKeys: updateKeys, actor: "update of all offices", survey: u.surveyUpdates, begin: u.start,
+		resume: "After fixing the problem, update the remaining offices: posthouse update all"}
+	u.restarts = &rollout{rolloutKeys: restartKeys, actor: "restart of all offices", survey: u.surveyRestarts, begin: u.restart,
+		resume: resumeRestarts, isEndedWhenDone: true}
+	return u
 }
 
 // Part returns the operations, alerts and background tasks that the Manager adds to the node.
 func (u *Manager) Part() part.Part {
 	return part.Part{Name: "updates", Ops: []api.Route{api.Updates.Handle(u.list), api.OfficeUpdate.Handle(u.officeUpdate),
 		api.StartUpdate.Handle(api.NoResult(u.start)), api.CheckForUpdates.Handle(api.NoResult(u.checkForUpdates)),
-		api.ChangeUpdates.Handle(u.change), api.FinalizeUpdate.HandleWithConfirmation(u.confirmFinalize, u.finalize)},
+		api.ChangeUpdates.Handle(u.change), api.FinalizeUpdate.HandleWithConfirmation(u.confirmFinalize, u.finalize),
+		api.Restarts.Handle(u.listRestarts), api.OfficeRestart.Handle(u.officeRestart),
+		api.RestartOffice.HandleWithConfirmation(u.confirmRestart, api.NoResult(u.restartOffice)),
+		api.RestartAll.HandleWithConfirmation(u.confirmRestartAll, api.NoResult(u.restartAll)),
+		api.ScheduleRestarts.Handle(api.NoResult(u.scheduleRestarts)), api.RequestRestart.Handle(api.NoResult(u.requestRestart))},
 		Conditions: u.conditions, Tasks: []task.Task{
 			{Name: "update audit", Step: task.Every(30*time.Second, u.recordResult)},
 			{Name: "update of all offices", Delay: time.Minute, Step: u.rollOut},
@@ -92,11 +102,9 @@ func (u *Manager) Part() part.Part {
 // list implements api.Updates. It returns the offices in rollout order: branch-only offices, candidates, the master.
 func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	state := setting.Snapshot(u.h.Company.State())
-	if hour, err := strconv.Atoi(hourKey.Get(state)); err == nil {
-		out.Hour = &hour
-	}
+	out.Hour = updateKeys.nightlyHour(state)
 	out.Since, _ = time.Parse(time.RFC3339, sinceKey.Get(state))
-	out.Stopped = lastFailure(state)
+	out.Stopped = updateKeys.lastFailure(state)
 	out.Finalization = u.finalization()
 	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) (apitypes.OfficeUpdate, error) {
@@ -114,7 +122,6 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	}
 	u.listDowngraded(&out)
 	view := u.h.Offices.View()
-	order := map[string]int{}
 	newest := ""
 	for i, o := range out.Offices {
 		at := slices.IndexFunc(view.Members, func(m mesh.Member) bool { return m.Name == o.Office })
@@ -124,12 +131,6 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 		m := view.Members[at]
 		if out.Offices[i].Version == "" {
 			out.Offices[i].Version = m.Version
-		}
-		if x, ok := u.h.Company.State().Node(m.ID); ok && x.Candidate() {
-			order[o.Office] = 1
-		}
-		if m.ID == view.Master {
-			order[o.Office] = 2
 		}
 		for _, v := range []string{o.Newest, out.Offices[i].Version} {
 			if isOlder(newest, v) {
@@ -142,21 +143,28 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 			o.Newest = newest
 		}
 	}
-	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeUpdate) int {
-		if order[a.Office] != order[b.Office] {
-			return order[a.Office] - order[b.Office]
-		}
-		return strings.Compare(a.Office, b.Office)
-	})
+	compare := u.rolloutOrder()
+	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeUpdate) int { return compare(a.Office, b.Office) })
 	return out, nil
 }
 
-func lastFailure(state setting.State) *apitypes.RolloutFailure {
-	var s apitypes.RolloutFailure
-	if json.Unmarshal([]byte(stoppedKey.Get(state)), &s) != nil {
-		return nil // absent, or written by a later version
+// surveyUpdates implements rollout.survey.
+func (u *Manager) surveyUpdates(ctx context.Context) (survey, error) {
+	all, err := u.list(ctx)
+	return updateSurvey(all), err
+}
+
+func updateSurvey(all apitypes.Updates) survey {
+	s := survey{unreachable: all.Unreachable}
+	for _, o := range all.Offices {
+		p := progress{office: o.Office, problem: o.Problem, isRunning: o.State == apitypes.UpdateRunning,
+			isDue: o.Newest != "" && o.State != apitypes.UpdateManual}
+		if o.State == apitypes.UpdateFailed {
+			p.failure = &apitypes.RolloutFailure{At: o.At, Office: o.Office, Text: o.Text, NextStep: o.NextStep}
+		}
+		s.offices = append(s.offices, p)
 	}
-	return &s
+	return s
 }
 
 // callOffice calls f with a client for the named office, or returns true if that is this office.
@@ -180,14 +188,21 @@ func (u *Manager) callOffice(ctx context.Context, office string, f func(context.
 	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
 		u.h.Log.Info("an office is not responding", "peer", x.Name, "err", err)
-		return false, apitypes.Errorf(apitypes.Unavailable, "office.away", "%s is not responding.", x.Name).
-			WithNext("Try again when posthouse office list shows the office as serving.")
+		return false, errNotResponding(x.Name)
 	}
 	return false, err
 }
 
+func errNotResponding(office string) error {
+	return apitypes.Errorf(apitypes.Unavailable, "office.away", "%s is not responding.", office).
+		WithNext("Try again when posthouse office list shows the office as serving.")
+}
+
 // start implements api.StartUpdate.
 func (u *Manager) start(ctx context.Context, office string) error {
+	if err := u.checkNotRestarting(pendingRestartKey.Get(u.h.Company.State())); err != nil {
+		return err
+	}
 	here, err := u.callOffice(ctx, office, func(ctx context.Context, c *api.Client) error { return api.StartUpdate.Do(ctx, c, office) })
 	if !here || err != nil {
 		return err
@@ -234,14 +249,11 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 	}
 	values := map[string]string{}
 	if c.Hour != nil {
-		switch h := *c.Hour; {
-		case h == -1:
-			values[hourKey.Name] = ""
-		case h < 0 || h > 23:
-			return apitypes.Updates{}, apitypes.Errorf(apitypes.Usage, "update.hour", "%d is not a valid hour. Enter a number from 0 to 23.", h)
-		default:
-			values[hourKey.Name] = strconv.Itoa(h)
+		hour, err := formatHour(*c.Hour)
+		if err != nil {
+			return apitypes.Updates{}, err
 		}
+		values[hourKey.Name] = hour
 	}
 	if c.Now {
 		values[sinceKey.Name], values[stoppedKey.Name] = u.h.Company.Now().UTC().Format(time.RFC3339), ""
@@ -265,7 +277,8 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 
 // conditions reports a stopped rollout, which may have run unattended at night.
 func (u *Manager) conditions(now time.Time, add func(alerts.Condition)) {
-	if s := lastFailure(u.h.Company.State()); s != nil && now.Sub(s.At) < 7*24*time.Hour {
+	u.addRestartAlert(now, add)
+	if s := updateKeys.lastFailure(u.h.Company.State()); s != nil && now.Sub(s.At) < alertDuration {
 		add(alerts.Warningf(alerts.UpdatesStopped, s.Office, "The update of all offices stopped at the office %s. %s", s.Office, s.Text).
 			WithNext("%s", s.NextStep).WithSince(s.At))
 	}

@@ -169,7 +169,8 @@ func TestRolloutContinuesWhileOfficesAreHealthy(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			now := night.Add(2 * time.Hour)
-			office, stop := nextStep(apitypes.Updates{Offices: x.offices, Unreachable: x.silent}, night, now.Add(-x.since), now)
+			r := rollout{started: night, lastProgress: now.Add(-x.since)}
+			office, stop := r.nextStep(updateSurvey(apitypes.Updates{Offices: x.offices, Unreachable: x.silent}), now)
 			if stop == nil {
 				stop = &apitypes.RolloutFailure{}
 			}
@@ -200,7 +201,7 @@ func TestRolloutStart(t *testing.T) {
 		{"the night after", map[string]string{hourKey.Name: "3", stoppedKey.Name: stoppedAt(night.Add(time.Minute))},
 			night.Add(25 * time.Hour), true},
 	} {
-		if at, ok := rolloutStart(setting.Pending(x.values), x.now); ok != x.want {
+		if at, ok := updateKeys.start(setting.Pending(x.values), x.now); ok != x.want {
 			t.Errorf("%s: %v, %v", x.name, at, ok)
 		}
 	}

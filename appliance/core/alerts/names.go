@@ -182,13 +182,16 @@ const (
 )
 
 // Maintenance and updates. Package cluster/maintenance raises Maintenance, and cluster/updates
-// raises UpdatesStopped.
+// raises the others.
 const (
 	// Maintenance reports that an office is in maintenance, which silences its other alerts.
 	Maintenance = "node.maintenance"
 	// UpdatesStopped reports that the update of all offices, one after another, stopped because of
 	// a problem at one of them.
 	UpdatesStopped = "updates.stopped"
+	// RestartsStopped reports that an office did not return from a restart, or that a problem at one
+	// has stopped the restart of all offices.
+	RestartsStopped = "restarts.stopped"
 )
 
 // Mail that cannot be delivered yet. Package appliance raises OldServerUnreachable, and
@@ -241,6 +244,14 @@ const (
 	FilterDown = "filter.down"
 	// SenderLimitExceeded reports that a sender exceeded the hourly limit for external recipients.
 	SenderLimitExceeded = "sender.limit"
+)
+
+// The operating system. Package monitor/machine raises these alerts.
+const (
+	// ClockUnsynchronized reports that no time server keeps this office's clock.
+	ClockUnsynchronized = "clock.unsynchronized"
+	// RestartOverdue reports that system updates have been waiting a week for a restart of this office's server.
+	RestartOverdue = "machine.restart-overdue"
 )
 
 // The wall clock. Package monitor/clocks raises these alerts.

@@ -30,7 +30,7 @@ type Finalization struct {
 	MaxAttributes int `json:"max_attributes"`
 }
 
-// RolloutFailure explains why a rollout, an update of all offices in turn, stopped early.
+// RolloutFailure explains why a rollout, an update or restart of all offices in turn, stopped early.
 type RolloutFailure struct {
 	// At is when the rollout stopped.
 	At     time.Time `json:"at"`

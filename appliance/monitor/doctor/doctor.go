@@ -30,6 +30,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
+	"posthouse/appliance/monitor/machine"
 )
 
 // Finding is the result of one check.
@@ -289,22 +290,21 @@ func (d *doctor) fromOutside() Finding {
 	return ok(check, "%s The DNS records point to other offices instead. To change this, %s", text, open)
 }
 
-// clock asks the kernel whether a time server keeps the clock (adjtimex(2)). A difference between the offices comes first.
+// clock asks the kernel whether a time server keeps the clock. A difference between the offices comes first.
 func (d *doctor) clock() Finding {
 	for _, c := range slices.Backward(d.conditions) {
 		if c.Name == alerts.ClockDiffers {
 			return Finding{Check: "clock", Text: c.Text, NextStep: c.NextStep}
 		}
 	}
-	var t unix.Timex
-	state, err := unix.Adjtimex(&t)
+	isSynchronized, err := machine.IsClockSynchronized()
 	now := time.Now().Format("2006-01-02 15:04:05 -0700")
 	if err != nil {
 		return Finding{Check: "clock", Text: fmt.Sprintf("The time is %s; the kernel does not report whether the clock is synchronized: %v.", now,
 			err),
 			NextStep: "Compare the time with a reliable clock."}
 	}
-	if state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0 {
+	if !isSynchronized {
 		return Finding{Check: "clock", Text: fmt.Sprintf("The time is %s, and the clock is not synchronized with a time server.", now),
 			NextStep: "Install a time synchronization service: apt install systemd-timesyncd."}
 	}

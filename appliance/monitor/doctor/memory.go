@@ -3,8 +3,8 @@ package doctor
 import (
 	"fmt"
 	"io/fs"
-	"strconv"
-	"strings"
+
+	"posthouse/appliance/monitor/machine"
 )
 
 // The recommended memory, as in docs/installation.md. ClamAV's manual asks for 3 GiB for ClamAV.
@@ -20,7 +20,7 @@ const (
 // is a failure, because a small office runs with less than the recommendation.
 func (d *doctor) memory() Finding {
 	const check = "memory"
-	bytes, err := totalMemoryBytes(d.Root)
+	bytes, err := machine.MemoryBytes(d.Root)
 	if err != nil {
 		return Finding{Check: check, Text: fmt.Sprintf("Cannot read the memory size: %v.", err), NextStep: "Check that /proc is mounted."}
 	}
@@ -42,24 +42,4 @@ func (d *doctor) memory() Finding {
 		return ok(check, "%s, which is enough while the filter is off. With the filter, it needs %d GiB.", has, clamAVMemoryGiB)
 	}
 	return ok(check, "%s. The recommendation is %d GiB, or %d GiB with the filter.", has, baseMemoryGiB, clamAVMemoryGiB)
-}
-
-// totalMemoryBytes returns the machine's memory, or its container's limit if that is lower.
-func totalMemoryBytes(root fs.FS) (int64, error) {
-	info, err := fs.ReadFile(root, "proc/meminfo")
-	if err != nil {
-		return 0, err
-	}
-	var total int64
-	if _, err := fmt.Sscanf(string(info), "MemTotal: %d kB", &total); err != nil {
-		return 0, fmt.Errorf("parse /proc/meminfo: %w", err)
-	}
-	total <<= 10
-	for _, name := range []string{"sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"} {
-		text, _ := fs.ReadFile(root, name) // absent or "max" if there is no limit
-		if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-			total = min(total, limit)
-		}
-	}
-	return total, nil
 }

@@ -112,7 +112,7 @@ func (d *doctor) office(ctx context.Context, at string) Finding {
 	case posthouse:
 		return Finding{Check: check, Text: fmt.Sprintf("%s is online, but UDP port %s is blocked.", host, port),
 			NextStep: "Check the firewalls between the offices, or ask your Internet provider."}
-	case machine:
+	case something:
 		return Finding{Check: check, Text: fmt.Sprintf("A machine responds at %s, but it is not a Posthouse office.", shown),
 			NextStep: "Check the address, and make sure that Posthouse is running there."}
 	}
@@ -125,7 +125,7 @@ type presence int
 
 const (
 	nobody    presence = iota
-	machine            // something answers, or refuses
+	something          // a machine that answers, or refuses
 	posthouse          // an office, by its greeting
 	tunnels            // an office that accepts a tunnel
 	answers            // at the mesh's UDP port
@@ -191,7 +191,7 @@ func (d *doctor) speaksQUIC(ctx context.Context, at string) bool {
 // atError infers the presence of the other end from a connection error.
 func atError(err error) presence {
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
-		return machine
+		return something
 	}
 	return nobody
 }
@@ -208,7 +208,7 @@ func (d *doctor) greeting(ctx context.Context, a netip.Addr) presence {
 	}
 	line, err := bufio.NewReaderSize(c, 512).ReadSlice('\n') // RFC 5321 section 4.5.3.1.5
 	if err != nil || !strings.HasSuffix(strings.TrimSpace(string(line)), " ESMTP Posthouse") {
-		return machine
+		return something
 	}
 	fmt.Fprintf(c, "QUIT\r\n")
 	return posthouse
@@ -222,7 +222,7 @@ func (d *doctor) page(ctx context.Context, host string, a netip.Addr) presence {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			c, err := d.Env.Dial(ctx, "tcp", net.JoinHostPort(a.String(), "443"))
 			if reached = atError(err); err == nil {
-				reached = machine
+				reached = something
 			}
 			return c, err
 		}}
@@ -239,5 +239,5 @@ func (d *doctor) page(ctx context.Context, host string, a netip.Addr) presence {
 	if text, _ := io.ReadAll(io.LimitReader(r.Body, 16<<10)); bytes.Contains(text, []byte("· Posthouse</title>")) {
 		return posthouse
 	}
-	return machine
+	return something
 }
