@@ -6,6 +6,7 @@
 #   TestPart…                 third-party programs    make parts, make heavy-parts
 #   TestUpgrade               released versions       make upgrade
 #   TestImageFormsAMesh       the VM image            make images
+#   TestReleaseForBoth…       the arm64 package       make arm64
 #   all others                                        make test
 SHELL := /bin/bash
 GO    ?= go
@@ -22,17 +23,18 @@ GOTEST = .ci/gotest $@
 export RAPID_SEED ?= 1
 
 # Tests that need more than Go, and those together with the slow ones.
-EXTERNAL = ^TestPart[A-Z]|^TestUpgrade$$|^TestImageFormsAMesh$$
+ARM64 = ^TestReleaseForBothArchitectures$$
+EXTERNAL = ^TestPart[A-Z]|^TestUpgrade$$|^TestImageFormsAMesh$$|$(ARM64)
 NOT_QUICK = ^TestIntegration|$(EXTERNAL)
 # packages-with lists the packages that have a test whose name starts with $(1).
 packages-with = $$(git grep --untracked -l '^func $(1)' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
-.PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts check-all images upgrade fresh prove sim sim-scenarios posthouse-sim \
+.PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts check-all images arm64 upgrade fresh prove sim sim-scenarios posthouse-sim \
 	race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
 
 all: build lint test ## build, lint and test
 
-build quick quick-race test integration stress stories parts heavy-parts images upgrade prove posthouse-sim race fuzz \
+build quick quick-race test integration stress stories parts heavy-parts images arm64 upgrade prove posthouse-sim race fuzz \
 	lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
 
 go: # check the Go version, and install Go if it is missing
@@ -102,6 +104,10 @@ images: ## boot the VM image and update offices with apt; run this when packagin
 	@.ci/tools parts images
 	$(GOTEST) -count=1 -parallel 1 -run '^TestImageFormsAMesh$$|$(APT_UPDATES)' -timeout 60m -- ./packaging
 
+arm64: ## install the arm64 package from a release and send mail under qemu-user, and update an amd64 office from it (as root)
+	@.ci/tools arm64
+	$(GOTEST) -count=1 -run '$(ARM64)' -timeout 60m $(TESTFLAGS) -- ./packaging
+
 upgrade: ## test a rolling update from each release (or RELEASES='1.0|a489c6a0'), and a rollback of one office
 	$(GOTEST) -count=1 -parallel 6 -run '^TestUpgrade$$/($(RELEASES))' -timeout 30m -- ./simtest/processes
 
@@ -129,7 +135,7 @@ posthouse-sim: ## build the simulator bin/posthouse-sim (see docs/simulator.md)
 
 race: ## run the tests under the race detector
 	@.ci/tools race
-	CGO_ENABLED=1 $(GO) test -race -skip '^TestImageFormsAMesh$$' -timeout 60m $$($(GO) list ./... | grep -v simtest/processes) # its nodes run as separate processes
+	CGO_ENABLED=1 $(GO) test -race -skip '^TestImageFormsAMesh$$|$(ARM64)' -timeout 60m $$($(GO) list ./... | grep -v simtest/processes) # its nodes run as separate processes
 
 FUZZTIME ?= 30s
 fuzz: ## run the property tests with random seeds, then every fuzz target for FUZZTIME
@@ -175,7 +181,7 @@ compare: build ## measure Posthouse against Debian 13's Postfix and Dovecot (as 
 deb: ## build the packages posthouse and posthouse-sim in dist (SIMULATOR=no omits the second)
 	@packaging/deb
 
-release: ## build the packages, VM image and signed repository in dist/release, to be published at URL (as root)
+release: ## build the packages for amd64 and arm64, VM image and signed repository in dist/release, to be published at URL (as root)
 	@packaging/release
 
 apt: deb ## build dist/apt, a signed update repository of the packages in dist
@@ -188,4 +194,4 @@ clean: ## remove build output
 	rm -rf bin dist
 
 help: ## show this list
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)

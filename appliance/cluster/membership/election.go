@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -318,7 +319,7 @@ func (el *Elections) DataError() *apitypes.Error {
 		return nil
 	}
 	cl := el.cl
-	install, apt := "the previous version", "./posthouse_VERSION_amd64.deb"
+	install, apt := "the previous version", "./posthouse_VERSION_"+runtime.GOARCH+".deb"
 	// This office's last report names the version that ran here. If that is the current one, other offices were updated.
 	members := cl.state.Members()
 	if x, ok := cl.state.Node(cl.id()); ok {
