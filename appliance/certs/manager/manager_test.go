@@ -22,6 +22,8 @@ import (
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // Renewing the configured files requires no restart.
@@ -154,5 +156,22 @@ func TestNameConstraintAlertOmitsX509Error(t *testing.T) {
 	}
 	if c := missingCertificate(errors.New("no route")); !strings.Contains(c.Text, "no route") {
 		t.Errorf("alert omits the cause of another error: %+v", c)
+	}
+}
+
+func TestUnverifiedOfficeAnswersNoChallenge(t *testing.T) {
+	hq := parttest.NewOffice(t)
+	hq.Apply(&domain.SetSettings{Values: map[string]string{ACMESetting.Name: "https://ca.test/directory"}})
+	hq.AddUnverifiedOffice("plzen")
+	c := New(hq.Host(), Deps{RequestChallenge: func(_ context.Context, office mesh.NodeID, _ []byte) ([]byte, error) {
+		return []byte(hq.State.NodeName(office)), nil
+	}})
+	const name = "autoconfig." + parttest.Domain
+	if from, ok := c.findChallengeResponse(t.Context(), name, "token"); ok {
+		t.Errorf("%s has answered", from)
+	}
+	hq.AddOffice("brno", false)
+	if from, _ := c.findChallengeResponse(t.Context(), name, "token"); from != "brno" {
+		t.Errorf("%q has answered, want brno", from)
 	}
 }

@@ -232,7 +232,7 @@ func hostOnly(hostPort string) string {
 const maxTokenBytes = 256
 
 // findChallengeResponse returns the response to an ACME challenge. It asks the other offices only about shared names, or
-// another office could obtain a certificate for this office's own name.
+// another office could obtain a certificate for this office's own name. An unverified office may obtain none of them.
 func (c *Manager) findChallengeResponse(ctx context.Context, name, token string) (string, bool) {
 	name = strings.ToLower(name)
 	if text, ok := acme.ChallengeResponse(name, token); ok {
@@ -252,7 +252,7 @@ func (c *Manager) findChallengeResponse(ctx context.Context, name, token string)
 	var found atomic.Pointer[string]
 	var wg sync.WaitGroup
 	for _, m := range c.h.Offices.View().Members {
-		if m.ID == c.h.Offices.Self() || m.State != mesh.Serving {
+		if m.ID == c.h.Offices.Self() || m.State != mesh.Serving || c.state.IsUnverified(m.ID) {
 			continue
 		}
 		wg.Go(func() {

@@ -91,10 +91,10 @@ func (f *Filter) learn(ctx context.Context, body []byte) error {
 }
 
 // HandleTraining trains the local rspamd at the request of another office, peer. The body is one byte
-// (1 for spam, 0 for legitimate mail) followed by the message. Requests are accepted from every office
-// in the mesh, because this office may filter mail for the users of any of them.
+// (1 for spam, 0 for legitimate mail) followed by the message. Requests are accepted from every verified
+// office, because this office may filter mail for the users of any of them.
 func (f *Filter) HandleTraining(ctx context.Context, peer mesh.NodeID, body []byte) error {
-	if x, ok := f.state.Node(peer); !ok || !x.Member() {
+	if x, ok := f.state.Node(peer); !ok || !x.Member() || f.state.IsUnverified(peer) {
 		return errors.New("only member offices may train the filter")
 	}
 	return f.learn(ctx, body)

@@ -38,7 +38,8 @@ func (s *Service) siteOf(account credentials.Account, host string) (site, bool) 
 		if !strings.EqualFold(name, x.Host) && !strings.EqualFold(name, x.ClientName) {
 			continue
 		}
-		if account.IsAdmin && !x.Candidate() { // a stolen office could relay the ceremony to a candidate
+		// A stolen or unverified office could relay the ceremony to another one.
+		if account.IsAdmin && !x.Candidate() || s.state().IsUnverified(x.ID) {
 			return site{}, false
 		}
 		isAllowed = true

@@ -108,6 +108,17 @@ func (c *Company) Declare(catalogs ...setting.Catalog) {
 // AddOffice admits an office with the next ID. An office that is not a candidate is branch-only.
 func (c *Company) AddOffice(name string, isCandidate bool) *Office {
 	c.t.Helper()
+	return c.addOffice(name, isCandidate, "")
+}
+
+// AddUnverifiedOffice admits a branch-only office whose code has not been compared; see domain.Machine.IsUnverified.
+func (c *Company) AddUnverifiedOffice(name string) *Office {
+	c.t.Helper()
+	return c.addOffice(name, false, domain.UnverifiedActor)
+}
+
+func (c *Company) addOffice(name string, isCandidate bool, actor string) *Office {
+	c.t.Helper()
 	key, err := identity.Generate(rand.Reader)
 	c.must(err)
 	o := &Office{Company: c, ID: mesh.NodeID(len(c.all()) + 1), Name: name, Key: key, Lifecycle: new(lifecycle.State),
@@ -121,7 +132,8 @@ func (c *Company) AddOffice(name string, isCandidate bool) *Office {
 	if o.ID == master {
 		c.found(node, key)
 	} else {
-		c.Apply(&node)
+		_, err := c.apply(&domain.Command{Actor: actor, Body: &node}, master)
+		c.must(err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
