@@ -62,6 +62,8 @@ func (g *Gate) Permit(a Attempt) error {
 
 func (g *Gate) checkProof(a Attempt) error {
 	switch {
+	case g.State.IsUnverified(a.Via): // that office would see the password and the session
+		return passwords.AccessDenied
 	case a.Method == APIToken && a.Protocol == Admin:
 		return nil
 	case a.Method == AppPassword && !a.Protocol.IsForClients():

@@ -124,10 +124,11 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 	}
 }
 
-// hostNames returns the names under which an office serves pages, in lower case and the preferred one first.
+// hostNames returns the names under which an office serves pages, in lower case and the preferred one first. An unverified
+// office has none, so it can redeem no code and is not registered at the provider.
 func (s *Service) hostNames(office mesh.NodeID) (names []string) {
 	x, ok := s.state.Node(office)
-	if !ok || !x.Member() {
+	if !ok || !x.Member() || s.state.IsUnverified(office) {
 		return nil
 	}
 	all := []string{x.ClientName, x.Host}

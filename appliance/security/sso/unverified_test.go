@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh/domain"
 )
 
@@ -53,5 +54,14 @@ func TestTrustingUnverifiedAddresses(t *testing.T) {
 	c.apply(&domain.SetSettings{Values: map[string]string{issuerKey.Name: issuer + "/other"}}) // as an older office saves
 	if s.load().TrustUnverified {
 		t.Error("the trust passed to another issuer")
+	}
+}
+
+func TestUnverifiedOfficeHasNoHostNames(t *testing.T) {
+	o := parttest.NewOffice(t)
+	s := &Service{state: o.State}
+	verified, unverified := s.hostNames(o.AddOffice("brno", false).ID), s.hostNames(o.AddUnverifiedOffice("plzen").ID)
+	if len(verified) != 1 || len(unverified) != 0 {
+		t.Errorf("a verified office has %q, and an unverified one %q", verified, unverified)
 	}
 }

@@ -186,6 +186,9 @@ type Result struct {
 // it. The error is ErrIncorrect for a wrong password, after the same time whether or not the user exists;
 // Deps.HomeError's if no office can tell; or a passwords.Restriction. The office that decides records the attempt.
 func (s *Service) LogIn(ctx context.Context, r signin.Request) (Result, error) {
+	if s.state.IsUnverified(api.PeerFromContext(ctx)) { // before the check, so that such an office cannot test passwords
+		return Result{}, passwords.AccessDenied
+	}
 	l, err := s.authenticate(ctx, r)
 	if u, ok := s.d.Directories().UserByLogin(r.Name); ok && !u.Disabled {
 		s.noteAttempt(credentials.Account{ID: u.ID}, r.From, r.Password, err)

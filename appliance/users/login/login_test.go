@@ -2,10 +2,12 @@ package login
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/passwords"
@@ -55,5 +57,25 @@ func TestSignInClearsOnlyTheDelayForItsOwnPassword(t *testing.T) {
 	mailbox, admin := s.Failures.Failed(from, name, now), s.AdminFailures.Failed(from, name, now)
 	if mailbox != time.Second || admin != 2*time.Second {
 		t.Errorf("the next wrong password waits %v for the mailbox and %v for the administrator", mailbox, admin)
+	}
+}
+
+func TestHomeRefusesAnUnverifiedFrontOffice(t *testing.T) {
+	hq := parttest.NewOffice(t)
+	brno, plzen := hq.AddOffice("brno", false), hq.AddUnverifiedOffice("plzen")
+	gate := &signin.Gate{State: hq.State, Now: time.Now, Rules: noRules{}, Record: func(signin.Attempt, error) {}}
+	if err := gate.Admit(signin.Attempt{Protocol: signin.Web, Via: brno.ID}); err != nil {
+		t.Errorf("a sign-in through a verified office: %v", err)
+	}
+	s, err := New(hq.Host(), Deps{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, guess := s.LogIn(api.WithPeer(t.Context(), plzen.ID), signin.Request{Name: "anna", Protocol: signin.PasswordCheck})
+	attempt := signin.Attempt{Protocol: signin.Web, Via: plzen.ID}
+	for what, err := range map[string]error{"password": guess, "sign-in": gate.Admit(attempt), "session": gate.Permit(attempt)} {
+		if !errors.Is(err, passwords.AccessDenied) {
+			t.Errorf("%s: got %v", what, err)
+		}
 	}
 }
