@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 )
@@ -87,5 +88,31 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 			_, subjects := c.inbox(plzen, last, testPassword)
 			return len(subjects) == 1
 		})
+	})
+}
+
+func TestMergeUnderACorrectedName(t *testing.T) {
+	withTwoCompanies(t, func(c *twoCompanies) {
+		time.Sleep(5 * time.Second) // it saves the names that the edit is compared with
+		stopAndWait(c.plzen)
+		c.plzen.cfg.Name = "brno"
+		c.w.startAndWait(c.plzen)
+		c.w.Until("plzen is its own master", time.Minute, func() bool { return c.plzen.Status().Master != "" })
+		c.must(api.BringUsers.Do(Ctx(), c.plzen.API(), c.request))
+		c.w.Until("the hint has the new name", time.Minute, func() bool {
+			return strings.Contains(c.plzen.says(alerts.JoinWaiting).NextStep, "merge approve brno.")
+		})
+		preview, err := api.PreviewMerge.Call(Ctx(), c.hq.API(), "brno")
+		c.must(err)
+		c.must(api.ApproveMerge.Do(Ctx(), c.hq.API(), apitypes.MergeApproval{ID: "brno", Digest: preview.Digest}))
+		c.w.Until("it serves as brno", 5*time.Minute, func() bool {
+			s := c.plzen.Status()
+			return s.Code != "" && s.JoiningCompany == "" && len(s.Members) == 2 && s.State == serving && s.Node == "brno"
+		})
+		before := c.plzen.process()
+		time.Sleep(10 * time.Second)
+		if c.plzen.process() != before {
+			c.t.Error("it has restarted again")
+		}
 	})
 }

@@ -78,7 +78,7 @@ func followedNames(rec record.Record, cfg *config.Config, self *domain.Node) rec
 	return rec
 }
 
-// hostFollower saves the names that the company has for this office, and restarts the node under a new host name.
+// hostFollower saves the names that the company has for this office, and restarts the node under new ones.
 type hostFollower struct {
 	cl   *Cluster
 	wake task.Signal
@@ -98,8 +98,8 @@ func (f *hostFollower) step(ctx context.Context) (time.Duration, error) {
 		f.saved = new(cl.Record.Get())
 	}
 	next := f.next()
-	if next.Host != cl.Config.Host {
-		// A log that is being replayed passes through former host names.
+	if !f.runsAs(next) {
+		// A log that is being replayed passes through former names.
 		if cl.Elections.WaitUntilCaughtUp(ctx) != nil {
 			return adoptionRetry, nil
 		}
@@ -113,13 +113,18 @@ func (f *hostFollower) step(ctx context.Context) (time.Duration, error) {
 	}
 	f.saved = &next
 	cl.Lifecycle.Changes.Send()
-	if next.Host != cl.Config.Host {
-		cl.Log.Info("restarting under the host name that the company has for this office", "host", next.Host)
+	if !f.runsAs(next) {
+		cl.Log.Info("restarting under the names that the company has for this office", "name", next.Names.Name, "host", next.Host)
 		if sleep(ctx, renameDelay) {
 			cl.d.Restart(join.Intent{})
 		}
 	}
 	return task.UntilWoken, nil
+}
+
+// runsAs reports whether the node is running under the names in rec.
+func (f *hostFollower) runsAs(rec record.Record) bool {
+	return rec.Host == f.cl.Config.Host && rec.Names.Name == f.cl.Config.Name
 }
 
 // next returns the record to save.

@@ -249,7 +249,8 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	}
 	err = cl.Record.Update(func(r *record.Record) {
 		r.Member, r.Node, r.Intent, r.Peers, r.Domain = true, a.Node, join.Intent{}, a.Peers, a.Domain
-		r.SetNames(cl.Config, cl.Config.Name, cl.Config.Host)
+		name, host := r.JoinNames(cl.Config) // a server that brings its users still runs under its former names
+		r.SetNames(cl.Config, name, host)
 		r.AdmittingKey = a.ServerKey.String()
 	})
 	if err != nil {

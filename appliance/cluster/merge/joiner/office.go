@@ -88,11 +88,11 @@ func (o *Service) Offer(ctx context.Context, p Plan, isFinal bool) ([]byte, erro
 	if answer.Stage == merge.Committed || answer.Stage == merge.Approved && !isFinal {
 		return m.Encode(), nil
 	}
+	name, _ := o.cluster.Record.Get().JoinNames(o.h.Config)
 	return nil, &join.Failure{Code: "join.pending",
 		Text: fmt.Sprintf("This office is waiting for an administrator to approve %s; its code is %s.",
 			apitypes.Pluralize(m.UserCount(), "user", "users"), answer.Code),
-		NextStep: fmt.Sprintf("The administrator must verify the code and then run at the other company: posthouse merge approve %s.",
-			o.h.Config.Name)}
+		NextStep: fmt.Sprintf("The administrator must verify the code and then run at the other company: posthouse merge approve %s.", name)}
 }
 
 // Withdraw implements Office: it cancels this office's request to join another company.
