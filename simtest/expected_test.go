@@ -104,3 +104,20 @@ func TestAnnouncedOfficesJoinWithoutApproval(t *testing.T) {
 		}
 	})
 }
+
+func TestCodesStayEqualAfterAJoinAtAnotherCandidate(t *testing.T) {
+	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
+		hq, praha := w.Office("hq"), w.Office("praha")
+		succeeds(t, api.ExpectOffices.Do(Ctx(), hq.API(), apitypes.ExpectRequest{List: []byte("praha," + praha.Addr.String())}))
+		former := ""
+		for _, at := range []string{"hq", "plzen"} {
+			w.join(t, "praha", apitypes.JoinRequest{Target: w.joinAddress(at)})
+			w.Until("both ends show the code from "+at, time.Minute, func() bool {
+				code := praha.sees("praha").ComparisonCode
+				return praha.Status().State == serving && code != "" && code != former && hq.sees("praha").ComparisonCode == code
+			})
+			former = praha.sees("praha").ComparisonCode
+			time.Sleep(10 * time.Second) // it connects to the other candidate
+		}
+	})
+}

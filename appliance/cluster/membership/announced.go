@@ -63,7 +63,7 @@ func (ms *Members) admitAnnounced(ctx context.Context, c join.Caller, admission 
 }
 
 // ComparisonCode returns the code of an unverified office, or "". This node derives its own from the key that it saw when it
-// joined, because its domain state could come from a man in the middle.
+// last joined, because its domain state could come from a man in the middle.
 func (ms *Members) ComparisonCode(id mesh.NodeID) string {
 	cl := ms.cl
 	if !cl.state.IsUnverified(id) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
@@ -85,6 +86,11 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 	a, err := j.Try(ctx, join.Intent{Target: in.Target, VerificationCode: in.VerificationCode})
 	if err != nil {
 		return unavailable(err)
+	}
+	// The candidate has stored a new comparison code if this office is unverified. Each end derives the code from the keys of
+	// its own TLS session, so the codes still differ with a man in the middle.
+	if err := cl.Record.Update(func(r *record.Record) { r.AdmittingKey = a.ServerKey.String() }); err != nil {
+		return err
 	}
 	cl.saveHTTPSPorts(a.Peers)
 	ms.fetched.Store(&a.Peers)

@@ -34,7 +34,7 @@ type Record struct {
 	// IsKeyUsed is set before the node first requests to join or founds a company. Until then, the stored ID and key may
 	// be those of a VM template, and the node does not use them.
 	IsKeyUsed bool `json:"key_used,omitempty"`
-	// AdmittingKey is the key hash of the office that admitted this node, in hexadecimal. The comparison code depends on it.
+	// AdmittingKey is the key hash of the office that last accepted this node's join, in hexadecimal. The comparison code depends on it.
 	AdmittingKey string `json:"admitting_key,omitempty"`
 	// IsKeyTaken is set when the company has refused the key because it belongs to another office.
 	IsKeyTaken bool `json:"key_taken,omitempty"`
