@@ -159,6 +159,23 @@ func TestCrashBeforeTheCodeIsStoredKeepsTheGate(t *testing.T) {
 	}
 }
 
+func TestApprovedOlderOfficeWaitsForTheComparison(t *testing.T) {
+	c := newCompany(t)
+	c.AddUnverifiedOffice("plzen")
+	approved := &domain.AdmitNode{ID: 7, Name: "brno", Key: mesh.KeyHash{7}, Seal: mesh.SealKey{7}, Level: 1}
+	c.Apply(approved)
+	mayJoin := func(level uint32) bool {
+		return c.CheckJoin(join.Caller{Key: approved.Key, Request: &join.Request{Node: 7, Name: "brno", CommandLevel: level}}, false) == nil
+	}
+	if mayJoin(5) || !mayJoin(domain.Level) {
+		t.Errorf("after the approval, an older office may join: %v, a current one: %v", mayJoin(5), mayJoin(domain.Level))
+	}
+	c.Apply(&domain.ReportVersion{Node: 7, Version: "1.3", Level: 5})
+	if !mayJoin(5) {
+		t.Error("a member that was rolled back cannot fetch the list of offices")
+	}
+}
+
 func TestFiftyFitAndAListIsAllOrNothing(t *testing.T) {
 	c := newCompany(t)
 	list := "Name;Address;Host;Display name\n"

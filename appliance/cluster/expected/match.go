@@ -27,12 +27,15 @@ const (
 // CheckJoin returns a refusal if an announcement's token or an unverified office prevents a node from joining. bringsUsers is set
 // for a merge.
 func (s *Service) CheckJoin(c join.Caller, bringsUsers bool) *join.Verdict {
-	if _, isRetry := s.state.NodeByKey(c.Key); isRetry {
-		return nil
-	}
-	if c.Request.CommandLevel < requiredLevel && len(s.unverified()) > 0 {
+	// A stored request has no version, so it can be approved. Its node learns that only from a retry, which has one.
+	x, isRetry := s.state.NodeByKey(c.Key)
+	hasJoined := isRetry && x.Version != ""
+	if !hasJoined && c.Request.CommandLevel < requiredLevel && len(s.unverified()) > 0 {
 		return &join.Verdict{Code: "join.version",
 			Text: "This office runs an older version of Posthouse, and cannot join until the codes of all new offices have been compared."}
+	}
+	if isRetry {
+		return nil
 	}
 	e, ok := s.find(c.Request.Name)
 	if !ok || c.Token.IsZero() || c.Token != e.tokenID() {
