@@ -60,7 +60,11 @@ func (ms *Members) CheckNewHost(x *domain.Node, host string) (string, error) {
 // followedNames returns rec with the names that a member must save, given the company's record of it.
 func followedNames(rec record.Record, cfg *config.Config, self *domain.Node) record.Record {
 	configured := cfg.Original()
-	if rec.Names.Name == "" { // the first start with this version
+	switch {
+	case rec.Names.Name != "":
+	case rec.Host == self.Host && hostname.IsValid(self.Host): // adopted before a rollback to a version that drops the names
+		rec.SetNames(cfg, self.Name, self.Host)
+	default: // the first start with this version
 		rec.SetNames(cfg, self.Name, cfg.Host)
 		if hostname.IsValid(cfg.Host) {
 			rec.Names.CompanyHost = self.Host // a differing name may have the DNS records and a public certificate, so it stays

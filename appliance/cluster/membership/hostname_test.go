@@ -25,6 +25,7 @@ func TestFollowedNames(t *testing.T) {
 			{"b.test", "a.test", "b.test"}, {"b.test", "a.test", "b.test"}, {"b.test", "c.test", "c.test"}}},
 		"difference undone":    {starts: []start{{"b.test", "a.test", "b.test"}, {"a.test", "a.test", "a.test"}}},
 		"completed when older": {starts: []start{{"a", "a.test", "a.test"}}},
+		"rolled back":          {record.Record{Host: "b.test"}, []start{{"a.test", "b.test", "b.test"}, {"a.test", "b.test", "b.test"}}},
 		"older backup":         {restored, []start{{"a.test", "a.test", "a.test"}, {"a.test", "b.test", "b.test"}}},
 	} {
 		rec := tc.rec
