@@ -101,6 +101,7 @@ func TestInstallerQuestions(t *testing.T) {
 		wantToken, wantShown           string // nothing may be shown if wantShown is ""
 	}{
 		{name: "one name", typed: "1\nhq.company.test\n\n", wantHost: "plzen", wantAt: "hq.company.test", wantShown: "master"},
+		{name: "name like a token", typed: "1\nph1-hq.company.test\n\n", wantHost: "plzen", wantAt: "ph1-hq.company.test", wantShown: "master"},
 		{name: "accepted suggestion", preseed: joins, frontend: "editor", wantHost: "plzen", wantAt: "suggested.company.test",
 			wantShown: "suggested.company.test"},
 		{name: "unattended suggestion", preseed: joins, frontend: "noninteractive", wantHost: "plzen"},

@@ -300,7 +300,7 @@ func (s *Wizard) joinForm(w http.ResponseWriter, r *http.Request, err error) {
 // so it skips that step.
 func (s *Wizard) look(w http.ResponseWriter, r *http.Request) {
 	f := form(r, "at", "shown")
-	if token, at := join.ParseCommand(f["at"]); isToken(token) {
+	if token, at := join.ParseCommand(f["at"]); join.IsToken(token) {
 		s.enter(w, r, apitypes.JoinRequest{Target: token, At: at, DisplayName: f["shown"]}, s.joinForm)
 		return
 	}
@@ -322,8 +322,6 @@ func (s *Wizard) doors(w http.ResponseWriter, r *http.Request, wrong error) {
 		&page{Title: i18n.FromRequest(r).T("Join %s", f["at"]), Host: s.h.Config.Host, Form: f, Error: wrong, Body: d})
 }
 
-func isToken(s string) bool { return strings.HasPrefix(strings.ToUpper(s), "PH1-") }
-
 // join starts joining with one of the three methods.
 func (s *Wizard) join(w http.ResponseWriter, r *http.Request) {
 	f := form(r, "at", "token", "admin", "code", "way", "shown")
@@ -331,7 +329,7 @@ func (s *Wizard) join(w http.ResponseWriter, r *http.Request) {
 	switch f["way"] {
 	case "token":
 		token, _ := join.ParseCommand(f["token"])
-		if !isToken(token) {
+		if !join.IsToken(token) {
 			s.doors(w, r, said(i18n.Text("Enter a token that starts with “PH1-”.")))
 			return
 		}

@@ -218,7 +218,7 @@ func (j *Joiner) Try(ctx context.Context, in Intent) (*Admission, error) {
 func (j *Joiner) tryEach(ctx context.Context, in Intent, attempt func(addr string, token *identity.Token) *Failure) error {
 	var token *identity.Token
 	name := in.Target
-	if strings.HasPrefix(strings.ToUpper(strings.TrimSpace(in.Target)), "PH1") {
+	if IsToken(in.Target) {
 		t, err := identity.ParseToken(in.Target)
 		if err != nil {
 			return &Failure{Code: "join.token", Text: sentence(err), NextStep: failures["join.token"].next, Permanent: true, Cause: err}

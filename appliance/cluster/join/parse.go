@@ -43,6 +43,21 @@ func ParseAddresses(text string) (names []string, https HTTPS) {
 	return names, https
 }
 
+// tokenLikeBytes is below the length of any join token, and above that of a usual host name.
+const tokenLikeBytes = 60
+
+// IsToken reports whether a join target is meant as a token, even a mistyped or incomplete one, rather than as a host name
+// such as ph1.company.com. A mistyped token must not be sent to a DNS server.
+func IsToken(target string) bool {
+	text := strings.ToUpper(strings.TrimSpace(target))
+	name, _, hasPort := strings.Cut(text, ":")
+	if len(name) >= tokenLikeBytes {
+		return strings.HasPrefix(name, "PH1")
+	}
+	isQualified := strings.Contains(strings.TrimSuffix(name, "."), ".")
+	return strings.HasPrefix(name, "PH1-") && !isQualified && !hasPort
+}
+
 // ParseCommand extracts the join target and join address from pasted text. It accepts the whole
 // join command that "posthouse token add" prints, including sudo, quotes and line breaks, as well
 // as a bare token or an office's host name. joinAddress is "" if the text has no --at flag.
@@ -58,7 +73,7 @@ func ParseCommand(text string) (target, joinAddress string) {
 			next = &joinAddress
 		case strings.HasPrefix(w, "-"):
 			next = nil
-		case strings.HasPrefix(strings.ToUpper(w), "PH1-"):
+		case IsToken(w):
 			target, next = w, &target
 		case next == &joinAddress:
 			joinAddress, next = w, nil

@@ -13,6 +13,7 @@ func TestParseCommand(t *testing.T) {
 		"posthouse join PH1-AB\\\n  CD \\\n --at hq":           {"PH1-ABCD", "hq"},
 		"posthouse join PH1-AB\r\nCD\r\n--at\r\nhq":            {"PH1-ABCD", "hq"},
 		"$ posthouse join --at hq PH1-ABC --branch-only":       {"PH1-ABC", "hq"},
+		"posthouse join PH1-ABC --at ph1-hq.company.com":       {"PH1-ABC", "ph1-hq.company.com"},
 		"ph1-abc":                       {"ph1-abc", ""},
 		"hq.company.com":                {"hq.company.com", ""},
 		"posthouse join hq.company.com": {"hq.company.com", ""},
@@ -21,6 +22,20 @@ func TestParseCommand(t *testing.T) {
 	} {
 		if target, at := ParseCommand(text); target != want[0] || at != want[1] {
 			t.Errorf("%q: %q at %q", text, target, at)
+		}
+	}
+}
+
+func TestIsToken(t *testing.T) {
+	half := strings.Repeat("A", 37)
+	for want, targets := range map[bool][]string{
+		true:  {"PH1-" + half + half, " ph1-abc", "PH1-ABC.", "PH1" + half + half, "PH1-" + half + "." + half},
+		false: {"", "hq", "ph1", "ph1.company.com", "PH1-hq.company.com", "ph1-hq:44337", half + half},
+	} {
+		for _, target := range targets {
+			if IsToken(target) != want {
+				t.Errorf("%q: want %v", target, want)
+			}
 		}
 	}
 }

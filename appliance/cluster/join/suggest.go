@@ -41,8 +41,7 @@ func Suggest(ctx context.Context, env *environment.Environment, ownHost string) 
 		_, records, _ := env.Resolver.LookupSRV(ctx, "posthouse", "udp", domain) // most domains have none
 		for _, record := range records {
 			target := strings.ToLower(strings.TrimSuffix(record.Target, "."))
-			isLikeToken := strings.HasPrefix(target, "ph1") // a join would read it as one
-			if !IsHostName(target) || isLikeToken || strings.EqualFold(target, ownHost) || record.Port == 0 {
+			if !IsHostName(target) || IsToken(target) || strings.EqualFold(target, ownHost) || record.Port == 0 {
 				continue
 			}
 			if port := strconv.Itoa(int(record.Port)); port != DefaultPort {

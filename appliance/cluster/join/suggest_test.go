@@ -39,7 +39,8 @@ func TestSuggestNamesTheFirstUsableOffice(t *testing.T) {
 		{Target: "plzen.company.test.", Port: 44337}: "second.company.test",
 		{Target: ".", Port: 44337}:                   "second.company.test",
 		{Target: "localhost.", Port: 44337}:          "second.company.test",
-		{Target: "ph1-abc.test.", Port: 44337}:       "second.company.test",
+		{Target: "ph1-abc.test.", Port: 44337}:       "ph1-abc.test",
+		{Target: "ph1-abc.", Port: 44337}:            "second.company.test",
 		{Target: "--at.test.", Port: 44337}:          "second.company.test",
 		{Target: "hq.company.test.", Port: 0}:        "second.company.test",
 	} {

@@ -47,7 +47,7 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 		c := ms.RejectedCondition()
 		return apitypes.Errorf(apitypes.Conflict, "twins.unchosen", "%v", c.TextPhrase()).WithNext("%v", c.NextPhrase())
 	}
-	if phase == mesh.Serving && !revoked && cl.Record.Get().Member && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
+	if phase == mesh.Serving && !revoked && cl.Record.Get().Member && !join.IsToken(in.Target) {
 		return ms.refreshMembers(ctx, in)
 	}
 	if phase != mesh.Fresh && phase != mesh.Joining && !revoked {
@@ -56,7 +56,7 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	if in.Admin != "" && in.VerificationCode == "" {
 		return ErrNoJoinCode
 	}
-	if strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
+	if join.IsToken(in.Target) {
 		if _, err := identity.ParseToken(in.Target); err != nil {
 			return &apitypes.Error{Kind: apitypes.Usage, Code: "join.token", Text: apitypes.FormatSentence(err.Error()),
 				NextStep: "Ask an administrator to create a new token: posthouse token add."}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"strings"
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/membership"
@@ -190,7 +189,7 @@ func (o *Service) start(ctx context.Context, r apitypes.BringUsersRequest) (resu
 		if err != nil {
 			return p, joinError(errors.Join(err, o.h.Env.Files.Remove(o.nextKeyFile())))
 		}
-		if p.Intent.VerificationCode == "" && !strings.HasPrefix(strings.ToUpper(p.Intent.Target), "PH1") {
+		if p.Intent.VerificationCode == "" && !join.IsToken(p.Intent.Target) {
 			// Only the office whose code the administrators compare may receive the users.
 			p.Intent.VerificationCode = identity.KeyCode(answer.ServerKey)
 		}
@@ -215,7 +214,7 @@ func (o *Service) redirect(ctx context.Context, r apitypes.BringUsersRequest) (r
 	switch {
 	case in.Target == "":
 		return result, membership.ErrNoJoinTarget
-	case in.VerificationCode == "" && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1"):
+	case in.VerificationCode == "" && !join.IsToken(in.Target):
 		return result, membership.ErrNoJoinCode // the office that responds will receive the users' password verifiers
 	}
 	other, err := o.cluster.Members.NewJoiner(join.Intent{BranchOnly: in.BranchOnly}).Identify(ctx, in)
