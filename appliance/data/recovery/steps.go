@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/backup"
@@ -127,6 +128,18 @@ func (p *plan) failOver(ctx context.Context) error {
 	})
 }
 
+// joinCommand returns the command for the new machine. The token admits only the successor's name, which a machine with the
+// lost one's host name may not derive by itself.
+func (p *plan) joinCommand() string {
+	command := fmt.Sprintf("posthouse join %s --at %s", p.token.Secret, p.token.At)
+	name, host := strings.ToLower(p.successor), mesh.DomainKey(p.lost.Host)
+	needsNames := strings.EqualFold(name, p.lost.Name) && !strings.HasPrefix(host, name+".")
+	if needsNames && hostname.IsLabel(name) && hostname.IsValid(host) {
+		command += fmt.Sprintf(" --name %s --host %s", name, host)
+	}
+	return command
+}
+
 func (p *plan) awaitSuccessor(ctx context.Context) error {
 	if !p.Now().Before(p.token.Expires) {
 		r := apitypes.TokenRequest{Name: p.successor, Candidate: p.wasCandidate(), BranchOnly: !p.wasCandidate(),
@@ -137,7 +150,7 @@ func (p *plan) awaitSuccessor(ctx context.Context) error {
 		}
 		p.update(func() { p.token = token })
 	}
-	p.update(func() { p.JoinCommand = fmt.Sprintf("posthouse join %s --at %s", p.token.Secret, p.token.At) })
+	p.update(func() { p.JoinCommand = p.joinCommand() })
 	return poll(ctx, func() (isDone bool, err error) {
 		x, hasJoined := p.joinedSuccessor()
 		isDone = hasJoined && p.Offices.IsOnline(x.ID)
