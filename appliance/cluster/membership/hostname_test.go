@@ -64,3 +64,11 @@ func TestChooseNames(t *testing.T) {
 		}
 	}
 }
+
+func TestMatchesHost(t *testing.T) {
+	for configured, want := range map[string]bool{"Plzen.a.test": true, "plzen": true, "plzen.a": false, "plzen.b.test": false, "hq": false} {
+		if matchesHost(configured, "plzen.a.test") != want {
+			t.Errorf("%s: want %v", configured, want)
+		}
+	}
+}

@@ -61,12 +61,18 @@ func (r *Recovery) CheckCanRestore(office *domain.Node) error {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"An office can be restored only on a server that does not belong to a company (current state: %s).", phase)
 	}
-	if r.cl.Config.HasExplicitHost() && !strings.EqualFold(office.Host, r.cl.Config.Host) {
+	if r.cl.Config.HasExplicitHost() && !matchesHost(r.cl.Config.Host, office.Host) {
 		return apitypes.Errorf(apitypes.Conflict, "backup.host",
 			"The office in the backup has the host name %s, but this server's configuration has host = %q.", office.Host, r.cl.Config.Host).
 			WithNext("Set the old host name in the configuration, restart Posthouse, and run the command again.")
 	}
 	return nil
+}
+
+// matchesHost reports whether a configured host name is the company's, or the single label that it was completed from.
+func matchesHost(configured, host string) bool {
+	label, _, _ := strings.Cut(host, ".")
+	return strings.EqualFold(configured, host) || strings.EqualFold(configured, label)
 }
 
 // CheckNotRunning implements restore.Machine: it returns an error if the office to be restored
