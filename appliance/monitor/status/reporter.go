@@ -34,6 +34,7 @@ var seenByAll = map[string]bool{
 	alerts.SingleHub:            true,
 	alerts.Maintenance:          true,
 	alerts.HostNameInvalid:      true,
+	alerts.UpdatesStopped:       true,
 	alerts.RestartsStopped:      true,
 	alerts.JoinRequested:        true,
 	alerts.HomeRevoked:          true,

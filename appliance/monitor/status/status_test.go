@@ -98,9 +98,10 @@ func TestWhatLastsIsReported(t *testing.T) {
 		return condition(alerts.SeverityWarning, "mail.waits", "praha", text)
 	}
 	cut := condition(alerts.SeverityWarning, "node.unreachable", "praha", "cut")
-	step(0, "", down) // what it said before its restart does not hold
-	step(10*time.Second, "nothing new", down, cut)
-	step(20*time.Second, "down", down, cut, condition(alerts.SeverityNotice, "x", "", "notice"))
+	stopped := condition(alerts.SeverityWarning, alerts.UpdatesStopped, "praha", "stopped")
+	step(0, "", down, stopped) // what it said before its restart does not hold
+	step(10*time.Second, "nothing new", down, cut, stopped)
+	step(20*time.Second, "down", down, cut, stopped, condition(alerts.SeverityNotice, "x", "", "notice"))
 	step(10*time.Second, "nothing new", down, cut, waits("1 waits"))
 	step(30*time.Second, "down, 1 waits", down, waits("1 waits"))
 	step(10*time.Second, "nothing new", down, waits("2 wait"))
