@@ -169,8 +169,11 @@ func (a *app) setupFiles() *cobra.Command {
   NAME.preseed     answers for the package's installer: debconf-set-selections NAME.preseed
   NAME-cidata.iso  a cloud-init disk to attach to a virtual machine
 
-Both contain the same single-use join token, so keep them secret. The office joins from any
-address, and its code need not be compared. Earlier files for the office stop working.`,
+The disk needs Debian with cloud-init, so it does not work with the Posthouse VM image. Unless
+this office is connected to a package repository, the machine must already have the package.
+
+Both files contain the same single-use join token, so keep them secret. The office joins from
+any address, and its code need not be compared. Earlier files for the office stop working.`,
 		Example: `  posthouse office files plzen
   posthouse office files plzen --address 192.168.1.10/24 --gateway 192.168.1.1 --dns 192.168.1.1`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
