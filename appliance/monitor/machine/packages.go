@@ -64,12 +64,16 @@ func (p Probe) countSecurityUpdates(ctx context.Context, previous packageCount) 
 	return c
 }
 
-// SimulateUpgrade returns what apt would do in a full upgrade that includes held packages. It takes no lock and
-// downloads nothing.
-func SimulateUpgrade(ctx context.Context) (string, error) {
+// SimulateUpgrade returns what apt would do in a full upgrade that includes held packages. It prefers the security
+// suites, because a later version from a point release would hide a pending fix. It takes no lock and downloads nothing,
+// and fails if apt has no security suite.
+func SimulateUpgrade(ctx context.Context) (string, error) { return simulateUpgrade(ctx) }
+
+func simulateUpgrade(ctx context.Context, aptOptions ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, aptLimit)
 	defer cancel()
-	apt := exec.CommandContext(ctx, "/usr/bin/apt-get", "--simulate", "--ignore-hold", "dist-upgrade")
+	args := append(aptOptions, "--simulate", "--ignore-hold", "--target-release", "/-security$/", "dist-upgrade")
+	apt := exec.CommandContext(ctx, "/usr/bin/apt-get", args...)
 	apt.Env = []string{"LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 	var problems strings.Builder
 	apt.Stderr = &problems
