@@ -186,3 +186,24 @@ func TestFirstSettingsReplacesOnlyTheAnswers(t *testing.T) {
 		})
 	}
 }
+
+func TestFirstSettingsFollowsNoLinkOfTheNode(t *testing.T) {
+	const plantsLink = `#!/bin/sh
+/bin/rm "$@"
+[ -e "$DPKG_ROOT/var/lib/posthouse/found" ] || ln -s "$DPKG_ROOT/etc/shadow" "$DPKG_ROOT/var/lib/posthouse/found"
+`
+	r := newScriptRoot(t, map[string]string{"bin/rm": plantsLink, "etc/shadow": "root"})
+	r.run("", []string{"DOMAIN=company.test", "PASSWORD=secret"}, "sh", "debian/first-settings")
+	if shadow, wish := r.read("etc/shadow"), r.read("var/lib/posthouse/found"); shadow != "root" || wish != "company.test\nadmin\nsecret\n" {
+		t.Errorf("the link's target has %q, and the new company is %q", shadow, wish)
+	}
+}
+
+func TestNodesErrorIsReadAsTheNodeAndShownAsText(t *testing.T) {
+	r := newScriptRoot(t, map[string]string{"bin/setpriv": "#!/bin/sh\necho \"$1\"\nshift 4\nexec \"$@\"\n",
+		"run/posthouse/found-error": "too\x1b[2J\u009b short\r\n"})
+	const want = "--reuid=posthouse\ntoo?[2J?? short?\nTo change the installer's answers"
+	if shown := r.run("", nil, "sh", "debian/where-to-go-on"); !strings.HasPrefix(shown, want) {
+		t.Errorf("printed %q, want %q", shown, want)
+	}
+}

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,8 +29,12 @@ import (
 	"posthouse/mesh"
 )
 
-// outcomeLimit is how long the installer waits for the first outcome of a start or a join.
-const outcomeLimit = 10 * time.Second
+const (
+	// outcomeLimit is how long the installer waits for the first outcome of a start or a join.
+	outcomeLimit = 10 * time.Second
+	// maxDataFileBytes limits each file that the installer reads from the data directory.
+	maxDataFileBytes = 64 << 20
+)
 
 // installer returns the commands that the package's scripts call. They ship together, so the commands may change.
 func (a *app) installer() *cobra.Command {
@@ -82,11 +88,14 @@ func (a *app) checkNew(*cobra.Command, []string) error {
 	if err != nil {
 		return err
 	}
+	if err := dataowner.Become(cfg.DataDir); err != nil {
+		return err
+	}
 	return checkNotSetUp(cfg)
 }
 
 func checkNotSetUp(cfg *config.Config) error {
-	isSetUp, err := appliance.IsSetUp(installerEnvironment(cfg), cfg.DataDir)
+	isSetUp, err := appliance.IsSetUp(dataEnvironment(cfg), cfg.DataDir)
 	if isSetUp {
 		return &ExitError{exConflict, errors.New("this office already belongs to a company, so the installer's answers no longer apply")}
 	}
@@ -112,7 +121,7 @@ func (a *app) forgetSetup(c *cobra.Command, _ []string) error {
 	if err := checkNotSetUp(cfg); err != nil {
 		return err
 	}
-	return appliance.ForgetSetup(installerEnvironment(cfg), cfg.DataDir)
+	return appliance.ForgetSetup(dataEnvironment(cfg), cfg.DataDir)
 }
 
 // loadForInstaller tolerates a missing configuration file and a wrong host name, which the installer is about to correct.
@@ -130,6 +139,33 @@ func (a *app) loadForInstaller() (*config.Config, error) {
 
 func installerEnvironment(cfg *config.Config) environment.Environment {
 	return environment.System(cfg.Resolver, slog.New(slog.DiscardHandler))
+}
+
+// dataEnvironment is for reading the data directory, whose content a compromised node controls.
+func dataEnvironment(cfg *config.Config) environment.Environment {
+	env := installerEnvironment(cfg)
+	env.Files = regularFiles{env.Files}
+	return env
+}
+
+// regularFiles reads only regular files of a bounded size. The process can read any file even after dataowner.Become, so it
+// must not follow a link, and a FIFO would block the installation.
+type regularFiles struct{ environment.Files }
+
+func (regularFiles) Read(name string) ([]byte, error) {
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxDataFileBytes {
+		return nil, fmt.Errorf("%s is not a regular file of at most %d MB", name, maxDataFileBytes>>20)
+	}
+	return io.ReadAll(io.LimitReader(f, info.Size()))
 }
 
 // showOutcome takes this machine's IP address as an argument, because its name may not be in the DNS yet.

@@ -2,13 +2,18 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/config"
 )
 
 func TestInstallerCompletesOrRefusesHostNames(t *testing.T) {
@@ -70,5 +75,23 @@ func TestInstallerEndsWithTheTrueState(t *testing.T) {
 				t.Errorf("%s: got %q, %v after %v; want %q", name, got, err, time.Since(began), tc.want)
 			}
 		})
+	}
+}
+
+func TestInstallerReadsOnlyRegularFilesOfTheNode(t *testing.T) {
+	for want, create := range map[string]func(name string) error{
+		"symbolic link":      func(name string) error { return os.Symlink(os.DevNull, name) },
+		"not a regular file": func(name string) error { return syscall.Mkfifo(name, 0o600) },
+		"at most 64 MB": func(name string) error {
+			return errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, maxDataFileBytes+1))
+		},
+	} {
+		cfg := &config.Config{DataDir: t.TempDir()}
+		if err := create(filepath.Join(cfg.DataDir, "node.json")); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkNotSetUp(cfg); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }
