@@ -186,14 +186,28 @@ func (a *app) showOutcome(c *cobra.Command, n *api.Client, args []string) error 
 	return nil
 }
 
-// awaitOutcome returns the first status that has an outcome, or the last one within outcomeLimit.
+// awaitOutcome returns the first status that has an outcome, or the last one within outcomeLimit. A node that has
+// stopped responding and is starting again is probably in a crash loop, so the result is then api.ErrNoResponse.
 func awaitOutcome(ctx context.Context, status func(context.Context) (apitypes.Status, error)) (apitypes.Status, error) {
 	end := time.Now().Add(outcomeLimit)
 	ctx, cancel := context.WithTimeout(ctx, 2*outcomeLimit) // also ends a request to a node that hangs
 	defer cancel()
+	var hasResponded bool
+	var lostErr error
 	for {
 		s, err := status(ctx)
-		if err == nil && hasOutcome(s) || time.Now().After(end) || !sleep(ctx, 200*time.Millisecond) {
+		switch {
+		case err == nil && hasOutcome(s):
+			return s, nil
+		case err == nil:
+			hasResponded = true
+		case hasResponded && errors.Is(err, api.ErrNoResponse):
+			lostErr = err
+		}
+		if time.Now().After(end) || !sleep(ctx, 200*time.Millisecond) {
+			if err == nil && !isStarted(s) {
+				err = lostErr
+			}
 			return s, err
 		}
 	}

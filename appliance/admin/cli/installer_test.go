@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 )
@@ -93,5 +94,34 @@ func TestInstallerReadsOnlyRegularFilesOfTheNode(t *testing.T) {
 		if err := checkNotSetUp(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestInstallerTellsACrashLoopFromASlowStart(t *testing.T) {
+	for name, tc := range map[string]struct {
+		silentPoll int
+		lastCode   string
+		want       error
+	}{
+		"slow start":  {1, "", nil},
+		"crash loop":  {2, "", api.ErrNoResponse},
+		"one restart": {2, "CODE", nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			polls := 0
+			_, err := awaitOutcome(t.Context(), func(context.Context) (apitypes.Status, error) {
+				polls++
+				switch {
+				case polls < tc.silentPoll:
+					return apitypes.Status{}, nil
+				case polls == tc.silentPoll:
+					return apitypes.Status{}, api.ErrNoResponse
+				}
+				return apitypes.Status{Code: tc.lastCode, State: "joining"}, nil
+			})
+			if !errors.Is(err, tc.want) {
+				t.Errorf("%s: got %v, want %v", name, err, tc.want)
+			}
+		})
 	}
 }
