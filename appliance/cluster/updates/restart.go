@@ -99,7 +99,8 @@ func (u *Manager) surveyRestarts(ctx context.Context) (survey, error) {
 	all, err := u.listRestarts(ctx)
 	s := survey{unreachable: all.Unreachable}
 	for _, o := range all.Offices {
-		s.offices = append(s.offices, progress{office: o.Office, problem: o.Problem, isDue: o.IsDue(), isRunning: o.IsRestarting || o.IsUpdating})
+		s.offices = append(s.offices, progress{office: o.Office, problem: o.Problem, isDue: o.IsDue(), isRunning: o.IsRestarting || o.IsUpdating,
+			isUnknown: o.Machine.AsOf.IsZero()})
 	}
 	return s, err
 }

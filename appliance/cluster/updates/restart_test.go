@@ -156,6 +156,29 @@ func TestRolloutStopsAtAServerThatIgnoresTheRequest(t *testing.T) {
 	})
 }
 
+func TestFailureStaysWhileItsOfficeIsUnknown(t *testing.T) {
+	withServers(t, func(t *testing.T, ctx context.Context, hq, praha, zlin *server, wantRequests func(...string)) {
+		hq.machine.Restart, praha.machine.Restart = apitypes.RestartNotNeeded, apitypes.RestartNotNeeded
+		must(t, hq.scheduleRestarts(ctx, apitypes.RestartSchedule{Hour: new(hq.h.Company.Now().Hour() + 1)}))
+		hq.runFor(t, 62*time.Minute)
+		wantRequests("zlin")
+		zlin.reboot(apitypes.RestartNotNeeded)
+		known := zlin.machine
+		zlin.machine = apitypes.Machine{WhyUnknown: "No report."}
+		hq.runFor(t, 20*time.Minute)
+		time.Sleep(24 * time.Hour)
+		hq.runFor(t, time.Minute)
+		if got := hq.alertText(); !strings.Contains(got, "zlin. This server does not report") {
+			t.Errorf("in the next night, the alert is %q", got)
+		}
+		zlin.machine = known
+		hq.runFor(t, time.Minute)
+		if got := hq.alertText(); got != "" {
+			t.Errorf("after a report, the alert is %q", got)
+		}
+	})
+}
+
 func TestNextMasterRepeatsALostRequest(t *testing.T) {
 	withServers(t, func(t *testing.T, ctx context.Context, hq, _, zlin *server, wantRequests func(...string)) {
 		must(t, pendingRestartKey.Set(ctx, hq.h.Company, pendingRestart{Office: "zlin", BootID: "1", At: time.Now()}))

@@ -61,6 +61,7 @@ type survey struct {
 type progress struct {
 	office           string
 	isDue, isRunning bool
+	isUnknown        bool                     // the office responds, but cannot tell whether it is due
 	failure          *apitypes.RolloutFailure // of the last attempt, or nil
 	problem          string                   // see rolloutProblem
 }
@@ -216,7 +217,7 @@ func (u *Manager) advance(ctx context.Context, r *rollout) (isUnfinished bool) {
 	}
 	isUnfinished = slices.ContainsFunc(all.offices, func(o progress) bool { return o.isRunning || o.isDue })
 	if !isUnfinished && r.isEndedWhenDone && len(all.unreachable) == 0 {
-		u.end(ctx, r)
+		u.end(ctx, r, all)
 	}
 	return isUnfinished
 }
@@ -238,11 +239,17 @@ func (u *Manager) reportStop(ctx context.Context, r *rollout, s apitypes.Rollout
 	}
 }
 
-// end forgets the manual start of a finished rollout, and the failure of an earlier one.
-func (u *Manager) end(ctx context.Context, r *rollout) {
+// end forgets the manual start of a finished rollout, and the failure of an earlier one unless that office is still unknown.
+func (u *Manager) end(ctx context.Context, r *rollout, all survey) {
 	err := setting.Edit(ctx, u.h.Company, func(changes map[string]string) error {
-		if start, ok := r.start(setting.Snapshot(u.h.Company.State()), u.h.Company.Now()); ok && start.Equal(r.started) {
-			changes[r.since.Name], changes[r.stopped.Name] = "", ""
+		state := setting.Snapshot(u.h.Company.State())
+		if start, ok := r.start(state, u.h.Company.Now()); !ok || !start.Equal(r.started) {
+			return nil
+		}
+		changes[r.since.Name] = ""
+		failure := r.lastFailure(state)
+		if failure == nil || !slices.ContainsFunc(all.offices, func(o progress) bool { return o.isUnknown && o.office == failure.Office }) {
+			changes[r.stopped.Name] = ""
 		}
 		return nil
 	})

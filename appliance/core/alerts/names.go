@@ -252,6 +252,8 @@ const (
 	ClockUnsynchronized = "clock.unsynchronized"
 	// RestartOverdue reports that system updates have been waiting a week for a restart of this office's server.
 	RestartOverdue = "machine.restart-overdue"
+	// MachineReportOutdated reports that the service that describes this office's operating system has stopped doing so.
+	MachineReportOutdated = "machine.report-outdated"
 )
 
 // The wall clock. Package monitor/clocks raises these alerts.

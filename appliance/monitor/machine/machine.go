@@ -48,9 +48,15 @@ func (m *Monitor) Part() part.Part {
 
 // Local describes this office's server.
 func (m *Monitor) Local() apitypes.Machine {
-	var facts apitypes.Machine
+	facts, _ := m.read()
+	return facts
+}
+
+// read returns the facts. isOutdated is true if there is a report, but it is old or damaged.
+func (m *Monitor) read() (facts apitypes.Machine, isOutdated bool) {
 	content, err := m.h.Env.Files.Read(m.file)
-	if err == nil {
+	hasReport := err == nil
+	if hasReport {
 		err = json.Unmarshal(content, &facts)
 	}
 	switch {
@@ -59,9 +65,10 @@ func (m *Monitor) Local() apitypes.Machine {
 	case err != nil || m.h.Now().Sub(facts.AsOf).Abs() > maxReportAge:
 		facts = apitypes.Machine{WhyUnknown: "The report on the operating system is outdated. " +
 			"Run as root at that office: journalctl -u posthouse-machine"}
+		isOutdated = hasReport
 	}
 	facts.Office = m.h.Offices.Name()
-	return facts
+	return facts, isOutdated
 }
 
 // describe implements api.Machine.
@@ -104,7 +111,12 @@ func shorten(facts apitypes.Machine) apitypes.Machine {
 }
 
 func (m *Monitor) conditions(now time.Time, add func(alerts.Condition)) {
-	facts := m.Local()
+	facts, isOutdated := m.read()
+	if isOutdated {
+		add(alerts.Warningf(alerts.MachineReportOutdated, "",
+			"The office %s has no current report on its operating system, so its clock and restarts are not monitored.", facts.Office).
+			WithNext("Run as root at that office: %s", "journalctl -u posthouse-machine"))
+	}
 	if facts.Clock == apitypes.ClockUnsynchronized && facts.AsOf.Sub(facts.BootedAt) >= clockGrace {
 		add(alerts.Warningf(alerts.ClockUnsynchronized, "", "The clock at the office %s is not synchronized with a time server.", facts.Office).
 			WithNext("Check that the server runs a time service, such as systemd-timesyncd, and can reach its time server on UDP port 123."))

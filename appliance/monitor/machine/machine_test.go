@@ -142,6 +142,7 @@ func TestAlertsAllowForBootAndForAWeek(t *testing.T) {
 		if m := s.Local(); m.Clock != "" || !strings.Contains(m.WhyUnknown, "outdated") {
 			t.Errorf("an old report shows %+v", m)
 		}
+		s.wantAlerts(t, alerts.MachineReportOutdated)
 		s.isSynchronized = true
 		s.put("run/reboot-required", "") // a later update
 		s.report(t)
