@@ -179,6 +179,38 @@ func TestFailureStaysWhileItsOfficeIsUnknown(t *testing.T) {
 	})
 }
 
+func TestRolloutThatRunsOutOfTimeNamesTheNextOffice(t *testing.T) {
+	withServers(t, func(t *testing.T, ctx context.Context, hq, _, zlin *server, wantRequests func(...string)) {
+		must(t, hq.restartAll(ctx, api.None{}))
+		hq.runFor(t, time.Minute)
+		time.Sleep(rolloutWindow)
+		zlin.reboot(apitypes.RestartNotNeeded)
+		hq.runFor(t, 3*time.Minute)
+		wantRequests()
+		failure := restartKeys.lastFailure(hq.h.Company.State())
+		if got := hq.alertText(); got != "The restart stopped at the office praha. "+outOfTime || failure.NextStep != resumeRestarts {
+			t.Errorf("the alert is %q, and the failure %+v", got, failure)
+		}
+	})
+}
+
+func TestNeedAfterTheWindowIsNoFailure(t *testing.T) {
+	withServers(t, func(t *testing.T, ctx context.Context, hq, praha, zlin *server, wantRequests func(...string)) {
+		for _, s := range []*server{hq, praha, zlin} {
+			s.machine.Restart = apitypes.RestartNotNeeded
+		}
+		must(t, hq.scheduleRestarts(ctx, apitypes.RestartSchedule{Hour: new(hq.h.Company.Now().Hour())}))
+		hq.runFor(t, time.Minute)
+		time.Sleep(rolloutWindow)
+		zlin.machine.Restart = apitypes.RestartNeeded
+		hq.runFor(t, time.Minute)
+		wantRequests()
+		if got := hq.alertText(); got != "" {
+			t.Errorf("the alert is %q", got)
+		}
+	})
+}
+
 func TestNextMasterRepeatsALostRequest(t *testing.T) {
 	withServers(t, func(t *testing.T, ctx context.Context, hq, _, zlin *server, wantRequests func(...string)) {
 		must(t, pendingRestartKey.Set(ctx, hq.h.Company, pendingRestart{Office: "zlin", BootID: "1", At: time.Now()}))

@@ -15,6 +15,7 @@ import (
 const (
 	// rolloutWindow is how long after its start a rollout may begin with another office.
 	rolloutWindow = 4 * time.Hour
+	outOfTime     = "The time limit of 4 hours ended before this office's turn."
 	// recoveryLimit is how long a rollout waits for all offices to become healthy.
 	recoveryLimit = 10 * time.Minute
 	// alertDuration is how long a stopped rollout raises an alert.
@@ -49,6 +50,8 @@ type rollout struct {
 
 	// started identifies the rollout that this office is running, and lastProgress is when it last advanced.
 	started, lastProgress time.Time
+	// unfinished is the start of a rollout that this master has not seen finish. Only such a rollout is examined after its window.
+	unfinished time.Time
 }
 
 // survey is the status of all offices.
@@ -108,10 +111,13 @@ func (k rolloutKeys) start(state setting.State, now time.Time) (at time.Time, ok
 			at = tonight
 		}
 	}
-	if s := k.lastFailure(state); s != nil && !s.At.Before(at) {
-		return at, false
-	}
-	return at, !at.After(now) && now.Sub(at) < rolloutWindow
+	return at, !k.hasStopped(state, at) && !at.After(now) && now.Sub(at) < rolloutWindow
+}
+
+// hasStopped reports whether a failure has ended the rollout that began at start.
+func (k rolloutKeys) hasStopped(state setting.State, start time.Time) bool {
+	s := k.lastFailure(state)
+	return s != nil && !s.At.Before(start)
 }
 
 // rolloutOrder returns a comparison of office names: branch-only offices, then candidates, then the master.
@@ -145,6 +151,9 @@ func (r *rollout) nextStep(all survey, now time.Time) (office string, stop *apit
 	if left == "" {
 		return "", nil
 	}
+	if now.Sub(r.started) >= rolloutWindow {
+		return "", &apitypes.RolloutFailure{Office: left, Text: outOfTime, NextStep: r.resume}
+	}
 	// Continue only while all offices are healthy, especially the previous one.
 	for _, o := range all.offices {
 		if o.problem != "" {
@@ -167,6 +176,12 @@ func (r *rollout) nextStep(all survey, now time.Time) (office string, stop *apit
 // rollOut advances one kind of work by one step, so that updates and restarts never overlap: a pending restart, or else the
 // updates, or else the restarts.
 func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
+	state := setting.Snapshot(u.h.Company.State())
+	for _, r := range []*rollout{u.updates, u.restarts} { // here, because one may spend its whole window waiting for other work
+		if start, ok := r.start(state, u.h.Company.Now()); ok {
+			r.unfinished = start
+		}
+	}
 	if u.watchRestart(u.restarts.acting(ctx)) {
 		u.updates.started, u.restarts.started = time.Time{}, time.Time{} // the wait does not count toward recoveryLimit
 		return busyInterval, nil
@@ -190,9 +205,12 @@ func (r *rollout) acting(ctx context.Context) context.Context {
 func (u *Manager) advance(ctx context.Context, r *rollout) (isUnfinished bool) {
 	ctx = r.acting(ctx)
 	now := u.h.Company.Now()
-	start, ok := r.start(setting.Snapshot(u.h.Company.State()), now)
-	if !ok || u.h.Offices.Master() != u.h.Offices.Self() {
-		r.started = time.Time{}
+	state := setting.Snapshot(u.h.Company.State())
+	start, ok := r.start(state, now)
+	isUnsettled := !start.IsZero() && start.Equal(r.unfinished) && !r.hasStopped(state, start)
+	isOverdue := isUnsettled && now.Sub(start) >= rolloutWindow
+	if !ok && !isOverdue || u.h.Offices.Master() != u.h.Offices.Self() {
+		r.started, r.unfinished = time.Time{}, time.Time{}
 		return false
 	}
 	if !start.Equal(r.started) {
@@ -216,10 +234,14 @@ func (u *Manager) advance(ctx context.Context, r *rollout) (isUnfinished bool) {
 		return false
 	}
 	isUnfinished = slices.ContainsFunc(all.offices, func(o progress) bool { return o.isRunning || o.isDue })
-	if !isUnfinished && r.isEndedWhenDone && len(all.unreachable) == 0 {
+	if isUnfinished {
+		return true
+	}
+	r.unfinished = time.Time{}
+	if r.isEndedWhenDone && len(all.unreachable) == 0 {
 		u.end(ctx, r, all)
 	}
-	return isUnfinished
+	return false
 }
 
 // putFailure adds the change that ends the rollout and stores the reason for all offices to show.
