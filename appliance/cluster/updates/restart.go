@@ -16,17 +16,17 @@ import (
 
 var (
 	// restartHourKey holds the hour of the nightly restarts, 0 to 23. It is absent if they are off.
-	restartHourKey = setting.Key[string]{Name: "restarts.hour", Codec: setting.Text,
+	restartHourKey = setting.Key[string]{Name: "restarts.hour", Codec: setting.Text, IsReserved: true,
 		Label: setting.Label{Name: "automatic restart time", Sentences: map[string]string{
 			"*": "Servers that need it are now restarted automatically at %s:00", "none": "Turned off automatic restarts"}}}
 	// restartSinceKey holds when an administrator started the unfinished restart of all offices, in RFC 3339 format.
-	restartSinceKey = setting.Key[string]{Name: "restarts.since", Codec: setting.Text,
+	restartSinceKey = setting.Key[string]{Name: "restarts.since", Codec: setting.Text, IsReserved: true,
 		Label: setting.Label{Name: "restart status", IsSecondary: true}}
 	// restartStoppedKey holds an apitypes.RolloutFailure as JSON.
-	restartStoppedKey = setting.Key[string]{Name: "restarts.stopped", Codec: setting.Text,
+	restartStoppedKey = setting.Key[string]{Name: "restarts.stopped", Codec: setting.Text, IsReserved: true,
 		Label: setting.Label{Name: "restart status", IsSecondary: true}}
 	// pendingRestartKey holds the office that has not returned from its restart yet, its former boot ID and the time, as JSON.
-	pendingRestartKey = setting.Key[pendingRestart]{Name: "restarts.pending", Codec: setting.JSON[pendingRestart](),
+	pendingRestartKey = setting.Key[pendingRestart]{Name: "restarts.pending", Codec: setting.JSON[pendingRestart](), IsReserved: true,
 		Label: setting.Label{Name: "restart status", IsSecondary: true}}
 )
 

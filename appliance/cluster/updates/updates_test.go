@@ -223,3 +223,10 @@ func TestRolloutProblem(t *testing.T) {
 		}
 	}
 }
+
+// Security updates must take effect even if the settings are full.
+func TestAllValuesMayUseTheReserve(t *testing.T) {
+	for _, d := range Declared.Where(setting.KindValue, func(d setting.Declaration) bool { return !d.IsReserved }) {
+		t.Errorf("%s is not reserved", d.Name)
+	}
+}
