@@ -85,7 +85,7 @@ func (k *Keeper) load(version string) {
 		mark.level = slog.LevelWarn
 		mark.message = startedAfterFailure
 	}
-	k.buffer.prepend(earlier, mark)
+	k.buffer.prepend(collapseStartLoops(earlier), mark)
 }
 
 // endsWithStop reports whether the last run in entries, if there is one, has marked its stop.

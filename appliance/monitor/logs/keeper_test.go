@@ -104,6 +104,48 @@ func TestFloodOfWarningsKeepsTheErrorsAndTheBound(t *testing.T) {
 	}
 }
 
+func TestStartLoopKeepsTheEarlierErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := simfs.New()
+		r := startRun(disk, "/data")
+		r.Error("cause")
+		r.Stop(nil)
+		stored := disk.Peek(storedPath)
+		for range maxErrors {
+			time.Sleep(2 * time.Second)
+			stored = append(stored, encode(failedRun(time.Now())...)...)
+		}
+		disk.Poke(storedPath, stored)
+		r = startRun(disk, "/data")
+		defer r.Stop(nil)
+		r.want(t, "info "+started, "error cause", "info "+stopped, "info "+started, "error "+stopped, "warn "+startsOmitted,
+			"info "+started, "error "+stopped, "info "+started)
+	})
+}
+
+func failedRun(at time.Time) []entry {
+	return []entry{{at: at, level: slog.LevelInfo, part: markPart, message: started},
+		{at: at, level: slog.LevelError, part: markPart, message: stopped, details: "err=full"}}
+}
+
+func TestOnlyQuickIdenticalRunsAreCollapsed(t *testing.T) {
+	var loop, daily []entry
+	for i := range 200 {
+		loop = collapseStartLoops(append(loop, failedRun(start.Add(time.Duration(i)*time.Minute))...))
+		daily = append(daily, failedRun(start.AddDate(0, 0, i))...)
+	}
+	if len(loop) != 5 || !loop[4].at.Equal(start.Add(199*time.Minute)) {
+		t.Errorf("a loop that is collapsed at each start leaves %+v", loop)
+	}
+	differing := slices.Concat(failedRun(start), failedRun(start), failedRun(start))
+	differing[3].details = "err=other"
+	for _, entries := range [][]entry{daily, differing} {
+		if got := collapseStartLoops(entries); !slices.Equal(got, entries) {
+			t.Errorf("%d of %d entries are left", len(got), len(entries))
+		}
+	}
+}
+
 func TestFullDiskIsReportedOnceAndCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := simfs.New()
