@@ -33,6 +33,8 @@ func restartInARow(t *testing.T, all []*machine, step func(format string, args .
 	})
 	checkRefusal(hq, "ln -s /etc/posthouse/posthouse.toml", "not a recent regular file")
 	hq.run("test", "-s", "/etc/posthouse/posthouse.toml")
+	hq.run("runuser", "-u", "posthouse", "--", "mkdir", "/run/posthouse/restart-request")
+	eventually(t, "a directory is removed too", func() bool { return !strings.Contains(hq.run("ls", "/run/posthouse"), "restart-request") })
 	facts := hq.run("posthouse", "office", "show", "hq")
 	step("%s", facts)
 	for _, want := range []string{"Debian GNU/Linux 12", "in a container", "1 pending"} {
