@@ -163,6 +163,7 @@ func TestImageFormsAMesh(t *testing.T) {
 		[]string{"-netdev", "socket,id=net,connect=" + line, "-device", "e1000,netdev=net,mac=52:54:00:00:00:02",
 			"-device", "lsi53c895a", "-device", "scsi-hd,drive=disk,bootindex=0"})
 	plzen.waitFor("Set up this office")
+	plzen.waitFor("optional")
 	down := "\x1bOB" // the down arrow key in application cursor mode
 	plzen.sendKeys("plzen.company.test" + down + at + down + joins + "\r")
 	start = time.Now()

@@ -22,7 +22,7 @@ offices queue its mail meanwhile. The server's owner must allow this once, as ro
 
   touch /etc/posthouse/allow-restart
 
-On the VM image, it is already allowed.`,
+The VM image has this file from version 1.4 on, but an update does not add it.`,
 		Example: `  posthouse restart status
   posthouse restart now plzen
   posthouse restart schedule 4`}
