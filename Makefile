@@ -80,7 +80,7 @@ stories: ## run whole nodes in virtual time, including a short version of every 
 # This test boots three containers, so it runs with the image instead of in CI.
 APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
 # Groups that cost much and rarely find a fault, so that CI leaves them to make check-all.
-PACKAGE = ^TestPart(PackageInstallsAndUpgrades|InstallerAtBranches)$$
+PACKAGE = ^TestPart(PackageInstallsAndUpgrades|InstallerAtBranches|AnnouncedBranches|AnnouncementExpires)$$
 MOZILLA = ^TestPart.*(Thunderbird|Firefox)
 ROUTERS = ^TestPart(OfficesBehindRouters|RelayServerForOfficesWithoutOpenPorts|OfficeWithoutUDP)$$
 TWINS = ^TestPartConsoleChoosesATwin$$

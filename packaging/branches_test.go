@@ -27,7 +27,7 @@ func newCompany(t *testing.T, branches ...string) *company {
 	}
 	repo := newRepository(t, "file:/srv/dist/apt")
 	repo.publish("0.1~1")
-	tar := debian(t, "trixie", "systemd-sysv,dbus,iproute2,adduser,ca-certificates,hostname,dnsmasq-base")
+	tar := debian(t, "trixie", "systemd-sysv,dbus,iproute2,adduser,ca-certificates,hostname,dnsmasq-base,curl")
 	c := &company{branches: map[string]*machine{}}
 	dns := []string{"systemd-run", "--service-type=forking", "dnsmasq", "--no-resolv", "--no-hosts", "--local=/#/",
 		"--srv-host=_posthouse._udp.company.test,hq.company.test,44337"}
