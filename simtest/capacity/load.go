@@ -12,7 +12,7 @@ const Never time.Duration = math.MaxInt64
 const (
 	// Without mail, the master exchanges voterTraffic with each of up to maxVoters-1 candidates, and idleTraffic with each other
 	// office. Every office also has gossipTraffic for each of the others. All are bits per second each way, from "Metered lines"
-	// in docs/installation.md.
+	// in docs/office-reference.md.
 	voterTraffic, maxVoters = 6000, 5
 	idleTraffic             = 2000
 	gossipTraffic           = 400
@@ -34,7 +34,7 @@ type Traffic struct{ Mail, Replicas, Archive, Backups, Idle float64 }
 // Total returns the sum of all causes.
 func (t Traffic) Total() float64 { return t.Mail + t.Replicas + t.Archive + t.Backups + t.Idle }
 
-// Disk is the number of bytes that an office stores, by the terms of "Size the disk" in docs/installation.md.
+// Disk is the number of bytes that an office stores, by the terms of "Size the disk" in docs/planning.md.
 type Disk struct{ Mailboxes, Replicas, Relayed, Archives, Backups float64 }
 
 func (d Disk) log() float64 { return d.Mailboxes + d.Replicas + d.Relayed }

@@ -7,7 +7,7 @@ import (
 	"posthouse/appliance/monitor/machine"
 )
 
-// The recommended memory, as in docs/installation.md. ClamAV's manual asks for 3 GiB for ClamAV.
+// The recommended memory, as in docs/planning.md. ClamAV's manual asks for 3 GiB for ClamAV.
 const (
 	baseMemoryGiB   = 2
 	clamAVMemoryGiB = 4
