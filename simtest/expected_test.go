@@ -23,13 +23,14 @@ func (a replicaAdmin) expectUnverifiedIsRefused() {
 	_, mailbox := company.Propose(Ctx(),
 		&domain.CreateUser{User: domain.User{ID: mesh.ID{7}, Mailbox: mesh.MailboxID{7}, Address: address, Home: id}})
 	_, vote := company.Propose(Ctx(), &domain.UpdateNode{Node: id, Voter: new(true)})
+	directory := apitypes.DirectoryChange{URL: new(directoryURL), BaseDN: new("dc=company"), HomeRules: []string{"plzen"}}
 	for what, err := range map[string]error{
 		"mailbox command": mailbox,
 		"role command":    vote,
 		"user":            api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: address, Home: plzen}),
 		"move":            api.MoveMailbox.Do(Ctx(), a.at, apitypes.MoveRequest{User: "hq@" + Domain, To: "plzen"}),
 		"backup":          api.ChangeBackup.Do(Ctx(), a.at, apitypes.BackupChange{To: "plzen"}),
-		"home rule":       api.ChangeDirectory.Do(Ctx(), a.at, apitypes.DirectoryChange{Name: "company", HomeRules: []string{"plzen"}}),
+		"home rule":       api.CreateDirectory.Do(Ctx(), a.at, directory),
 		"candidate":       api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "plzen", Candidate: new(true)}),
 		"MX":              api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "plzen", MX: new(true)}),
 	} {
@@ -47,6 +48,9 @@ func TestAnnouncedOfficesJoinWithoutApproval(t *testing.T) {
 	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 1, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		a := replicaAdmin{t: t, w: w, at: hq.API()}
+		for _, o := range w.Offices[1:] {
+			o.isBranchOnly = true
+		}
 		announce := func(list string, isWaived bool) {
 			a.must(api.ExpectOffices.Do(Ctx(), a.at, apitypes.ExpectRequest{List: []byte(list), SkipCodeCheck: isWaived}))
 		}

@@ -263,7 +263,7 @@ func TestTopicFoldersFormLayers(t *testing.T) {
 var shared = []string{
 	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/replacement",
-	"cluster/rollback", "cluster/stateorder", "cluster/twins",
+	"cluster/rollback", "cluster/stateorder", "cluster/twins", "cluster/unattended",
 	"data/backup", "data/copyrate", "data/replicas", "data/replicas/arrival",
 	"mailflow/compose", "mailflow/connectivity", "mailflow/content", "mailflow/content/quoting", "mailflow/content/sanitize",
 	"mailflow/dnscheck", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall", "mailflow/routing",
