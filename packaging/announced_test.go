@@ -79,9 +79,9 @@ func TestPartAnnouncedBranches(t *testing.T) {
 	wantNoText(t, hq.run("posthouse", "office", "list"), "zlin", "olomouc")
 
 	// The generated preseed file needs no prompt, and works from any address.
-	hq.run("posthouse", "office", "files", "zlin", "--to", "/root")
+	hq.run("posthouse", "office", "files", "zlin", "--to", "/")
 	zlin.shell("apt-get purge -y posthouse; rm -r /var/lib/posthouse")
-	zlin.write("/zlin.preseed", hq.run("cat", "/root/zlin.preseed"))
+	zlin.write("/zlin.preseed", hq.run("cat", "/zlin.preseed"))
 	zlin.run("debconf-set-selections", "/zlin.preseed")
 	out = zlin.typeInto(installPackage)
 	wantText(t, out, "is the office zlin of company.test")

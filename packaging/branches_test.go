@@ -78,7 +78,12 @@ func (m *machine) typeInto(command string, lines ...string) string {
 	m.t.Helper()
 	m.write("/typed", strings.Join(append(lines, ""), "\n"))
 	m.write("/etc/apt/apt.conf.d/no-pty", `Dpkg::Use-Pty "false";`)
-	return m.shell("export DEBIAN_FRONTEND=teletype; " + command + " </typed")
+	// debconf shows no question without a controlling terminal, which script provides.
+	out := m.run("env", "DEBIAN_FRONTEND=teletype", "script", "--quiet", "--return", "--command", command+" </typed", "/dev/null")
+	if strings.Contains(out, "falling back to frontend") {
+		m.t.Fatalf("debconf could not prompt:\n%s", out)
+	}
+	return out
 }
 
 func wantText(t *testing.T, out string, texts ...string) {
@@ -165,7 +170,7 @@ func testPreseedAndTakenPorts(t *testing.T, hq, plzen *machine) {
 	wantText(t, plzen.shell("ss -Htlnp sport = :993"), "posthouse")
 	wantText(t, plzen.shell("posthouse doctor || true"), "another program is using port")
 
-	plzen.run("systemctl", "stop", "other.socket", "other.service")
+	plzen.run("systemctl", "stop", "other.socket")
 	plzen.waitForOutput("posthouse", "ss", "-Htlnp", "sport = :443")
 	plzen.waitForOutput("posthouse", "ss", "-Htlnp", "sport = :25")
 	wantNoText(t, plzen.run("posthouse", "status"), "another program is using")
@@ -178,7 +183,8 @@ func testConfiguredAfterInstallation(t *testing.T, hq, zlin *machine) {
 	wantText(t, zlin.shell(installPackage), "does not belong to a company yet", hint)
 	wantText(t, zlin.run("posthouse", "status"), "(not set up)", hint)
 	wantText(t, zlin.shell("! posthouse join"), hint)
-	wantText(t, zlin.shell("EDITOR=cat dpkg-reconfigure -f editor posthouse"), "posthouse/at = hq.company.test", "waiting for an administrator")
+	wantText(t, zlin.typeInto("DEBIAN_FRONTEND=editor EDITOR=cat dpkg-reconfigure posthouse"), "posthouse/at = hq.company.test",
+		waitsForApproval)
 
 	zlin.shell(`printf '[listen]\nsmtp = "192.0.2.1:25"\n' >>/etc/posthouse/posthouse.toml`) // not an address of this machine
 	wantText(t, zlin.shell(reconfigurePackage), "the service is not running", "cannot assign requested address")
