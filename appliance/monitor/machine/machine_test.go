@@ -19,7 +19,7 @@ import (
 
 const (
 	runningKernel = "boot/vmlinuz-6.1.0-9-amd64"
-	securityList  = "var/lib/apt/lists/deb.debian.org_debian-security_dists_bookworm-security_"
+	securityList  = "var/lib/apt/lists/mirror.example_debian-security_dists_bookworm-security_"
 	upgrade       = `Inst libc6 [2.36-9] (2.36-9+deb12u3 Debian:12.5/stable, Debian-Security:12/stable-security [amd64]) []
 Inst tzdata [2023c-5] (2024a-0+deb12u1 Debian:12.5/stable [all])
 Inst debian-security-support [1] (2 Debian:12.5/stable [all])
