@@ -20,6 +20,14 @@ esac
 
 const configFile = "etc/posthouse/posthouse.toml"
 
+// endOfInput answers the prompts that a test does not expect, each with Ctrl-D.
+var endOfInput = strings.Repeat("\x04", 30)
+
+// inTerminal returns the arguments that run a command line in a terminal, which debconf requires for its prompts.
+func inTerminal(command string) []string {
+	return []string{"script", "--quiet", "--return", "--echo=never", "--command", command, "/dev/null"}
+}
+
 // scriptRoot is a directory in which the installer's scripts run without changing the host. They and debconf find it in DPKG_ROOT.
 type scriptRoot struct {
 	t   *testing.T
@@ -131,7 +139,7 @@ func TestInstallerQuestions(t *testing.T) {
 				action = "reconfigure"
 			}
 			env := []string{"DEBIAN_FRONTEND=" + cmp.Or(tc.frontend, "teletype"), "EDITOR=cat"} // cat accepts every default
-			shown := r.run(tc.typed, env, r.dir+"/posthouse.config", action)
+			shown := r.run(tc.typed+endOfInput, env, inTerminal(`"$DPKG_ROOT"/posthouse.config `+action)...)
 			if !strings.Contains(shown, tc.wantShown) || tc.wantShown == "" && shown != "" {
 				t.Errorf("want %q to be shown:\n%s", tc.wantShown, shown)
 			}

@@ -76,10 +76,9 @@ func (m *machine) preseed(answers ...string) {
 // typeInto runs a command line whose debconf prompts read the given lines, and returns its output.
 func (m *machine) typeInto(command string, lines ...string) string {
 	m.t.Helper()
-	m.write("/typed", strings.Join(append(lines, ""), "\n"))
-	m.write("/etc/apt/apt.conf.d/no-pty", `Dpkg::Use-Pty "false";`)
-	// debconf shows no question without a controlling terminal, which script provides.
-	out := m.run("env", "DEBIAN_FRONTEND=teletype", "script", "--quiet", "--return", "--command", command+" </typed", "/dev/null")
+	m.write("/typed", strings.Join(append(lines, endOfInput), "\n"))
+	m.write("/etc/apt/apt.conf.d/type-ahead", `Dpkg::Use-Pty "false"; Dpkg::FlushSTDIN "false";`)
+	out := m.run(append([]string{"sh", "-c", `DEBIAN_FRONTEND=teletype "$@" </typed`, "sh"}, inTerminal(command)...)...)
 	if strings.Contains(out, "falling back to frontend") {
 		m.t.Fatalf("debconf could not prompt:\n%s", out)
 	}
@@ -183,7 +182,7 @@ func testConfiguredAfterInstallation(t *testing.T, hq, zlin *machine) {
 	wantText(t, zlin.shell(installPackage), "does not belong to a company yet", hint)
 	wantText(t, zlin.run("posthouse", "status"), "(not set up)", hint)
 	wantText(t, zlin.shell("! posthouse join"), hint)
-	wantText(t, zlin.typeInto("DEBIAN_FRONTEND=editor EDITOR=cat dpkg-reconfigure posthouse"), "posthouse/at = hq.company.test",
+	wantText(t, zlin.typeInto("DEBIAN_FRONTEND=editor EDITOR=cat dpkg-reconfigure posthouse"), `posthouse/at="hq.company.test"`,
 		waitsForApproval)
 
 	zlin.shell(`printf '[listen]\nsmtp = "192.0.2.1:25"\n' >>/etc/posthouse/posthouse.toml`) // not an address of this machine
