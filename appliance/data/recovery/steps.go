@@ -131,13 +131,12 @@ func (p *plan) failOver(ctx context.Context) error {
 // joinCommand returns the command for the new machine. The token admits only the successor's name, which a machine with the
 // lost one's host name may not derive by itself.
 func (p *plan) joinCommand() string {
-	command := fmt.Sprintf("posthouse join %s --at %s", p.token.Secret, p.token.At)
 	name, host := strings.ToLower(p.successor), mesh.DomainKey(p.lost.Host)
 	needsNames := strings.EqualFold(name, p.lost.Name) && !strings.HasPrefix(host, name+".")
 	if needsNames && hostname.IsLabel(name) && hostname.IsValid(host) {
-		command += fmt.Sprintf(" --name %s --host %s", name, host)
+		return fmt.Sprintf("posthouse join %s --at %s --name %s --host %s", p.token.Secret, p.token.At, name, host)
 	}
-	return command
+	return fmt.Sprintf("posthouse join %s --at %s", p.token.Secret, p.token.At)
 }
 
 func (p *plan) awaitSuccessor(ctx context.Context) error {
