@@ -41,6 +41,7 @@ const arm64Script = `
 		install -d -o posthouse -g posthouse /run/posthouse'
 	inside setpriv --reuid posthouse --regid posthouse --clear-groups posthouse serve &
 	retry inside /usr/lib/posthouse/found
+	retry inside posthouse user set anna --password 'correct horse'
 	printf 'From: anna@company.test\r\nSubject: arm64\r\n\r\nCarried by an emulated office\r\n' >"$root/message"
 	client() { curl --silent --show-error --insecure --noproxy '*' --max-time 120 --user 'anna:correct horse' "$@"; }
 	retry client --ssl-reqd --mail-from anna@company.test --mail-rcpt anna@company.test --upload-file "$root/message" smtp://127.0.0.1:587
