@@ -43,6 +43,7 @@ func TestPartAnnouncedBranches(t *testing.T) {
 	hq.write("/offices.csv", "plzen,"+plzen.address()+",,Plzeň\nzlin,"+plzen.address()+"\n")
 	hq.run("posthouse", "office", "expect", "--file", "/offices.csv")
 	hq.run("posthouse", "office", "expect", "brno", "--from", "brno.company.test", "--skip-code-check")
+	hq.run("posthouse", "office", "expect", "olomouc", "--from", brno.address())
 
 	// One name is typed at each branch, and nothing at hq.
 	out := plzen.installAsBranch()
@@ -69,7 +70,6 @@ func TestPartAnnouncedBranches(t *testing.T) {
 	// A revoked office's ID, under a name that is announced for its address.
 	hq.run("posthouse", "office", "revoke", "brno", "--yes")
 	brno.waitForOutput("revoked", "sh", "-c", "posthouse status || true")
-	hq.run("posthouse", "office", "expect", "olomouc", "--from", brno.address())
 	brno.shell("timeout 5 posthouse join hq.company.test --name olomouc || true")
 	wantUnmatched(t, hq, "has been an office before")
 
