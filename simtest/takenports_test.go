@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/netip"
@@ -18,12 +19,13 @@ import (
 // readiness returns the status code of an office's /readyz.
 func (o *Office) readiness() int {
 	o.w.tb.Helper()
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, Dial: func(string, string) (net.Conn, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) {
 		o.w.mu.Lock()
 		control := o.w.tcp[o.cfg.ControlSocket]
 		o.w.mu.Unlock()
 		return control.Dial(&net.UnixAddr{Net: "unix"})
-	}}}
+	}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 	response, err := client.Get("http://node/readyz")
 	if err != nil {
 		o.w.tb.Fatal(err)
