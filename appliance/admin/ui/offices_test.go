@@ -47,6 +47,9 @@ const comparisonCode = "Q3BF-2JKR-7YDK"
 func (f *fakeOffices) expect(_ context.Context, r apitypes.ExpectRequest) ([]apitypes.ExpectedOffice, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if len(r.List) > 0 {
+		return nil, apitypes.Errorf(apitypes.Usage, "expected.invalid", "No office was announced.")
+	}
 	f.expected = []apitypes.ExpectedOffice{{Announcement: r.Offices[0], State: apitypes.ExpectedWaiting, Code: comparisonCode}}
 	return nil, nil
 }
@@ -229,6 +232,13 @@ func TestPartAddOfficeFollowsTheJoin(t *testing.T) {
 	ops.status = fourOffices()
 	b, node := signedInBrowser(t, s)
 	b.Open(node.URL + "/system")
+	b.ClickText(".page-tabs a", "Add office")
+	b.AllowErrors("400")
+	b.ClickText("#announce summary", "Paste a list of offices instead")
+	b.Fill("#announce [name=list]", "Cheb 1")
+	b.ClickText("#announce button", "Announce")
+	b.WaitText("#announce", "No office was announced")
+	b.Wait(`document.querySelector("#announce details[open] [name=list]")?.value === "Cheb 1"`)
 	b.ClickText(".page-tabs a", "Add office")
 	b.Fill("#announce [name=name]", "cheb")
 	b.Fill("#announce [name=from]", "203.0.113.7")

@@ -28,6 +28,7 @@
     [...form.elements].forEach((x, i) => { if (!filled && x.type !== "file") x[x.type === "checkbox" ? "checked" : "value"] = last.values[i]; });
     form.dataset.typed = ""; // live.js leaves it
     for (let d = form.closest("details"); d; d = d.parentElement.closest("details")) d.open = true;
+    for (const x of form.querySelectorAll("details textarea")) if (x.value !== x.defaultValue) x.closest("details").open = true;
     if (why && form.querySelector("label")) form.prepend(why); // not beside a lone button
     (why || form).scrollIntoView({ block: "center" });
   }
