@@ -89,8 +89,8 @@ func badgerOptions(dir string, memTable int64, log *slog.Logger, table func()) b
 		WithValueThreshold(MaxValue + 1024).
 		WithValueLogFileSize(valueLogSize).
 		WithChecksumVerificationMode(options.OnBlockRead). // checkTables has read them whole
-		WithCompression(options.None).                     // the cache then holds checked blocks, not copies
-		WithBlockCacheSize(8 << 20).
+		WithCompression(options.None).
+		WithBlockCacheSize(0). // it would charge each block with the rest of its mapped table, and hardly ever hit
 		WithIndexCacheSize(0).
 		WithDetectConflicts(false). // one writer
 		WithMetricsEnabled(false).
