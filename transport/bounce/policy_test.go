@@ -38,7 +38,17 @@ var policyReplies = map[string]Policy{
 	"550 5.7.133 RESOLVER.RST.SenderNotAuthenticatedForGroup; rejected by the group's policy":     NoPolicy,
 	"554 5.7.1 <anna@example.net>: Relay access denied":                                           NoPolicy,
 	"550 5.7.30 The sender requires TLS on every hop, which the remote server does not guarantee": NoPolicy,
-	"250 2.0.0 Queued; spam score 0":                                                              NoPolicy,
+
+	"550 5.7.9 This mail has been blocked because the sender is unauthenticated. Authenticate with SPF or DKIM": AuthenticationPolicy,
+	"554 5.7.9 Message not accepted for policy reasons":                                                         AuthenticationPolicy,
+	"534 5.7.9 Application-specific password required":                                                          NoPolicy,
+	"421 4.7.30 This mail has been rate limited because DKIM does not pass":                                     AuthenticationPolicy,
+	"550 5.7.30 This mail has been blocked because DKIM does not pass":                                          AuthenticationPolicy,
+	"553 5.7.2 [TSS09] All messages from 192.0.2.1 will be permanently deferred":                                ServerPolicy,
+	"451 4.7.23 The sending IP address for this message does not have a PTR record":                             ServerPolicy,
+	"421 4.7.28 An unusual rate of mail is coming from your DKIM domain":                                        ServerPolicy,
+	"451 4.7.1 Greylisted because there is no SPF record":                                                       NoPolicy,
+	"250 2.0.0 Queued; spam score 0":                                                                            NoPolicy,
 }
 
 func TestPolicyOf(t *testing.T) {

@@ -22,11 +22,12 @@ type conn struct {
 	run     *run
 	cfg     *Config
 	c       net.Conn
+	raw     net.Conn // c without TLS
 	rd      reader
 	host    string
 	stop    func() bool // stops watching ctx
 	ctx     context.Context
-	dotSent *atomic.Bool // the host may have the whole message
+	dotSent atomic.Bool // the host may have the whole message
 	// graceEnd returns the time that is dotGrace after its first call.
 	graceEnd func() time.Time
 
@@ -67,6 +68,9 @@ func (r *run) connect(ctx context.Context, env *transport.Envelope) (*conn, erro
 			return nil, context.Cause(ctx)
 		}
 		f := connectionFault(err)
+		if r.c.cfg.hasRelay() && !f.Temporary() { // it has not seen the message yet
+			f = routeFault(f)
+		}
 		if errors.As(err, new(answerTo)) {
 			r.c.deps.Replied(env, f.Result(h.label()))
 		}
@@ -158,18 +162,9 @@ func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (opened
 	if err != nil {
 		return nil, &transport.Fault{Code: 451, Enhanced: "4.4.1", Text: "No connection", Cause: noConnection{err}}
 	}
-	var dotSent atomic.Bool
-	cn := &conn{cfg: &c.cfg, c: raw, host: h.label(), ctx: ctx, dotSent: &dotSent}
+	cn := &conn{cfg: &c.cfg, c: raw, raw: raw, host: h.label()}
 	cn.rd = reader{conn: raw}
-	cn.graceEnd = sync.OnceValue(func() time.Time { return time.Now().Add(dotGrace) })
-	cn.stop = context.AfterFunc(ctx, func() {
-		// After the final dot, the host may already have the message. Wait briefly for its reply to avoid a duplicate.
-		at := time.Unix(1, 0)
-		if dotSent.Load() {
-			at = cn.graceEnd()
-		}
-		raw.SetDeadline(at)
-	})
+	cn.watch(ctx)
 	defer func() {
 		if opened == nil {
 			cn.close()
@@ -179,6 +174,20 @@ func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (opened
 		return nil, err
 	}
 	return cn, nil
+}
+
+// watch makes the end of ctx abort the connection, until stop is called.
+func (cn *conn) watch(ctx context.Context) {
+	cn.ctx = ctx
+	cn.graceEnd = sync.OnceValue(func() time.Time { return time.Now().Add(dotGrace) })
+	cn.stop = context.AfterFunc(ctx, func() {
+		// After the final dot, the host may already have the message. Wait briefly for its reply to avoid a duplicate.
+		at := time.Unix(1, 0)
+		if cn.dotSent.Load() {
+			at = cn.graceEnd()
+		}
+		cn.raw.SetDeadline(at)
+	})
 }
 
 // greet performs everything that precedes the first MAIL.

@@ -45,6 +45,26 @@ func newMessage(deps *Deps, leg *transport.Leg) (*message, *transport.Result) {
 	if body == nil {
 		body = leg.Body
 	}
+	return scanMessage(deps, &leg.Envelope, body)
+}
+
+// editFor returns the message for one recipient, or the result if it cannot be sent.
+func (m *message) editFor(rcpt *transport.Recipient) (*message, *transport.Result) {
+	if m.deps.EditPersonal == nil {
+		return m, nil
+	}
+	body, err := m.deps.EditPersonal(m.env, rcpt, m.body)
+	if err != nil {
+		m.deps.Logger.Warn("cannot edit an outgoing message", "msg_id", m.env.ID, "err", err)
+		return nil, &unreadable
+	}
+	if body == nil {
+		return m, nil
+	}
+	return scanMessage(m.deps, m.env, body)
+}
+
+func scanMessage(deps *Deps, env *transport.Envelope, body transport.Body) (*message, *transport.Result) {
 	content, err := scan(body)
 	if errors.Is(err, errBareCRLF) {
 		return nil, &transport.Result{Outcome: transport.Failed, Code: 554, Enhanced: "5.6.0", Text: "The message contains a bare CR or LF"}
@@ -52,7 +72,7 @@ func newMessage(deps *Deps, leg *transport.Leg) (*message, *transport.Result) {
 	if err != nil {
 		return nil, &unreadable
 	}
-	return &message{deps: deps, env: &leg.Envelope, body: body, content: content, variants: map[form]*variant{}}, nil
+	return &message{deps: deps, env: env, body: body, content: content, variants: map[form]*variant{}}, nil
 }
 
 // formFor returns the form that a host accepts.

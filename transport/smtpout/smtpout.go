@@ -5,7 +5,7 @@
 // recipient's result with the remote server's reply. Overlong lines, and 8-bit text for hosts
 // without 8BITMIME, are converted before signing (transport/conversion). Otherwise the message is
 // sent byte for byte, and anything a host does not support (UTF-8 addresses, size) fails with a
-// specific code. It keeps no state between Carry calls and leaves scheduling, signing and reports
+// specific code. Concurrent Carry calls share only a Pool. It leaves scheduling, signing and reports
 // to queue, dkim and dsn. appliance registers it with queue for transport.ScopeOutside.
 //
 // The client uses no SMTP library: it limits every reply, discards all state from before TLS, and
@@ -44,6 +44,8 @@ type Smarthost struct {
 	User, Password string
 	// Token, if not nil, signs User in with XOAUTH2 instead of Password.
 	Token TokenSource
+	// IsRelay keeps mail queued when the host refuses this server or its account; see StatusRouteRefused.
+	IsRelay bool
 }
 
 // Config holds the limits. Zero fields mean the defaults, which the comments state.
@@ -51,7 +53,7 @@ type Config struct {
 	Hostname  string     // our name in EHLO; required
 	Port      uint16     // of mail exchangers; 25
 	Smarthost *Smarthost // nil: use MX records
-	MaxConns  int        // concurrent connections per destination; 3
+	MaxConns  int        // concurrent connections per destination, or per Deps.Pool; 3
 	MaxHosts  int        // addresses tried for one connection; 8
 
 	// Timeouts. The defaults follow RFC 5321 section 4.5.3.2 where it gives one.
@@ -71,6 +73,8 @@ type Config struct {
 type Deps struct {
 	Resolver Resolver
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
+	// Pool holds the connections to Config.Smarthost. Optional.
+	Pool *Pool
 	// TLS is the base client configuration (roots, clock), or nil for the system's. The carrier sets ServerName and the
 	// verification.
 	TLS *tls.Config
@@ -94,6 +98,8 @@ type Deps struct {
 	// Personal returns complete header fields to put on top of the message for one recipient, who then gets
 	// a transaction that nobody shares. They must be ASCII. Optional.
 	Personal func(leg *transport.Leg, rcpt *transport.Recipient) []byte
+	// EditPersonal is Edit for a recipient with personal fields. It receives the result of Edit. Optional.
+	EditPersonal func(env *transport.Envelope, rcpt *transport.Recipient, body transport.Body) (transport.Body, error)
 	// Sign prepares the signatures of a message in the form in which it is sent. An error is logged, and
 	// the message is sent with whatever the Signature, which may be nil, still adds. Optional.
 	Sign func(ctx context.Context, env *transport.Envelope, body transport.Body) (Signature, error)
@@ -202,10 +208,14 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 	r := &run{c: c, dest: dest, src: src, gate: make(chan struct{}, 1)}
 	pull, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	work := r.work
+	if c.deps.Pool != nil {
+		work = r.workPooled
+	}
 	var wg sync.WaitGroup
 	for range c.cfg.MaxConns {
 		wg.Go(func() {
-			if err := panics.Catch(c.deps.Logger, "mail delivery", func() error { return r.work(ctx, pull) }); err != nil {
+			if err := panics.Catch(c.deps.Logger, "mail delivery", func() error { return work(ctx, pull) }); err != nil {
 				stop(err) // the other workers finish their legs and pull no more
 			}
 		})
@@ -223,13 +233,17 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 // Reach tests whether mail for a domain could be sent, by connecting and signing in. It returns the host that accepted,
 // and whether its certificate was verified. The result also goes to Deps.Reached.
 func (c *Carrier) Reach(ctx context.Context, domain string) (host string, isVerified bool, err error) {
-	r := &run{c: c, dest: transport.Destination{Scope: transport.ScopeOutside, Domain: domain}, gate: make(chan struct{}, 1)}
-	cn, err := r.connect(ctx, &transport.Envelope{})
+	cn, err := c.connectTo(ctx, domain)
 	if err != nil {
 		return "", false, err
 	}
 	cn.quit()
 	return cn.host, cn.verified, nil
+}
+
+func (c *Carrier) connectTo(ctx context.Context, domain string) (*conn, error) {
+	r := &run{c: c, dest: transport.Destination{Scope: transport.ScopeOutside, Domain: domain}, gate: make(chan struct{}, 1)}
+	return r.connect(ctx, &transport.Envelope{})
 }
 
 // run is the state of one Carry.
@@ -337,8 +351,12 @@ func (r *run) send(ctx context.Context, cn *conn, leg *transport.Leg) (*conn, er
 	failures := 0
 	for n, p := range r.c.parts(leg) {
 		t := &transfer{leg: p.leg, message: m, personal: p.personal, results: make([]transport.Result, len(p.at))}
-		if refused != nil {
-			t.setPending(*refused)
+		unsendable := refused
+		if unsendable == nil && len(p.personal) > 0 {
+			t.message, unsendable = m.editFor(&p.leg.Rcpts[0])
+		}
+		if unsendable != nil {
+			t.setPending(*unsendable)
 		}
 		var err error
 		if cn, err = r.transfer(ctx, cn, t, n > 0); err != nil {

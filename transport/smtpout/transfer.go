@@ -88,6 +88,8 @@ func (cn *conn) result(rp reply, asked string) transport.Result {
 	f := rp.fault(asked)
 	if cn.signedIn && rp.revokesSignIn() {
 		f = rp.signInFault()
+	} else if cn.cfg.hasRelay() && rp.refusesRoute(asked) {
+		f = routeFault(f)
 	}
 	r := f.Result(cn.host)
 	if r.Text == "" {
