@@ -39,6 +39,10 @@ const (
 // monitor/webhook raises it.
 const WebhookFailing = "webhook.failing"
 
+// HeartbeatFailing reports that this office has been unable to call the heartbeat URL for five minutes. Package
+// monitor/webhook raises it.
+const HeartbeatFailing = "heartbeat.failing"
+
 // Network ports. Package core/listener raises these alerts.
 const (
 	// HTTPPortUnavailable reports that this office cannot open the HTTP port, which it needs to
@@ -220,11 +224,20 @@ const (
 	// reach its DNS servers, its smart host or any external mail server.
 	InternetUnreachable = "outside.unreachable"
 	// RouteFailing reports that mail is queued because a route's smart host is unreachable, or because
-	// TLS or the sign-in fails there. The subject is the route's domain. Package mailflow/outbound raises it.
+	// TLS, the sign-in or relaying fails there, or that a route fails every message. The subject is the route's domain.
+	// Package mailflow/outbound raises it.
 	RouteFailing = "outside.route"
 	// ReverseDNSMissing reports that this office's IPv4 or IPv6 address for outgoing mail has no
 	// matching reverse DNS record, which large providers require.
 	ReverseDNSMissing = "outside.address"
+)
+
+// The company's DNS records. Package mailflow/dnscheck raises these alerts at the master.
+const (
+	// SenderUnlisted reports that SPF or the DNS omits the office in the subject, which sends mail to the Internet.
+	SenderUnlisted = "dns.sender"
+	// MXMissing reports that the domain in the subject has lost its MX records, or that they name only former offices.
+	MXMissing = "dns.mx"
 )
 
 // The reputation of this office's outgoing mail. Package mailflow/reputation raises these.
@@ -319,6 +332,8 @@ const (
 	BackupHeld = "backup.held"
 	// BucketBehind reports that backups cannot be copied to the S3 bucket, or that it lacks a recent one.
 	BucketBehind = "backup.bucket"
+	// BucketUnreadable reports that objects in the S3 bucket are archived or damaged, or could not be read back.
+	BucketUnreadable = "backup.unreadable"
 	// BackupDamaged reports that a backup that this office stores contains damaged files.
 	BackupDamaged = "backup.damaged"
 	// RestorePointsUnsupported reports that the office that stores this office's backups runs a

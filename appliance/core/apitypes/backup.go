@@ -152,6 +152,8 @@ type BackupChange struct {
 	// Via is the name of the master candidate that receives the backups and copies them to the bucket. The
 	// default is the one that stores them now, or else the office that receives the request.
 	Via string `json:"via,omitempty"`
+	// VerifyBudgetBytes sets how much the drills may read from the bucket in a calendar month. 0 turns that off.
+	VerifyBudgetBytes *int64 `json:"verify_budget_bytes,omitempty"`
 	// NewKey creates a new backup key to replace a lost one. All data is then backed up again.
 	NewKey bool `json:"new_key,omitempty"`
 	// Keep sets the number of daily, weekly and monthly restore points to keep. If it is omitted,
@@ -188,6 +190,8 @@ type RestoreRequest struct {
 	From string `json:"from,omitempty"`
 	// Bucket specifies how to reach the S3 bucket, if From is a URL such as s3://bucket/prefix instead of a path.
 	Bucket *BucketAccess `json:"bucket,omitempty"`
+	// WebProxy is the URL of the web proxy through which to reach that bucket. The default is the company's.
+	WebProxy string `json:"web_proxy,omitempty"`
 	// User limits the restore to the user with this address. Only missing messages are restored,
 	// into a folder named "Restored".
 	User string `json:"user,omitempty"`

@@ -1,6 +1,13 @@
 package apitypes
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/i18n/phrase"
+)
 
 // IsBucketURL reports whether a backup location names an S3 bucket, as in s3://bucket/prefix.
 func IsBucketURL(location string) bool { return strings.HasPrefix(location, "s3://") }
@@ -27,6 +34,8 @@ type BucketStatus struct {
 	Region string `json:"region,omitempty"`
 	// Office is the name of the master candidate that receives the backups and copies them to the bucket.
 	Office string `json:"office"`
+	// VerifyBudgetBytes is how much the drills may read from the bucket in a calendar month.
+	VerifyBudgetBytes int64 `json:"verify_budget_bytes"`
 	// IsKnown is true if that office responded. Otherwise, the remaining fields are omitted.
 	IsKnown bool `json:"known,omitempty"`
 	// Pending lists the offices whose latest backup is not in the bucket yet.
@@ -35,4 +44,89 @@ type BucketStatus struct {
 	Running bool `json:"running,omitempty"`
 	// Error is the reason why the last update failed.
 	Error string `json:"error,omitempty"`
+	// Health says how much of the bucket is known to be readable.
+	Health BucketHealth `json:"health,omitzero"`
+}
+
+// BucketHealth is what listing a bucket and reading it back have shown.
+type BucketHealth struct {
+	// TotalBytes is the size of all backups and restore points in the bucket.
+	TotalBytes int64 `json:"total_bytes"`
+	// VerifiedBytes is the part that was intact when it was last read back.
+	VerifiedBytes int64 `json:"verified_bytes"`
+	// ArchivedBytes is the part in a storage class that cannot be read.
+	ArchivedBytes int64 `json:"archived_bytes,omitempty"`
+	// DamagedOffices lists the offices whose backups have missing or damaged objects that could not be sent again.
+	DamagedOffices []string `json:"damaged_offices,omitempty"`
+	// CheckedAt is when the last drill ended. It is omitted if there was none.
+	CheckedAt time.Time `json:"checked_at,omitzero"`
+	// CheckError is the reason why that drill could not read the bucket.
+	CheckError string `json:"check_error,omitempty"`
+	// KeepsDeleted is true if the bucket is versioned, and no lifecycle rule is known to expire old versions.
+	KeepsDeleted bool `json:"keeps_deleted,omitempty"`
+}
+
+// VerifiedPercent returns the verified share, rounded down.
+func (h BucketHealth) VerifiedPercent() int { return int(100 * h.VerifiedBytes / max(h.TotalBytes, 1)) }
+
+// Problem returns the alert for a bucket from which a restore would be incomplete.
+func (h BucketHealth) Problem() (c alerts.Condition, hasProblem bool) {
+	switch {
+	case h.ArchivedBytes > 0:
+		return alerts.Warningf(alerts.BucketUnreadable, "", "The provider has archived %s of the bucket, which cannot be restored.",
+			FormatSize(h.ArchivedBytes)).
+			WithNext("At the provider, remove the rule that archives objects, and move them back to the standard storage class."), true
+	case h.CheckError != "":
+		return alerts.Warningf(alerts.BucketUnreadable, "", "The bucket could not be verified. %s", h.CheckError).
+			WithNext("Then verify the backups again: posthouse replica verify."), true
+	case len(h.DamagedOffices) > 0:
+		return alerts.Warningf(alerts.BucketUnreadable, "", "Backups of %s in the bucket have damaged objects that could not be sent again.",
+			FormatList(h.DamagedOffices)).
+			WithNext("Recover the objects at the provider, or wait until the damaged restore points expire."), true
+	}
+	return c, false
+}
+
+// Describe returns the verified share and any problems, as sentences for display.
+func (h BucketHealth) Describe() (lines []string) {
+	if h.VerifiedBytes > 0 {
+		lines = append(lines, fmt.Sprintf("Of the %s in the bucket, %s have been read back and verified.",
+			FormatSize(h.TotalBytes), FormatSize(h.VerifiedBytes)))
+	} else if h.TotalBytes > 0 {
+		lines = append(lines, "The backups in the bucket have not been verified yet.")
+	}
+	if c, hasProblem := h.Problem(); hasProblem {
+		lines = append(lines, c.Text, c.NextStep)
+	}
+	if h.KeepsDeleted {
+		lines = append(lines, "The bucket is versioned, so it keeps deleted backups unless a lifecycle rule expires noncurrent versions.")
+	}
+	return lines
+}
+
+// BucketVerification is the result of reading a bucket back.
+type BucketVerification struct {
+	ReadBytes int64 `json:"read_bytes"`         // size of the objects that were read
+	Repaired  int   `json:"repaired,omitempty"` // number of missing or damaged objects that were sent again
+	// IsBudgetSpent is true if the monthly limit has ended the reading.
+	IsBudgetSpent bool `json:"budget_spent,omitempty"`
+	// Health is the state of the bucket afterward.
+	Health BucketHealth `json:"health,omitzero"`
+}
+
+// Describe returns what was read and repaired, as sentences for display.
+func (v *BucketVerification) Describe() []string {
+	lines := []string{fmt.Sprintf("Read %s back from the bucket.", FormatSize(v.ReadBytes))}
+	if v.Repaired > 0 {
+		lines = append(lines, fmt.Sprintf("Damaged objects that were sent again: %d.", v.Repaired))
+	}
+	if v.IsBudgetSpent {
+		lines = append(lines, "The monthly limit for verifying the bucket has been reached.")
+	}
+	return lines
+}
+
+// DescribeDamagedFiles names the backup files that a restore could read only in part, or not at all.
+func DescribeDamagedFiles(files []string) *phrase.Message {
+	return phrase.New("The damaged parts of these backup files were left out: %s.", FormatList(files))
 }

@@ -45,6 +45,8 @@ type Settings struct {
 	Recall bool `json:"recall"`
 	// LDAPAddressBook is true if every office serves the company address list over LDAP.
 	LDAPAddressBook bool `json:"ldap_address_book"`
+	// WebProxy is the proxy for the backup bucket, the webhook and the heartbeat, without its user name and password.
+	WebProxy string `json:"web_proxy,omitempty"`
 	// POP3 is true if users can fetch their inbox by POP3. It is false by default.
 	POP3 bool `json:"pop3"`
 	// ExternalForwarding is "allow" (the default) or "forbid". If it is "forbid", no mailbox
@@ -122,6 +124,8 @@ type SettingsChange struct {
 	Recall *bool `json:"recall,omitempty"`
 	// LDAPAddressBook turns the LDAP address book on or off. Turning it off ends all LDAP sessions.
 	LDAPAddressBook *bool `json:"ldap_address_book,omitempty"`
+	// WebProxy is the URL of the proxy for the backup bucket, the webhook and the heartbeat. An empty string removes it.
+	WebProxy *string `json:"web_proxy,omitempty"`
 	// POP3 turns POP3 on or off. Turning it off ends the open sessions.
 	POP3 *bool `json:"pop3,omitempty"`
 	// ExternalForwarding sets whether mailboxes may automatically forward mail to external

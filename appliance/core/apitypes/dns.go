@@ -26,6 +26,8 @@ type DNSRecord struct {
 	// means "now". A check moves the records that would affect the current mail server to "change".
 	// Unless State is "ok", "missing" or "wrong", the record may not be safe to publish before the cutover.
 	Phase string `json:"when,omitempty"`
+	// IsLive is true if a check has found that the domain's mail already goes to Posthouse.
+	IsLive bool `json:"live,omitempty"`
 	// State is the result of the check: "ok", "missing", "wrong" or "unknown" (no DNS server
 	// responded). It is omitted if no check was requested.
 	State string `json:"state,omitempty"`
@@ -115,6 +117,7 @@ func GroupDNSRecords(records []DNSRecord) (out []DNSGroup) {
 				g.Records = append(g.Records, r)
 			}
 		}
+		g.adaptToLiveDomains()
 		isUnverified := slices.ContainsFunc(g.Records, func(r DNSRecord) bool { return r.State == "" || r.State == RecordUnknown })
 		if isUnverified && g.Phase != DNSCutover {
 			g.Text = "Some of these records could not be compared with the DNS, and may redirect mail or mail clients. " +
@@ -125,6 +128,20 @@ func GroupDNSRecords(records []DNSRecord) (out []DNSGroup) {
 		}
 	}
 	return out
+}
+
+// adaptToLiveDomains replaces the advice for a first installation once mail depends on the records.
+func (g *DNSGroup) adaptToLiveDomains() {
+	hasLive := slices.ContainsFunc(g.Records, func(r DNSRecord) bool { return r.IsLive })
+	hasNew := slices.ContainsFunc(g.Records, func(r DNSRecord) bool { return !r.IsLive })
+	switch {
+	case g.Phase == DNSNow && hasLive:
+		*g = DNSGroup{Phase: g.Phase, Records: g.Records, Title: "Required records",
+			Text: "Posthouse already handles your mail. While one of these records is missing or wrong, other servers may reject it."}
+	case g.Phase == DNSCutover && !hasNew:
+		*g = DNSGroup{Phase: g.Phase, Records: g.Records, Title: "Records for incoming mail",
+			Text: "These records decide which servers receive your mail. Publish them together, after the required records."}
+	}
 }
 
 // ZoneFile formats the records as a zone file that BIND can read with $INCLUDE and that most DNS

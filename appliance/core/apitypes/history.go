@@ -1,6 +1,9 @@
 package apitypes
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // HistoryRequest selects a period of the stored history.
 type HistoryRequest struct {
@@ -20,6 +23,13 @@ type Timeline struct {
 	Omitted int `json:"omitted,omitempty"`
 	// Offices holds the availability of each office, ordered by name.
 	Offices []OfficeTimeline `json:"offices"`
+	// SampleUntil is set only in a demo. The history before that time is invented.
+	SampleUntil time.Time `json:"sample_until,omitzero"`
+}
+
+// DropFolded removes the elections that the text of an outage or of a maintenance covers.
+func (t *Timeline) DropFolded() {
+	t.Incidents = slices.DeleteFunc(slices.Clone(t.Incidents), func(x Incident) bool { return x.FoldedInto != "" })
 }
 
 // OfficeTimeline is the availability of one office.
@@ -58,6 +68,9 @@ const (
 	IncidentMaintenance IncidentKind = "maintenance" // an office was drained
 	IncidentMaster      IncidentKind = "master"      // another office became the master
 	IncidentUpdate      IncidentKind = "update"      // an office started with another version
+	IncidentFailover    IncidentKind = "failover"    // another office took over an office's mailboxes
+	IncidentRevoked     IncidentKind = "revoked"     // an office's machine lost its access
+	IncidentRemoved     IncidentKind = "removed"     // an office was decommissioned
 )
 
 // OutageCause is the reason for an outage, as the office itself reports it after its return.
@@ -73,11 +86,11 @@ const (
 
 // Incident is an event in the mesh, such as an outage.
 type Incident struct {
-	// Kind is "outage", "relayed", "maintenance", "master" or "update".
+	// Kind is "outage", "relayed", "maintenance", "master", "update", "failover", "revoked" or "removed".
 	Kind IncidentKind `json:"kind"`
 	// Office is the name of the affected office, or of the new master.
 	Office string `json:"office"`
-	// Peer is the other end of a relayed connection, or the previous master.
+	// Peer is the other end of a relayed connection, the previous master, or the office that took over mailboxes.
 	Peer  string    `json:"peer,omitempty"`
 	Start time.Time `json:"start"` // when the incident began
 	// End is absent while the incident lasts, and equals Start if it has no duration.
@@ -90,6 +103,12 @@ type Incident struct {
 	DelayedMessages int `json:"delayed_messages,omitempty"`
 	// Version is the version with which the office started after an update.
 	Version string `json:"version,omitempty"`
+	// ActingMaster is the office that replaced this one as the master during its outage or maintenance.
+	ActingMaster string `json:"acting_master,omitempty"`
+	// FoldedInto is set for an election, and names the office whose outage or maintenance caused it.
+	FoldedInto string `json:"folded_into,omitempty"`
+	// IsSample is true for an invented incident in a demo.
+	IsSample bool `json:"sample,omitempty"`
 	// Text describes the incident in English, without its times.
 	Text string `json:"text"`
 }
@@ -121,6 +140,8 @@ type Statistics struct {
 	Intervals []Interval `json:"intervals"`
 	// Incomplete lists the offices whose latest figures are missing, because they are unreachable or run an older version.
 	Incomplete []IncompleteOffice `json:"incomplete,omitempty"`
+	// SampleUntil is set only in a demo. The figures before that time are invented.
+	SampleUntil time.Time `json:"sample_until,omitzero"`
 }
 
 // Interval holds the figures of one interval of Statistics.

@@ -125,6 +125,8 @@ type TokenRequest struct {
 	// Relay makes the joining machine a relay server: a master candidate that is normally the master, MX and gateway, and
 	// stores no mailboxes, replicas, archive copies or backups. It cannot be combined with BranchOnly or Reusable.
 	Relay bool `json:"relay,omitempty"`
+	// WaitsForSwitch makes a relay server join with the outbound mode "none", so that the offices keep sending until that is changed.
+	WaitsForSwitch bool `json:"waits_for_switch,omitempty"`
 }
 
 // Token describes a join token: a secret with which a new office joins the company without an

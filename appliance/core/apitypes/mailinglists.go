@@ -14,6 +14,8 @@ type MailingList struct {
 	// SubjectPrefix is added to the subject of each post, such as "[news]". It is empty if subjects
 	// are left unchanged.
 	SubjectPrefix string `json:"subject_prefix,omitempty"`
+	// HasUnsubscribeFooter is true if posts to external members end with a personal unsubscribe link.
+	HasUnsubscribeFooter bool `json:"unsubscribe_footer,omitempty"`
 	// Moderators lists the addresses of the users and groups that approve or reject held posts.
 	Moderators []string `json:"moderators"`
 	// SubscribeURL is the public subscription page. It is omitted for a closed list.
@@ -52,6 +54,8 @@ type MailingListChange struct {
 	// SubjectPrefix is added to the subject of each post, such as "[news]". An empty string removes
 	// it.
 	SubjectPrefix *string `json:"subject_prefix,omitempty"`
+	// HasUnsubscribeFooter is true if posts to external members end with a personal unsubscribe link.
+	HasUnsubscribeFooter *bool `json:"unsubscribe_footer,omitempty"`
 	// Moderators replaces the list of users and groups that approve or reject held posts.
 	Moderators *[]string `json:"moderators,omitempty"`
 	// BaseModerators is Moderators as you last read it. If it is set, concurrent additions and removals are preserved.

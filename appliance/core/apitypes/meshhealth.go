@@ -45,6 +45,8 @@ type QueueSummary struct {
 	Since    time.Time `json:"since"`    // when the oldest message was accepted
 	// Reason is "sending", "unreachable", "no-gateway", "disk-full", "mailbox-full", "deferred" or "held".
 	Reason QueueReason `json:"reason"`
+	// IsOld is true if the office that holds the mail is down, so that this is from its last report.
+	IsOld bool `json:"old,omitempty"`
 }
 
 // QueueReason is why mail is queued.
@@ -63,6 +65,8 @@ const (
 
 // OfficeHealth describes the condition of one office. It names no user and no message.
 type OfficeHealth struct {
+	// IsOld is true if the office is down, so that its services and figures are those of its last report.
+	IsOld bool `json:"old,omitempty"`
 	// Diagnosis describes the office's condition in one English sentence.
 	Diagnosis string `json:"diagnosis"`
 	// NextStep says what to check. It is absent if nothing is wrong.

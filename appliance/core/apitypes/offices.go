@@ -32,6 +32,8 @@ type Member struct {
 	ComparisonCode string `json:"comparison_code,omitempty"`
 	// MX is true if the office has an MX record and accepts mail from the Internet.
 	MX bool `json:"mx"`
+	// QueuedAt is the number of messages that wait for the office, by the name of each reachable office that holds some.
+	QueuedAt map[string]int `json:"queued_at,omitempty"`
 	// Outbound is the route for external mail sent by the office's users: "master" (through the
 	// master), "direct" (from the office itself) or "none" (external mail is not sent).
 	Outbound string `json:"outbound"`
@@ -137,4 +139,15 @@ type NodeChange struct {
 	// inherits the users who were failed over, and the office's automatic groups, access rules and settings.
 	// The request can be repeated.
 	Replaces string `json:"replaces,omitempty"`
+}
+
+// IsAbsent reports whether the office is unreachable or stopped.
+func (m Member) IsAbsent() bool { return m.State == "unreachable" || m.State == "left" }
+
+// QueuedMessages returns the sum of QueuedAt.
+func (m Member) QueuedMessages() (total int) {
+	for _, count := range m.QueuedAt {
+		total += count
+	}
+	return total
 }

@@ -6,6 +6,8 @@ import "time"
 type Protection struct {
 	// HasBackups is true if backups are turned on. The fields about backups are set only for company administrators.
 	HasBackups bool `json:"backups,omitempty"`
+	// Bucket describes the bucket, if backups go to one. Only its URL is set if its state is unknown.
+	Bucket *BucketStatus `json:"bucket,omitempty"`
 	// Offices has an entry for each office. A branch-only office lists only itself.
 	Offices []OfficeProtection `json:"offices"`
 }
@@ -27,6 +29,8 @@ type OfficeProtection struct {
 	BackupAt time.Time `json:"backup_at,omitzero"`
 	// IsBackupLocal is true if the backup is in a folder on the office's own machine.
 	IsBackupLocal bool `json:"backup_local,omitempty"`
+	// BackupCheckedAt is when a drill last found the stored backup intact. It is omitted if none has.
+	BackupCheckedAt time.Time `json:"backup_checked_at,omitzero"`
 	// VerifiedAt is when the office's last drill without problems ended. It is omitted if there was none.
 	VerifiedAt time.Time `json:"verified_at,omitzero"`
 }
@@ -35,6 +39,8 @@ type OfficeProtection struct {
 type OfficeCopies struct {
 	// Own describes the office's own mailboxes, as far as the office can tell by itself.
 	Own OfficeProtection `json:"own"`
+	// Bucket is set at the office that copies the backups to a bucket.
+	Bucket *BucketStatus `json:"bucket,omitempty"`
 	// Stored has an entry for each office that is down and whose copies this office stores.
 	Stored []StoredCopies `json:"stored,omitempty"`
 }

@@ -130,6 +130,8 @@ type Drill struct {
 	Restored string `json:"restored,omitempty"`
 	// BackupFiles is the number of backup files that were checked.
 	BackupFiles int `json:"backup_files"`
+	// Bucket says what was read back from the backup bucket. Its Health is omitted; see Problems.
+	Bucket *BucketVerification `json:"bucket,omitempty"`
 	// DamagedBackups is the number of damaged backups. Each has an entry at the end of Problems.
 	DamagedBackups int `json:"damaged_backups,omitempty"`
 	// Problems describes in English what could not be verified or repaired. It is omitted if the drill passed.
@@ -148,6 +150,9 @@ func (d *Drill) Describe() []string {
 	}
 	if d.BackupFiles > 0 {
 		lines = append(lines, fmt.Sprintf("Checked %s.", Pluralize(d.BackupFiles, "backup file", "backup files")))
+	}
+	if d.Bucket != nil {
+		lines = append(lines, d.Bucket.Describe()...)
 	}
 	if len(d.Problems) == 0 {
 		return append(lines, "The replica drill passed.")

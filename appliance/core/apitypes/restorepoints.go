@@ -128,6 +128,8 @@ type BackupVerification struct {
 	WithoutChecksum int `json:"without_checksum"`
 	// Damaged lists the backups that have missing or damaged files.
 	Damaged []DamagedBackup `json:"damaged,omitempty"`
+	// Bucket is set at the office that copies the backups to a bucket.
+	Bucket *BucketVerification `json:"bucket,omitempty"`
 }
 
 // DamagedBackup describes the missing or damaged files found in the backups of one office's data.

@@ -41,6 +41,8 @@ type RestoreReport struct {
 	// the user moved to another office and back after the backup, or the backup contains only a
 	// replica of the mailbox. The backup of another office may have a newer copy.
 	Outdated []string `json:"outdated,omitempty"`
+	// DamagedFiles lists the files of the backup that could not be restored completely onto an empty machine.
+	DamagedFiles []string `json:"damaged_files,omitempty"`
 	// Review lists the external forwarding, shares and public links of the restored mailboxes, for
 	// an administrator to review. Any that were removed after the backup may be in effect again.
 	Review []Reference `json:"review,omitempty"`

@@ -116,7 +116,7 @@ func IsOutage(c alerts.Condition) bool {
 
 // Problems is like Alerts, but has Health.Outage, as the first warning, instead of the conditions that it combines.
 func (s *Status) Problems() []alerts.Condition {
-	all := s.Alerts()
+	all := foldIntoIsolation(s.Alerts())
 	if s.Health.Outage == nil {
 		return all
 	}
@@ -126,6 +126,26 @@ func (s *Status) Problems() []alerts.Condition {
 		at++
 	}
 	return slices.Insert(all, at, *s.Health.Outage)
+}
+
+// foldIntoIsolation makes one problem of an office's isolation and of what follows from it.
+func foldIntoIsolation(all []alerts.Condition) []alerts.Condition {
+	i := slices.IndexFunc(all, func(c alerts.Condition) bool { return c.Name == alerts.OfficeIsolated })
+	if i < 0 {
+		return all
+	}
+	isEffect := func(c alerts.Condition) bool {
+		return c.Name == alerts.NoMaster || c.Name == alerts.OutgoingMailDelayed
+	}
+	for _, c := range all[i:] { // the first alert must stay first; see Alerts
+		if isEffect(c) {
+			all[i] = all[i].WithText("%v %v", all[i].TextPhrase(), c.TextPhrase())
+		}
+		if c.Name == alerts.NoMaster && strings.Contains(c.NextStep, "posthouse ") { // only a command adds to the advice
+			all[i] = all[i].WithNext("%v %v", all[i].NextPhrase(), c.NextPhrase())
+		}
+	}
+	return append(all[:i], slices.DeleteFunc(all[i:], isEffect)...)
 }
 
 // Notices returns the office's informational messages: the entries in s.Conditions that are neither

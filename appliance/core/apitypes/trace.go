@@ -27,6 +27,8 @@ type TraceRequest struct {
 	Status TraceStatus `json:"status,omitempty"`
 	// Office selects the mail from or to the users of the office with this name.
 	Office string `json:"office,omitempty"`
+	// DelayedUntil selects the mail that was accepted between Since and this time and had to wait, as in an outage of Office.
+	DelayedUntil time.Time `json:"delayed_until,omitzero"`
 }
 
 // TraceStatus is where a message is for one recipient.
