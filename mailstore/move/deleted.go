@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/log"
 )
 
 func deletedKeys(deleted []mailstore.DeletedMessage) (keys [][]byte) {
@@ -89,7 +90,10 @@ func (d *Deps) restoreDeleted(ctx context.Context, batch []mailstore.DeletedMess
 			continue
 		}
 		copied, err := d.message(ctx, body, &item{Received: x.Info.Received.Unix(), Size: m.Body.Size()})
-		if body.Close(); err != nil {
+		body.Close()
+		if errors.Is(err, log.ErrDamaged) { // the restore names the damaged file
+			continue
+		} else if err != nil {
 			return err
 		}
 		copies = append(copies, mailstore.CopiedDeleted{Key: []byte(x.Key), Flags: x.SystemFlags(), Received: copied.Received,

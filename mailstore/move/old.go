@@ -33,8 +33,8 @@ type Part struct {
 	OmitsRows bool
 	// Delivered is a delivery history for the other end to remember, so that it refuses those messages if they are sent again.
 	Delivered []byte
-
-	damage *DamageError // if not nil, it collects the damaged messages, which are then skipped
+	// Damage, if not nil, collects the damaged messages, which are then skipped.
+	Damage *DamageError
 }
 
 // DamageError reports that a mailbox was transferred completely, except for damaged messages.
@@ -90,7 +90,7 @@ func Give(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, tell Prog
 	_, err := GivePart(ctx, d, c, mb, Part{
 		Folder:  func(x mailstore.FolderInfo) (string, mailstore.SpecialUse) { return x.Name, "" },
 		Message: func(*mailstore.Message) bool { return true },
-		damage:  &damage,
+		Damage:  &damage,
 	}, tell)
 	return cmp.Or(err, damage.orNil())
 }
@@ -142,7 +142,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 				if err == nil {
 					sum, err = mailstore.Sum(m.Body)
 				}
-				if p.damage.note(err, part.Folder, &i) {
+				if p.Damage.note(err, part.Folder, &i) {
 					continue
 				} else if err != nil {
 					return there, err

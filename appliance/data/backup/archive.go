@@ -116,31 +116,31 @@ func (x *Summary) ArchiveBytes() (total int64) {
 }
 
 // FetchArchive decrypts the archive files of a node's backup into dir, laid out as in a data directory. It skips the files
-// that an earlier call has completed, and calls checkRoom with the size of each other file.
+// that an earlier call has completed, and calls checkRoom with the size of each other file. Like Fetch, it continues after damage.
 func FetchArchive(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secret string, dial Dial,
 	checkRoom func(neededBytes int64) error) error {
 	x, err := list(ctx, nodeID, dial)
 	if err != nil {
 		return err
 	}
+	d := download{disk: fs, of: nodeID, summary: x, secret: secret, dial: dial, markPrefix: filepath.Join(dir, "damaged-")}
 	for _, file := range x.Files {
 		if !isArchived(file) {
 			continue
 		}
 		path, size := parseArchived(file)
 		path = filepath.Join(dir, path)
-		if f, err := fs.Stat(path); err == nil && f.Size == size {
+		if f, err := fs.Stat(path); err == nil && f.Size == size && d.isComplete(file, path) {
 			continue
 		}
 		if err := checkRoom(size); err != nil {
 			return err
 		}
-		write := func(plain io.Reader) error { return put(fs, filepath.Dir(path), filepath.Base(path), plain) }
-		if err := get(ctx, nodeID, x, file, secret, dial, write); err != nil {
+		if err := d.fetch(ctx, file, path); err != nil {
 			return err
 		}
 	}
-	return nil
+	return d.result()
 }
 
 // cutArchive splits a list before its first archive file.

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"posthouse/appliance/core/apitypes"
 )
 
 // Service is the name of the backup stream service. Each stream carries one request: a command
@@ -34,7 +36,7 @@ import (
 //	read NODE NAME VERSION OFFSET LENGTH
 //	                         returns the file's size (8 bytes) and that part of it
 //
-// Each chunk is preceded by its length (4 bytes). An empty chunk ends the file. The reply to put and
+// Each chunk is preceded by its length (4 bytes). An empty chunk ends the file. A missing file is empty. The reply to put and
 // keep is "ok" or "full". SOURCE, compare, at, points and read need Summary.Protocol 2. No request
 // deletes or changes a restore point.
 const Service = "backup/1"
@@ -75,6 +77,9 @@ type Summary struct {
 	IsFull      bool `json:"full,omitempty"`         // the destination is full: it has no space for more files
 
 	KeepsArchive bool `json:"keeps_archive,omitempty"` // the destination keeps the files of mail archives; see archive.go
+
+	// DamagedManifest is set if this backup stands in for a newer one in a bucket, and names that one's list of files.
+	DamagedManifest string `json:"damaged_manifest,omitempty"`
 }
 
 // NewKey generates a company's backup key pair. The secret key must be shown only to an
@@ -88,18 +93,44 @@ func NewKey() (secret, public string, err error) {
 	return k.String(), k.Recipient().String(), nil
 }
 
+const keyPrefix = "AGE-SECRET-KEY-"
+
+// parseKey accepts a key as it is typed from paper: in any case, with spaces, and with O for 0.
+func parseKey(secret string) (*age.X25519Identity, error) {
+	key, err := age.ParseX25519Identity(normalizeKey(secret))
+	if err != nil {
+		return nil, ErrWrongKey
+	}
+	return key, nil
+}
+
+func normalizeKey(secret string) string {
+	compact := strings.Join(strings.Fields(secret), "")
+	return strings.ReplaceAll(strings.ToUpper(compact), "O", "0")
+}
+
 // IsKey reports whether secret has the form of a backup key.
 func IsKey(secret string) bool {
-	_, err := age.ParseX25519Identity(strings.TrimSpace(secret))
+	_, err := parseKey(secret)
 	return err == nil
+}
+
+// ExplainWrongKey returns the user-facing error for a key that was refused. The key's checksum reveals a typing error.
+func ExplainWrongKey(secret string) error {
+	if !IsKey(secret) && strings.HasPrefix(normalizeKey(secret), keyPrefix) {
+		return apitypes.Errorf(apitypes.Usage, "backup.key", "The backup key contains a typing error.").
+			WithNext("Compare it with your copy. It has 74 characters.")
+	}
+	return apitypes.Errorf(apitypes.Usage, "backup.key",
+		"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.")
 }
 
 // CheckKey returns ErrWrongKey if secret is malformed or does not match the key fingerprints in the
 // backup's file names. It does not decrypt anything.
 func (x *Summary) CheckKey(secret string) error {
-	k, err := age.ParseX25519Identity(strings.TrimSpace(secret))
+	k, err := parseKey(secret)
 	if err != nil {
-		return ErrWrongKey
+		return err
 	}
 	for _, f := range x.Files {
 		if name, mark := unkeyed(f); mark != "" && f != keyed(name, k.Recipient().String()) {

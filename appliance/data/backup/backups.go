@@ -28,6 +28,7 @@ import (
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/iolock"
 	"posthouse/transport/link"
 )
 
@@ -51,7 +52,7 @@ var (
 
 // Declared lists what the package stores in the domain state.
 var Declared = setting.Declare(settingTo, settingToOld, settingFolder, settingKey, settingKeep, bucketSetting, credentialsSecret,
-	settingRestored)
+	budgetSetting, settingRestored)
 
 // placeOf returns where backups are stored, or "" if they are off. If an older office has changed the old setting, the new
 // one still counts: it is safer for backups to continue than to stop.
@@ -102,7 +103,8 @@ type Backups struct {
 	meter    copyrate.Meter
 	offsite  offsiteState
 
-	bucketWake task.Signal
+	bucketWake     task.Signal
+	updatingBucket iolock.Mutex // both the task and the drill update it
 
 	newerWake       task.Signal
 	newerChecked    string      // the destination that checkNewer has searched; only that task uses it
@@ -533,7 +535,8 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 
 // change implements api.ChangeBackup. The write is conditional, so that a concurrent change cannot replace a key that was just shown.
 func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apitypes.Backup, err error) {
-	if err := b.checkBucket(ctx, r); err != nil {
+	keepsDeleted, err := b.checkBucket(ctx, r)
+	if err != nil {
 		return out, err
 	}
 	var secret string
@@ -548,6 +551,9 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	}
 	out, err = b.status(ctx)
 	out.Key = secret
+	if keepsDeleted && out.Bucket != nil {
+		out.Bucket.Health.KeepsDeleted = true
+	}
 	return out, err
 }
 

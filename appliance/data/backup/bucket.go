@@ -36,8 +36,9 @@ type bucketIndex struct {
 	Policy  policy        `json:"policy"`
 	Expiry  dayCount      `json:"expiry,omitzero"`
 
-	number  int      // the highest in use
-	objects []string // the names of all indexes; more than one means that an update was not finished
+	number    int      // the highest in use
+	objects   []string // the names of all indexes; more than one means that an update was not finished
+	isRebuilt bool     // none of them is intact
 }
 
 // bucketEntry is a backup in a bucket.
@@ -98,12 +99,12 @@ func (ix bucketIndex) points() []Point {
 
 // readIndex returns an index with Version 0 if the bucket has no backup of the office.
 func readIndex(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID) (bucketIndex, error) {
-	sizes, err := bucket.List(ctx, indexPrefix(of))
+	stored, err := bucket.List(ctx, indexPrefix(of))
 	if err != nil {
 		return bucketIndex{}, err
 	}
 	var ix bucketIndex
-	for _, name := range slices.Sorted(maps.Keys(sizes)) {
+	for _, name := range slices.Sorted(maps.Keys(stored)) {
 		if _, err := fmt.Sscanf(strings.TrimPrefix(name, indexPrefix(of)), "%d.json", &ix.number); err == nil {
 			ix.objects = append(ix.objects, name)
 		}
@@ -120,11 +121,7 @@ func readIndex(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID) (bucketIn
 			return ix, nil
 		}
 	}
-	// Deleting starts with the oldest index, so if none is missing, no update has ever finished.
-	if ix.number > len(ix.objects) {
-		return ix, fmt.Errorf("the index of %s in the bucket is damaged: recover it at the provider, or choose another prefix", of)
-	}
-	return ix, nil
+	return rebuildIndex(ctx, bucket, of, ix)
 }
 
 // readBucketManifest returns errManifest if the manifest is missing or damaged.
@@ -145,6 +142,9 @@ type bucketUpdate struct {
 	bucket *s3.Bucket
 	store  *Store
 	of     mesh.NodeID
+	checks *bucketChecks
+	// isDrill compares the backups with the objects even if nothing has changed.
+	isDrill bool
 	// expiry returns from when a backup that was made at a given time may be deleted, and after how many counted days.
 	// The time is zero if the backup is kept.
 	expiry func(made time.Time) (from time.Time, days int)
@@ -173,10 +173,13 @@ func (u bucketUpdate) run(ctx context.Context) (bucketIndex, error) {
 		ix.Expiry = dayCount{Version: 1, Days: ix.Expiry.Days + 1, LastDay: today}
 	}
 	isAdded := len(ix.Entries) > len(old.Entries)
-	if !isAdded && ix.Policy == old.Policy && ix.Expiry == old.Expiry && len(old.objects) == 1 {
+	isUnchanged := !isAdded && ix.Policy == old.Policy && ix.Expiry == old.Expiry
+	isFinished := len(old.objects) == 1 && !old.isRebuilt
+	needsInspection := u.isDrill || u.checks.filesOf(u.of) == nil
+	if isUnchanged && isFinished && !needsInspection {
 		return old, nil
 	}
-	stored, uses, err := u.inspect(ctx, &ix)
+	inspected, err := u.inspect(ctx, &ix)
 	if err != nil {
 		return old, err
 	}
@@ -185,7 +188,7 @@ func (u bucketUpdate) run(ctx context.Context) (bucketIndex, error) {
 	case mayDelete && ix.Expiry.Days > days && !now.Before(from):
 		ix.Entries = nil
 	case ix.latest().IsDamaged && isAdded:
-		return old, errors.New("files disappeared from the bucket during the upload")
+		return old, errors.New("the bucket does not return the files that were just uploaded")
 	case ix.latest().IsDamaged:
 		mayDelete = false
 	case mayDelete:
@@ -201,41 +204,16 @@ func (u bucketUpdate) run(ctx context.Context) (bucketIndex, error) {
 	if err != nil {
 		return old, err
 	}
+	unused := u.record(inspected, ix.Entries)
 	if !mayDelete {
 		return ix, nil
 	}
-	for _, e := range ix.Entries {
-		for _, name := range uses[e.ID] {
-			delete(stored, name)
-		}
-	}
-	for _, name := range append(slices.Sorted(maps.Keys(stored)), old.objects...) {
+	for _, name := range append(unused, old.objects...) {
 		if err := u.bucket.Remove(ctx, name); err != nil {
 			return ix, err
 		}
 	}
 	return ix, nil
-}
-
-// inspect marks the entries that lack an object. It returns the objects in the bucket, and those that each entry uses.
-func (u bucketUpdate) inspect(ctx context.Context, ix *bucketIndex) (stored map[string]int64, uses map[int][]string, err error) {
-	if stored, err = u.bucket.List(ctx, filesPrefix(u.of)); err != nil {
-		return nil, nil, err
-	}
-	uses = map[int][]string{}
-	for i := range ix.Entries {
-		e := &ix.Entries[i]
-		m, err := readBucketManifest(ctx, u.bucket, u.of, *e)
-		if e.IsDamaged = errors.Is(err, errManifest); err != nil && !e.IsDamaged {
-			return nil, nil, err
-		}
-		uses[e.ID] = []string{e.object(u.of)}
-		for _, f := range m.Files {
-			uses[e.ID] = append(uses[e.ID], f.object(u.of))
-			e.IsDamaged = e.IsDamaged || stored[f.object(u.of)] != f.SizeBytes
-		}
-	}
-	return stored, uses, nil
 }
 
 // addLatest uploads the store's latest backup, if the bucket lacks it, and adds it to ix.
@@ -252,37 +230,52 @@ func (u bucketUpdate) addLatest(ctx context.Context, ix *bucketIndex, now time.T
 	if x = h.latest; len(x.Files) == 0 { // it has expired meanwhile
 		return nil
 	}
-	stored, err := u.bucket.List(ctx, filesPrefix(u.of))
+	e, err := u.uploadLatest(ctx, h)
 	if err != nil {
 		return err
 	}
-	m := bucketManifest{Summary: x, Files: map[string]bucketFile{}}
-	m.Summary.Point, m.Summary.Versions, m.Summary.Turnover = 0, nil, Turnover{} // these describe the store
-	for _, name := range x.Files {
-		if !u.isCurrent() {
-			return errSuperseded
-		}
-		if m.Files[name], err = u.upload(ctx, h, name, stored); err != nil {
-			return err
-		}
-	}
-	b, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	e := bucketEntry{Point: Point{ID: ix.number + 1, At: x.At, Bytes: x.SizeBytes}, Office: x.Office, MadeAt: x.At,
-		Manifest: fmt.Sprintf("%x", sha256.Sum256(b))}
-	_, e.KeyMark = unkeyed(x.Files[0])
+	e.ID = ix.number + 1
 	if i := slices.IndexFunc(h.manifests, func(p manifest) bool { return p.ID == x.Point }); i >= 0 {
 		e.At = h.manifests[i].At.In(now.Location()) // the sender is not trusted to date a restore point
 		classify(&e.Point, ix.manifests())
 	}
 	ix.Version, ix.Entries = 1, append(ix.Entries, e)
-	return u.bucket.Write(ctx, e.object(u.of), b)
+	return nil
 }
 
-// upload copies a file of the latest backup unless it is among the stored objects. It refuses a damaged file.
-func (u bucketUpdate) upload(ctx context.Context, h *history, name string, stored map[string]int64) (f bucketFile, err error) {
+// newBucketEntry returns the entry, without an ID, for a backup that has files.
+func newBucketEntry(x Summary, manifestSum string) bucketEntry {
+	e := bucketEntry{Point: Point{At: x.At, Bytes: x.SizeBytes}, Office: x.Office, MadeAt: x.At, Manifest: manifestSum}
+	_, e.KeyMark = unkeyed(x.Files[0])
+	return e
+}
+
+// uploadLatest uploads the files of the latest backup that the bucket lacks, and then its manifest.
+func (u bucketUpdate) uploadLatest(ctx context.Context, h *history) (e bucketEntry, err error) {
+	stored, err := u.bucket.List(ctx, filesPrefix(u.of))
+	if err != nil {
+		return e, err
+	}
+	m := bucketManifest{Summary: h.latest, Files: map[string]bucketFile{}}
+	m.Summary.Point, m.Summary.Versions, m.Summary.Turnover = 0, nil, Turnover{} // these describe the store
+	for _, name := range h.latest.Files {
+		if !u.isCurrent() {
+			return e, errSuperseded
+		}
+		if m.Files[name], err = u.upload(ctx, h, name, stored); err != nil {
+			return e, err
+		}
+	}
+	b, err := json.Marshal(m)
+	if err != nil {
+		return e, err
+	}
+	e = newBucketEntry(h.latest, fmt.Sprintf("%x", sha256.Sum256(b)))
+	return e, u.bucket.Write(ctx, e.object(u.of), b)
+}
+
+// upload copies a file of the latest backup unless it is among the stored objects.
+func (u bucketUpdate) upload(ctx context.Context, h *history, name string, stored map[string]s3.Object) (f bucketFile, err error) {
 	local := storedFile{h, name, filepath.Join(h.dir, name)}
 	size := h.current[name]
 	// An unfinished backup may have replaced the file.
@@ -291,20 +284,25 @@ func (u bucketUpdate) upload(ctx context.Context, h *history, name string, store
 		local, size = storedFile{h, retired, h.path(retired)}, retiredSize
 	}
 	want, err := h.readChecksum(local.name)
-	if f = (bucketFile{want.SHA256, size}); err != nil || size > 0 && stored[f.object(u.of)] == size {
+	if f = (bucketFile{want.SHA256, size}); err != nil || size > 0 && stored[f.object(u.of)].SizeBytes == size {
 		return f, err
 	}
-	err = withFile(h.FS, local.path, func(content *io.SectionReader) error {
+	return u.send(ctx, local, want.SHA256, stored)
+}
+
+// send copies a file unless it is among the stored objects. It refuses a damaged file. wantSum may be "" if it is unknown.
+func (u bucketUpdate) send(ctx context.Context, local storedFile, wantSum string, stored map[string]s3.Object) (f bucketFile, err error) {
+	err = withFile(local.h.FS, local.path, func(content *io.SectionReader) error {
 		hash := sha256.New()
 		if _, err := io.Copy(hash, content); err != nil {
 			return err
 		}
 		f = bucketFile{hex.EncodeToString(hash.Sum(nil)), content.Size()}
 		switch {
-		case f.SizeBytes == 0 || want.SHA256 != "" && want.SHA256 != f.SHA256:
+		case f.SizeBytes == 0 || wantSum != "" && wantSum != f.SHA256:
 			return errors.Join(fmt.Errorf("%s is damaged; the next backup replaces it", local.path),
 				u.store.verifyFile(ctx, local, new(apitypes.BackupVerification))) // marks it
-		case stored[f.object(u.of)] == f.SizeBytes: // an older version stored it without a checksum
+		case stored[f.object(u.of)].SizeBytes == f.SizeBytes: // an older version stored it without a checksum
 			return nil
 		}
 		return u.bucket.Put(ctx, f.object(u.of), content)

@@ -32,6 +32,8 @@ type fakeS3 struct {
 	objects *s3mem.Backend
 	// changesLeft is the number of writes and deletions that succeed. sentBytes counts what was written.
 	changesLeft, sentBytes atomic.Int64
+	// isArchived lists the files as in a storage class for archives, and isCapped refuses to return them.
+	isArchived, isCapped atomic.Bool
 }
 
 func newFakeS3(t *testing.T) *fakeS3 {
@@ -46,12 +48,21 @@ func newFakeS3(t *testing.T) *fakeS3 {
 			return
 		}
 		f.sentBytes.Add(r.ContentLength)
-		service.ServeHTTP(w, r)
+		switch {
+		case f.isCapped.Load() && !isChange && strings.HasSuffix(r.URL.Path, ending):
+			http.Error(w, "<Error><Code>AccessDenied</Code><Message>download cap exceeded</Message></Error>", http.StatusForbidden)
+		case f.isArchived.Load() && r.URL.Query().Has("list-type"):
+			listing := httptest.NewRecorder()
+			service.ServeHTTP(listing, r)
+			io.WriteString(w, strings.ReplaceAll(listing.Body.String(), "</Contents>", "<StorageClass>DEEP_ARCHIVE</StorageClass></Contents>"))
+		default:
+			service.ServeHTTP(w, r)
+		}
 	}))
 	t.Cleanup(server.Close)
 	f.access = apitypes.BucketAccess{Endpoint: server.URL, Region: "here", AccessKey: "access-key", SecretKey: "secret-key"}
 	var err error
-	if f.Bucket, err = s3.Open(bucketURL, f.access, new(net.Dialer).DialContext); err == nil {
+	if f.Bucket, err = s3.Open(bucketURL, f.access, new(net.Dialer).DialContext, nil); err == nil {
 		err = f.objects.CreateBucket("offsite")
 	}
 	if err != nil {
@@ -78,17 +89,18 @@ func (f *fakeS3) names(t *testing.T, suffix string) (names []string) {
 type bucketKeeper struct {
 	*keeper
 	s3       *fakeS3
+	checks   *bucketChecks
 	isCutOff bool
 	expires  time.Time
 }
 
 func newBucketKeeper(t *testing.T, keep Retention) *bucketKeeper {
-	return &bucketKeeper{keeper: newKeeper(t, keep), s3: newFakeS3(t)}
+	return &bucketKeeper{keeper: newKeeper(t, keep), s3: newFakeS3(t), checks: newBucketChecks(bucketLocation{})}
 }
 
 func (k *bucketKeeper) update() error {
 	_, err := bucketUpdate{bucket: k.s3.Bucket, store: k.store(), of: sender, expiry: func(time.Time) (time.Time, int) { return k.expires, 3 },
-		isCurrent: func() bool { return true }, mayDelete: func() bool { return !k.isCutOff }}.run(k.Context())
+		checks: k.checks, isCurrent: func() bool { return true }, mayDelete: func() bool { return !k.isCutOff }}.run(k.Context())
 	return err
 }
 
@@ -244,14 +256,30 @@ func TestDamageInTheBucket(t *testing.T) {
 		k.must(k.s3.Remove(t.Context(), name))
 	}
 	k.copyDays(1, 1)
-	points, err := ListPoints(t.Context(), sender, k.dialBucket())
-	if err != nil || len(points) != 3 || !points[0].IsDamaged || points[1].IsDamaged || points[2].IsDamaged {
-		t.Errorf("points = %+v, %v; want only the first one damaged", points, err)
+	k.expect(0, 1) // the store still had every file
+	for _, name := range k.s3.names(t, ending) {
+		k.must(k.s3.Remove(t.Context(), name))
 	}
-	k.must(k.s3.Write(t.Context(), indexPrefix(sender)+"0000000004.json", []byte("damaged")))
-	before := k.s3.names(t, "")
-	if err := k.update(); err == nil || !slices.Equal(k.s3.names(t, ""), before) {
-		t.Errorf("an update without an intact index returned %v and left %v", err, k.s3.names(t, ""))
+	k.disk = simfs.New()
+	k.copyDays(2, 2)
+	points, err := ListPoints(t.Context(), sender, k.dialBucket())
+	if err != nil || len(points) != 3 || !points[0].IsDamaged || !points[1].IsDamaged || points[2].IsDamaged {
+		t.Errorf("points = %+v, %v; want only the last one intact", points, err)
+	}
+}
+
+func TestLostIndexIsRebuiltFromTheManifests(t *testing.T) {
+	for _, isDeleted := range []bool{false, true} {
+		k := newBucketKeeper(t, Retention{Daily: 3})
+		k.copyDays(0, 1)
+		index := indexPrefix(sender) + "0000000002.json"
+		k.s3.flip(t, index, 10)
+		if isDeleted {
+			k.must(k.s3.Remove(t.Context(), index))
+		}
+		k.expect(1)
+		k.copyDays(2, 2)
+		k.expect(0, 1, 2)
 	}
 }
 
@@ -284,7 +312,7 @@ func TestBucketLocationIsValidated(t *testing.T) {
 		{bucketURL, endpoint, "", "bucket.credentials"},
 	} {
 		_, err := s3.Open(c.location, apitypes.BucketAccess{Endpoint: c.endpoint, AccessKey: "key", SecretKey: c.secretKey},
-			func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported })
+			func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }, nil)
 		if codeOf(err) != c.code || err != nil && strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s at %s: %v, want the code %q", c.location, c.endpoint, err, c.code)
 		}

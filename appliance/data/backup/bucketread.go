@@ -17,6 +17,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/data/backup/s3"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
@@ -82,7 +83,14 @@ func openFrom(h part.Host, r apitypes.RestoreRequest) (*s3.Bucket, error) {
 	if r.Bucket == nil {
 		r.Bucket = new(apitypes.BucketAccess) // Open names what is missing
 	}
-	return s3.Open(r.From, *r.Bucket, h.Env.DialSearch)
+	proxy := webproxy.Stored(h.Company.State())
+	if r.WebProxy != "" {
+		var err error
+		if proxy, err = webproxy.Parse(r.WebProxy); err != nil {
+			return nil, err
+		}
+	}
+	return s3.Open(r.From, *r.Bucket, h.Env.DialSearch, webproxy.Through(proxy, h.Env.SearchResolver))
 }
 
 // dialBucket returns a Dial that serves the reading requests of Service from a bucket. It reads each index once, so all
@@ -154,16 +162,9 @@ func (r *bucketReader) serve(ctx context.Context, c net.Conn) error {
 	if words[0] == "points" {
 		return json.NewEncoder(c).Encode(ix.points())
 	}
-	var m bucketManifest
-	if i := slices.IndexFunc(ix.Entries, func(e bucketEntry) bool { return e.ID == point || point == 0 && e.ID == ix.latest().ID }); i >= 0 {
-		e := ix.Entries[i]
-		m, err = cached(&r.manifests, e.Manifest, func() (bucketManifest, error) { return readBucketManifest(ctx, bucket, of, e) })
-		if err != nil {
-			return err
-		}
-		if point != 0 {
-			m.Summary.At, m.Summary.Point = e.At, point
-		}
+	e, m, err := r.manifestOf(ctx, bucket, of, ix, point)
+	if err != nil {
+		return err
 	}
 	if words[0] == "list" {
 		m.Summary.Protocol = protocol
@@ -177,7 +178,11 @@ func (r *bucketReader) serve(ctx context.Context, c net.Conn) error {
 		return fs.ErrNotExist
 	case words[0] == "get":
 		w := newPieces(c)
-		if err := bucket.Get(ctx, f.object(of), 0, f.SizeBytes, w); err != nil {
+		err := bucket.Get(ctx, f.object(of), 0, f.SizeBytes, w)
+		if errors.Is(err, fs.ErrNotExist) { // the reader notices that the file is too short
+			err = checkNotReplaced(ctx, bucket, of, e)
+		}
+		if err != nil {
 			return err
 		}
 		return w.Close()
@@ -192,4 +197,42 @@ func (r *bucketReader) serve(ctx context.Context, c net.Conn) error {
 		return bucket.Get(ctx, f.object(of), offset, min(length, max(0, f.SizeBytes-offset)), c)
 	}
 	return errUnknownRequest
+}
+
+// manifestOf returns a restore point or, if point is 0, the latest backup whose manifest is intact. The results are zero
+// if there is no such backup.
+func (r *bucketReader) manifestOf(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, ix bucketIndex, point int) (
+	_ bucketEntry, m bucketManifest, failure error) {
+	for _, e := range slices.Backward(ix.Entries) {
+		if point != 0 && e.ID != point {
+			continue
+		}
+		m, err := cached(&r.manifests, e.Manifest, func() (bucketManifest, error) {
+			m, err := readBucketManifest(ctx, bucket, of, e)
+			if errors.Is(err, errManifest) {
+				return bucketManifest{}, nil
+			}
+			return m, err
+		})
+		if err == nil && m.Files == nil {
+			failure = errManifest
+			continue
+		}
+		if point != 0 {
+			m.Summary.At, m.Summary.Point = e.At, point
+		} else if failure != nil {
+			m.Summary.DamagedManifest = ix.latest().object(of)
+		}
+		return e, m, err
+	}
+	return bucketEntry{}, m, failure
+}
+
+// checkNotReplaced returns errReplaced if the bucket no longer has an entry, which explains why its objects are gone.
+func checkNotReplaced(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, e bucketEntry) error {
+	ix, err := readIndex(ctx, bucket, of)
+	if err == nil && !slices.ContainsFunc(ix.Entries, func(x bucketEntry) bool { return x.Manifest == e.Manifest }) {
+		return errReplaced
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,7 +29,7 @@ func List(ctx context.Context, nodeID mesh.NodeID, dial Dial) (x Summary, err er
 
 // Fetch downloads the message log from a node's backup and decrypts it into dir. It skips files that an
 // earlier Fetch for the same node left there. secret is the secret key from NewKey, which was shown to
-// an administrator. progress receives the percentage of files completed.
+// an administrator. progress receives the percentage of files completed. After a *DamageError, the log is usable.
 func Fetch(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secret string, dial Dial, progress func(percent int)) error {
 	x, err := list(ctx, nodeID, dial)
 	if err != nil {
@@ -48,18 +49,23 @@ func Fetch(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secre
 			}
 		}
 	}
+	d := download{disk: fs, of: nodeID, summary: x, secret: secret, dial: dial, markPrefix: dir + ".damaged-"}
+	if x.DamagedManifest != "" {
+		d.damaged = []string{x.DamagedManifest}
+	}
 	for i, file := range x.Files {
 		progress(100 * i / len(x.Files))
 		name, _ := unkeyed(file)
-		if strings.HasPrefix(name, officePrefix) || strings.HasPrefix(name, outlinePrefix) || isArchived(name) ||
-			slices.ContainsFunc(there, func(f log.FileInfo) bool { return f.Name == name }) {
+		path := filepath.Join(dir, name)
+		isLog := !strings.HasPrefix(name, officePrefix) && !strings.HasPrefix(name, outlinePrefix) && !isArchived(name)
+		if !isLog || d.isComplete(file, path) {
 			continue
 		}
-		if err := get(ctx, nodeID, x, file, secret, dial, func(plain io.Reader) error { return put(fs, dir, name, plain) }); err != nil {
+		if err := d.fetch(ctx, file, path); err != nil {
 			return err
 		}
 	}
-	return nil
+	return d.result()
 }
 
 // FetchOffice returns the office's identity and its copy of the company configuration from a node's
@@ -93,27 +99,52 @@ func list(ctx context.Context, of mesh.NodeID, dial Dial) (Summary, error) {
 	return x, err
 }
 
-// get reads one file of a backup.
+// get reads one file of a backup. The error matches log.ErrDamaged if the file is at fault, and not the transfer.
 func get(ctx context.Context, of mesh.NodeID, x Summary, file, secret string, dial Dial, read func(io.Reader) error) error {
-	key, err := age.ParseX25519Identity(strings.TrimSpace(secret))
+	key, err := parseKey(secret)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrWrongKey, err)
+		return err
 	}
-	err = ask(ctx, dial, fmt.Sprintf("get %s %s %d", of, file, x.versionOf(file)), func(r *bufio.Reader, _ net.Conn) error {
-		plain, err := age.Decrypt(&unpieces{r: r}, key)
-		if other := (*age.NoIdentityMatchError)(nil); errors.As(err, &other) {
+	name, _ := unkeyed(file)
+	isRightKey := file == keyed(name, key.Recipient().String())
+	return getStored(ctx, of, x, file, dial, func(stored io.Reader) error {
+		plain, err := age.Decrypt(stored, key)
+		if errors.As(err, new(*age.NoIdentityMatchError)) && !isRightKey {
 			return ErrWrongKey
 		}
 		if err != nil {
-			return fmt.Errorf("file is missing or damaged: %w", err)
+			return damagedFileError{err}
 		}
-		return read(plain)
+		content := &trackedReader{r: plain}
+		err = read(content)
+		if content.failure != nil {
+			return damagedFileError{content.failure}
+		}
+		return err
+	})
+}
+
+// getStored reads one file without decrypting it. A failure of the transfer replaces the error of read.
+func getStored(ctx context.Context, of mesh.NodeID, x Summary, file string, dial Dial, read func(io.Reader) error) error {
+	err := ask(ctx, dial, fmt.Sprintf("get %s %s %d", of, file, x.versionOf(file)), func(r *bufio.Reader, _ net.Conn) error {
+		stored := &trackedReader{r: &unpieces{r: r}}
+		err := read(stored)
+		return cmp.Or(stored.failure, err)
 	})
 	if err != nil {
 		return fmt.Errorf("fetch %s: %w", file, err)
 	}
 	return nil
 }
+
+// damagedFileError matches log.ErrDamaged.
+type damagedFileError struct{ cause error }
+
+// Error implements error.
+func (e damagedFileError) Error() string { return "file is missing or damaged: " + e.cause.Error() }
+
+// Unwrap returns log.ErrDamaged.
+func (damagedFileError) Unwrap() error { return log.ErrDamaged }
 
 // Errors from reading a backup. Their texts are shown to administrators.
 var (

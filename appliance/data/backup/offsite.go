@@ -67,6 +67,7 @@ type offsiteState struct {
 	err      error     // of the last update
 	failures int       // in a row
 	running  bool
+	checks   *bucketChecks // nil until the first update
 }
 
 // writer returns the office that writes the bucket, or false if backups do not go to one. If the chosen office is no longer
@@ -103,7 +104,7 @@ func openBucket(h part.Host) (*s3.Bucket, error) {
 		return nil, apitypes.Errorf(apitypes.Unavailable, "bucket.credentials", "This office cannot read the credentials for the bucket.").
 			WithNext("Enter the access key and the secret key for the bucket.")
 	}
-	return s3.Open(BucketURL(h.Company.State()), access, h.Env.DialSearch)
+	return openFrom(h, apitypes.RestoreRequest{From: BucketURL(h.Company.State()), Bucket: &access})
 }
 
 // DialBucket returns the URL of the company's bucket and a Dial that reads it. The Dial is nil if there is no bucket or
@@ -127,30 +128,37 @@ func (b *Backups) listOwn(ctx context.Context, dial Dial) (Summary, error) {
 	return x, err
 }
 
-// checkBucket tests the bucket in a request, if there is one.
-func (b *Backups) checkBucket(ctx context.Context, r apitypes.BackupChange) error {
+// checkBucket tests the bucket in a request, if there is one. See s3.Bucket.KeepsDeleted for the result.
+func (b *Backups) checkBucket(ctx context.Context, r apitypes.BackupChange) (keepsDeleted bool, err error) {
 	if !apitypes.IsBucketURL(r.To) {
-		if r.Bucket != nil || r.Via != "" {
-			return apitypes.Errorf(apitypes.Usage, "bucket.url", "These options apply only to a bucket, such as s3://bucket/prefix.")
+		if r.Bucket != nil || r.Via != "" || r.VerifyBudgetBytes != nil {
+			return false, apitypes.Errorf(apitypes.Usage, "bucket.url", "These options apply only to a bucket, such as s3://bucket/prefix.")
 		}
-		return nil
+		return false, nil
 	}
 	if err := b.Company.CheckCanAdminister(); err != nil {
-		return err
+		return false, err
+	}
+	if r.VerifyBudgetBytes != nil && *r.VerifyBudgetBytes < 0 {
+		return false, apitypes.Errorf(apitypes.Usage, "bucket.budget", "The monthly limit for verifying the bucket cannot be negative.")
 	}
 	if r.Bucket == nil && strings.TrimSuffix(r.To, "/") == BucketURL(b.state) {
-		return nil
+		return false, nil
 	}
 	if err := officelevel.Require(b.state.Members(), bucketLevel, "backup.version"); err != nil {
-		return err
+		return false, err
 	}
 	bucket, err := openFrom(b.Host, apitypes.RestoreRequest{From: r.To, Bucket: r.Bucket})
 	if err != nil {
-		return err
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
 	defer cancel()
-	return bucket.Check(ctx)
+	if err := bucket.Check(ctx); err != nil {
+		return false, err
+	}
+	keepsDeleted, _ = bucket.KeepsDeleted(ctx)
+	return keepsDeleted, nil
 }
 
 // planBucket adds the bucket in r and its writer to change. For any other destination, it removes the bucket.
@@ -179,6 +187,11 @@ func (b *Backups) planBucket(r apitypes.BackupChange, change *domain.SetSettings
 			WithNext("Add an office as a master candidate.")
 	}
 	change.Values[settingTo.Name] = writer.String()
+	if r.VerifyBudgetBytes != nil {
+		if err := budgetSetting.Put(change.Values, r.VerifyBudgetBytes); err != nil {
+			return err
+		}
+	}
 	if r.Bucket == nil {
 		if change.Values[bucketSetting.Name] = bucketSetting.Text(b.state); BucketURL(b.state) == "" {
 			return errSuperseded
@@ -220,8 +233,9 @@ func (b *Backups) updateBucket(ctx context.Context) (time.Duration, error) {
 	if b.offsite.settings != settings {
 		b.offsite = offsiteState{settings: settings, since: b.Company.Now(), indexes: map[mesh.NodeID]bucketIndex{}}
 	}
-	wait := time.Until(b.offsite.due)
+	current := b.offsite
 	b.mu.Unlock()
+	wait := time.Until(current.due)
 	if settings == "" {
 		return task.UntilWoken, nil
 	} else if wait > 0 {
@@ -229,9 +243,13 @@ func (b *Backups) updateBucket(ctx context.Context) (time.Duration, error) {
 	} else if b.isTwin() {
 		return time.Minute, nil
 	}
+	if current.checks == nil {
+		current.checks = b.loadChecks()
+		b.editOffsite(func(s *offsiteState) { s.checks = current.checks })
+	}
 	b.editOffsite(func(s *offsiteState) { s.running, s.due = true, time.Now().Add(interval) })
 	b.recordTakeover(ctx)
-	err := b.updateOffices(ctx, settings)
+	err := b.updateOffices(ctx, current, false)
 	if err != nil && ctx.Err() == nil {
 		b.Log.Warn("could not update the bucket", "err", err)
 	}
@@ -261,12 +279,19 @@ func (b *Backups) recordTakeover(ctx context.Context) {
 }
 
 // updateOffices updates the backups of this company's current and former offices. It never touches another company's.
-func (b *Backups) updateOffices(ctx context.Context, settings string) (failure error) {
+func (b *Backups) updateOffices(ctx context.Context, s offsiteState, isDrill bool) (failure error) {
+	b.updatingBucket.Lock()
+	defer b.updatingBucket.Unlock()
+	isCurrent := func() bool { return b.writerSettings() == s.settings }
+	if !isCurrent() {
+		return errSuperseded
+	}
+	defer b.saveChecks(s.checks)
 	bucket, err := openBucket(b.Host)
 	if err != nil {
 		return err
 	}
-	u := bucketUpdate{bucket: bucket, store: b.kept, isCurrent: func() bool { return b.writerSettings() == settings }}
+	u := bucketUpdate{bucket: bucket, store: b.kept, checks: s.checks, isDrill: isDrill, isCurrent: isCurrent}
 	u.mayDelete = func() bool { // an office that is cut off may have a successor
 		ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
 		defer cancel()
@@ -284,12 +309,19 @@ func (b *Backups) updateOffices(ctx context.Context, settings string) (failure e
 			u.of = x.ID
 			ix, err := step()
 			if err == nil || len(ix.Entries) > 0 {
-				b.editOffsite(func(s *offsiteState) { s.indexes[x.ID] = ix })
+				b.editOffsite(func(current *offsiteState) {
+					if current.settings == s.settings {
+						current.indexes[x.ID] = ix
+					}
+				})
 			}
 			if failure = cmp.Or(failure, err); isBucketFailure(err) || errors.Is(err, errSuperseded) {
 				return err
 			}
 		}
+	}
+	if keeps, isKnown := bucket.KeepsDeleted(ctx); isKnown {
+		s.checks.edit(func(r *checkRecord) { r.KeepsDeleted = keeps })
 	}
 	return failure
 }
@@ -313,7 +345,7 @@ func (b *Backups) bucketStatus() *apitypes.BucketStatus {
 		return nil
 	}
 	at := bucketSetting.Get(b.state)
-	return &apitypes.BucketStatus{URL: at.URL, Endpoint: at.Endpoint, Region: at.Region, Office: x.Name}
+	return &apitypes.BucketStatus{URL: at.URL, Endpoint: at.Endpoint, Region: at.Region, Office: x.Name, VerifyBudgetBytes: b.budgetBytes()}
 }
 
 // describeBucket adds the bucket and its backups to the status of the writer.
@@ -324,6 +356,7 @@ func (b *Backups) describeBucket(out *apitypes.OfficeBackup) {
 		return
 	}
 	out.Bucket, status.IsKnown, status.Running = status, true, s.running || s.due.IsZero()
+	status.Health = b.bucketHealth(s)
 	if s.err != nil {
 		status.Error = explainFailure(s.err).Error()
 	}
@@ -352,6 +385,9 @@ func (b *Backups) bucketConditions(add func(alerts.Condition)) {
 	s, isWriter := b.offsiteSnapshot()
 	if !isWriter {
 		return
+	}
+	if c, hasProblem := b.bucketHealth(s).Problem(); hasProblem {
+		add(c)
 	}
 	var behind []string
 	for _, x := range placement.Offices(b.state) {

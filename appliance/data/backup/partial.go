@@ -1,7 +1,7 @@
 package backup
 
 import (
-	"compress/gzip"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +36,7 @@ type PartialOptions struct {
 // FetchPartial makes a backup readable without downloading all of it. It downloads the message log
 // without the message bodies. A log opened on the returned file system downloads each body when it is
 // first read, until ctx ends. If the backup has no body-free copy (outline) of a log segment, that
-// segment is downloaded whole.
+// segment is downloaded whole. With a *DamageError, the file system is usable.
 func FetchPartial(ctx context.Context, opt PartialOptions) (log.FS, error) {
 	x, err := list(ctx, opt.Node, opt.Dial)
 	if err != nil {
@@ -56,15 +56,21 @@ func FetchPartial(ctx context.Context, opt PartialOptions) (log.FS, error) {
 		}
 	}
 	segments := slices.DeleteFunc(slices.Sorted(maps.Keys(p.stored)), func(name string) bool { return !log.IsSegmentName(name) })
+	whole := download{disk: opt.FS, of: opt.Node, summary: x, secret: opt.Secret, dial: opt.Dial, markPrefix: opt.Dir + ".damaged-"}
 	for i, name := range segments {
 		opt.Progress(100 * i / len(segments))
 		if p.expandOutline(outlines[name], name) == nil {
 			p.outlined[name] = &outlinedSegment{hasBody: map[int64]bool{}}
-		} else if err := p.download(name); err != nil { // a damaged outline costs only time
+			continue
+		}
+		if err := opt.CheckRoom(); err != nil {
+			return nil, err
+		}
+		if err := whole.fetch(ctx, p.stored[name], filepath.Join(opt.Dir, name)); err != nil { // a damaged outline costs only time
 			return nil, err
 		}
 	}
-	return p, nil
+	return p, whole.result()
 }
 
 // partialFS is the file system of a partly downloaded log.
@@ -76,9 +82,10 @@ type partialFS struct {
 	stored   map[string]string // the name at the destination of each file
 	outlined map[string]*outlinedSegment
 
-	// downloading serializes the downloads, and guards readers and each outlinedSegment.
-	downloading iolock.Mutex
-	readers     map[string]int // of each body file that is on disk
+	// downloading serializes the downloads, and guards the fields below and each outlinedSegment.
+	downloading     iolock.Mutex
+	readers         map[string]int // of each body file that is on disk
+	transferFailure error          // of the body that is being read
 }
 
 // outlinedSegment records which holes of a segment have been filled.
@@ -104,15 +111,11 @@ func (p *partialFS) download(name string) error {
 
 func (p *partialFS) expandOutline(name, segment string) error {
 	return p.get(name, func(plain io.Reader) error {
-		outline, err := gzip.NewReader(plain)
-		if err != nil {
-			return err
-		}
 		f, err := p.Create(filepath.Join(p.opt.Dir, segment))
 		if err != nil {
 			return err
 		}
-		return errors.Join(log.ExpandOutline(f, outline), f.Close())
+		return errors.Join(expandCompressed(f, plain), f.Close())
 	})
 }
 
@@ -228,6 +231,7 @@ func (f *outlinedFile) fill(b []byte, off int64) (err error) {
 	if err := p.opt.CheckRoom(); err != nil {
 		return err
 	}
+	p.transferFailure = nil
 	if f.plain == nil {
 		f.plain, err = encryptedFile{p, p.stored[f.name]}.decrypt()
 	}
@@ -235,7 +239,7 @@ func (f *outlinedFile) fill(b []byte, off int64) (err error) {
 		_, err = io.ReadFull(io.NewSectionReader(f.plain, off, int64(len(b))), b)
 	}
 	if err != nil {
-		return fmt.Errorf("fetch a message from %s: %w", f.name, cut(err))
+		return fmt.Errorf("fetch a message from %s: %w", f.name, cmp.Or[error](p.transferFailure, damagedFileError{err}))
 	}
 	_, err = f.WriteAt(b, off)
 	f.segment.hasBody[off] = err == nil
@@ -249,7 +253,11 @@ type encryptedFile struct {
 }
 
 func (f encryptedFile) read(b []byte, off int64) (n int, fileSize int64, err error) {
-	return ReadStored(f.fs.ctx, f.fs.opt.Node, f.fs.summary, f.file, off, b, f.fs.opt.Dial)
+	n, fileSize, err = ReadStored(f.fs.ctx, f.fs.opt.Node, f.fs.summary, f.file, off, b, f.fs.opt.Dial)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.fs.transferFailure = err
+	}
+	return n, fileSize, err
 }
 
 // ReadAt implements io.ReaderAt: it requests a range of the encrypted file from the backup's destination.
@@ -264,9 +272,9 @@ func (f encryptedFile) ReadAt(b []byte, off int64) (int, error) {
 // decrypt returns a reader of the file's content, which downloads and authenticates only the 64 KiB chunks
 // that are read.
 func (f encryptedFile) decrypt() (io.ReaderAt, error) {
-	key, err := age.ParseX25519Identity(strings.TrimSpace(f.fs.opt.Secret))
+	key, err := parseKey(f.fs.opt.Secret)
 	if err != nil {
-		return nil, ErrWrongKey
+		return nil, err
 	}
 	_, size, err := f.read(make([]byte, 1), 0)
 	if err != nil {

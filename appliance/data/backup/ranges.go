@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"strconv"
 
@@ -58,6 +59,9 @@ func (s *Store) serveRange(of mesh.NodeID, args []string, to io.Writer) error {
 		return err
 	}
 	f, err := s.openStored(of, args[0], version)
+	if errors.Is(err, fs.ErrNotExist) {
+		return binary.Write(to, binary.BigEndian, int64(0))
+	}
 	if err != nil {
 		return err
 	}

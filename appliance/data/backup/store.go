@@ -227,11 +227,14 @@ func (s *Store) serveFile(of mesh.NodeID, args []string, to io.Writer) (err erro
 			return err
 		}
 	}
+	w := newPieces(to)
 	f, err := s.openStored(of, args[0], version)
+	if errors.Is(err, fs.ErrNotExist) { // closing the stream would look like a dropped connection
+		return w.Close()
+	}
 	if err != nil {
 		return err
 	}
-	w := newPieces(to)
 	if err := withContent(f, func(content *io.SectionReader) error { _, err := io.Copy(w, content); return err }); err != nil {
 		return err
 	}

@@ -23,12 +23,13 @@ const verifyRate = 16 << 20
 // Verify compares every backup file that this office stores with the checksum recorded when it was
 // written. It needs no key and can take hours. Damage raises the alert backup.damaged, and the next
 // backup replaces the damaged files that the backed-up office still has. progress, if not nil, receives
-// the number of files checked and the total.
+// the work done and the total. The office that writes a bucket then reads that back.
 func (b *Backups) Verify(ctx context.Context, progress func(done, total int)) (apitypes.BackupVerification, error) {
 	result, err := b.kept.verify(ctx, b.ownDirs(), progress)
 	if err != nil {
 		return result, fmt.Errorf("verify backups: %w", err)
 	}
+	result.Bucket = b.verifyBucket(ctx, progress)
 	return result, nil
 }
 
@@ -39,6 +40,20 @@ type storedFile struct {
 	path string
 }
 
+func (h *history) storedFiles() (files []storedFile) {
+	for _, name := range slices.Sorted(maps.Keys(h.current)) {
+		if check(name) == nil {
+			files = append(files, storedFile{h, name, filepath.Join(h.dir, name)})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(h.entries)) {
+		if strings.HasSuffix(name, ending) {
+			files = append(files, storedFile{h, name, h.path(name)})
+		}
+	}
+	return files
+}
+
 func (s *Store) verify(ctx context.Context, dirs []string, progress func(done, total int)) (out apitypes.BackupVerification, err error) {
 	var files []storedFile
 	for _, dir := range dirs {
@@ -46,16 +61,7 @@ func (s *Store) verify(ctx context.Context, dirs []string, progress func(done, t
 		if err != nil {
 			return out, err
 		}
-		for _, name := range slices.Sorted(maps.Keys(h.current)) {
-			if check(name) == nil {
-				files = append(files, storedFile{h, name, filepath.Join(dir, name)})
-			}
-		}
-		for _, name := range slices.Sorted(maps.Keys(h.entries)) {
-			if strings.HasSuffix(name, ending) {
-				files = append(files, storedFile{h, name, h.path(name)})
-			}
-		}
+		files = append(files, h.storedFiles()...)
 	}
 	defer func() { // also after an interruption, so that damage found so far is reported
 		defer s.lock()()

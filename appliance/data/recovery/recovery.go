@@ -93,8 +93,7 @@ func (s *Service) checkedPlan(ctx context.Context, r apitypes.RecoveryRequest) (
 	case p.NeedsPromotion && !r.Promote:
 		return nil, errNeedsPromotion()
 	case r.Key != "" && !backup.IsKey(r.Key):
-		return nil, apitypes.Errorf(apitypes.Usage, "backup.key",
-			"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.")
+		return nil, backup.ExplainWrongKey(r.Key)
 	}
 	return p, nil
 }

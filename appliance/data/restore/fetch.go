@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
@@ -58,10 +59,28 @@ func removeFiles(disk log.FS, dir string) error {
 	return err
 }
 
+// resumeMarker returns the path of the file that exists while dir holds an unopened download of a backup.
+func resumeMarker(dir string, src keptBackup) string {
+	return filepath.Join(dir, fmt.Sprint("backup-", src.kept.At.UnixNano()))
+}
+
+// skip names something that the restore leaves out.
+func (rs *Restorer) skip(text string) {
+	rs.job.step(func(s *apitypes.RestoreState) { s.Skipped = append(s.Skipped, text) })
+}
+
+// splitDamage separates the damaged files of a finished download from a failure.
+func splitDamage(err error) (files []string, failure error) {
+	if damage, ok := errors.AsType[*backup.DamageError](err); ok {
+		return damage.Files, nil
+	}
+	return nil, err
+}
+
 // prepareResume keeps the files that an interrupted download left in dir only if they are from the same
 // backup: after a rollback, two restore points can have different files of the same name.
 func prepareResume(disk log.FS, dir string, src keptBackup) error {
-	marker := filepath.Join(dir, fmt.Sprint("backup-", src.kept.At.UnixNano()))
+	marker := resumeMarker(dir, src)
 	if _, err := disk.Stat(marker); err == nil {
 		return nil
 	}
@@ -98,12 +117,14 @@ func (rs *Restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 }
 
 // fetchMachine is fetch for the restore of a machine, which also needs the mail archives in the backup.
-func (rs *Restorer) fetchMachine(ctx context.Context, dir string, src keptBackup) error {
-	if err := rs.fetch(ctx, dir, src); err != nil || src.kept.ArchiveBytes() == 0 {
-		return err
+func (rs *Restorer) fetchMachine(ctx context.Context, dir string, src keptBackup) (damagedFiles []string, err error) {
+	inLog, err := splitDamage(rs.fetch(ctx, dir, src))
+	if err != nil || src.kept.ArchiveBytes() == 0 {
+		return inLog, err
 	}
 	rs.job.step(func(s *apitypes.RestoreState) { s.Step = "fetching the archive" })
-	return backup.FetchArchive(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.checkRoom)
+	inArchive, err := splitDamage(backup.FetchArchive(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.checkRoom))
+	return slices.Concat(inLog, inArchive), err
 }
 
 // checkRoom returns an error unless the disk has neededBytes free.
@@ -117,34 +138,56 @@ func (rs *Restorer) checkRoom(neededBytes int64) error {
 	return err
 }
 
-// withBackup downloads a whole backup, opens it next to the node's own store, calls f, and deletes the copy.
-func (rs *Restorer) withBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
-	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) { return rs.Env.Disk, rs.fetch(ctx, dir, src) })
+// marginBytes is one log segment, so that a download of unknown size cannot keep the office from accepting mail.
+const marginBytes = 64 << 20
+
+func (rs *Restorer) removeCopy(dir string) error {
+	return errors.Join(removeFiles(rs.Env.Disk, dir), removeFiles(rs.Env.Disk, filepath.Join(dir, "log")), os.RemoveAll(dir))
+}
+
+// withBackup downloads a whole backup, opens it next to the node's own store, calls f, and deletes the copy. An unfinished
+// download stays for the next attempt, until the node restarts.
+func (rs *Restorer) withBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) (err error) {
+	dir := backup.StagingDir(rs.Config.DataDir, src.of)
+	if _, err := rs.Env.Disk.Stat(resumeMarker(dir, src)); err != nil {
+		if err := rs.removeCopy(dir); err != nil {
+			return err
+		}
+	}
+	src.dial = rs.counting(src.dial)
+	damaged, err := splitDamage(rs.fetch(ctx, dir, src))
+	if err != nil && rs.checkRoom(marginBytes) == nil && !rs.Store.Journal().Full() {
+		return err
+	}
+	defer func() { err = errors.Join(err, rs.removeCopy(dir)) }()
+	if err != nil {
+		return err
+	}
+	if err := rs.Env.Disk.Remove(resumeMarker(dir, src)); err != nil { // opening the log changes it
+		return err
+	}
+	return rs.withCopy(ctx, rs.Env.Disk, dir, damaged, f)
 }
 
 // withPartialBackup is withBackup for a caller that reads few of the messages. Only those are downloaded.
-func (rs *Restorer) withPartialBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
-	const marginBytes = 64 << 20 // one log segment, so that a download of unknown size cannot keep the office from accepting mail
-	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) {
-		return backup.FetchPartial(ctx, backup.PartialOptions{FS: rs.Env.Disk, Dir: filepath.Join(dir, "log"), Node: src.of, Secret: src.key,
-			Dial: src.dial, CheckRoom: func() error { return rs.checkRoom(marginBytes) }, Progress: rs.reportFetched})
-	})
-}
-
-func (rs *Restorer) withCopy(ctx context.Context, src keptBackup, f func(*OpenedBackup) error,
-	fetch func(dir string, src keptBackup) (log.FS, error)) (err error) {
+func (rs *Restorer) withPartialBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) (err error) {
 	dir := backup.StagingDir(rs.Config.DataDir, src.of)
-	remove := func() error {
-		return errors.Join(removeFiles(rs.Env.Disk, dir), removeFiles(rs.Env.Disk, filepath.Join(dir, "log")), os.RemoveAll(dir))
-	}
-	if err := remove(); err != nil { // left by an interrupted restore
+	if err := rs.removeCopy(dir); err != nil { // left by an interrupted restore
 		return err
 	}
-	defer func() { err = errors.Join(err, remove()) }()
-	src.dial = rs.counting(src.dial)
-	disk, err := fetch(dir, src)
+	defer func() { err = errors.Join(err, rs.removeCopy(dir)) }()
+	disk, err := backup.FetchPartial(ctx, backup.PartialOptions{FS: rs.Env.Disk, Dir: filepath.Join(dir, "log"), Node: src.of,
+		Secret: src.key, Dial: rs.counting(src.dial), CheckRoom: func() error { return rs.checkRoom(marginBytes) }, Progress: rs.reportFetched})
+	damaged, err := splitDamage(err)
 	if err != nil {
 		return err
+	}
+	return rs.withCopy(ctx, disk, dir, damaged, f)
+}
+
+func (rs *Restorer) withCopy(ctx context.Context, disk log.FS, dir string, damagedFiles []string, f func(*OpenedBackup) error) (err error) {
+	if len(damagedFiles) > 0 {
+		rs.skip(apitypes.DescribeDamagedFiles(damagedFiles).String())
 	}
 	rs.job.step(func(s *apitypes.RestoreState) { s.Step = "reading the backup" })
 	old, err := rs.OpenBackup(ctx, disk, dir)

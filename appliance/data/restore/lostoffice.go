@@ -78,7 +78,8 @@ func (rs *Restorer) become(ctx context.Context, r apitypes.RestoreRequest, src k
 	}
 	order := rs.findOrder(ctx, r, o)
 	rs.job.step(func(s *apitypes.RestoreState) { s.Order = order })
-	if err := rs.fetchMachine(ctx, backup.StagingDir(rs.Config.DataDir, src.of), src); err != nil {
+	damaged, err := rs.fetchMachine(ctx, backup.StagingDir(rs.Config.DataDir, src.of), src)
+	if err != nil {
 		if _, isForUser := errors.AsType[*apitypes.Error](err); isForUser {
 			return err
 		}
@@ -87,7 +88,7 @@ func (rs *Restorer) become(ctx context.Context, r apitypes.RestoreRequest, src k
 	}
 	if err := rs.records.put(restoreRecord{Owner: src.of, Node: src.of, Office: o.self.Name, BackupTime: src.kept.At,
 		RestoredAt: rs.Company.Now(), LostAt: rs.Company.Now(), Mailboxes: hostedAt(o.company, src.of), IsPending: true,
-		AwaitsReadmission: len(o.company.Members()) > 1, Order: order}); err != nil {
+		AwaitsReadmission: len(o.company.Members()) > 1, Order: order, DamagedFiles: damaged}); err != nil {
 		return err
 	}
 	if err := o.Stage(rs.Config.DataDir, src.of); err != nil {

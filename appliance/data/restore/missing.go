@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore"
+	"posthouse/mailstore/log"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -130,6 +131,10 @@ func (rs *Restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecor
 		return r, nil
 	}
 	then, err := openLost(ctx, src)
+	if errors.Is(err, log.ErrDamaged) { // the mail does not depend on it
+		rs.skip("any mailboxes that moved to the office after its backup: " + err.Error())
+		return r, nil
+	}
 	if err != nil {
 		return r, err
 	}
@@ -229,7 +234,7 @@ func (rs *Restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 			r.Office)
 	}
 	if !backup.IsKey(r.Key) {
-		return out, errWrongKey()
+		return out, backup.ExplainWrongKey(r.Key)
 	}
 	const step = "searching the backups of other offices"
 	if !rs.job.begin(step, func(ctx context.Context) error {

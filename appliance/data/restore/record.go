@@ -40,6 +40,7 @@ type restoreRecord struct {
 	Outdated          []mesh.MailboxID                `json:"outdated,omitempty"`
 	Recovered         map[mesh.MailboxID]backupSource `json:"recovered,omitempty"`
 	Order             *apitypes.RestoreOrder          `json:"order,omitempty"`
+	DamagedFiles      []string                        `json:"damaged_files,omitempty"`
 }
 
 // backupSource identifies the backup that a mailbox was taken from.

@@ -65,7 +65,7 @@ func (rs *Restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
 // report describes a record with current names and addresses. It leaves Review and Lists empty.
 func (rs *Restorer) report(r restoreRecord) apitypes.RestoreReport {
 	out := apitypes.RestoreReport{Office: rs.officeName(r), ReportedBy: rs.Offices.Name(), BackupTime: r.BackupTime, LostAt: r.LostAt,
-		IsPending: r.IsPending, Machine: backup.MachineOf(rs.Company.State(), r.Node)}
+		IsPending: r.IsPending, Machine: backup.MachineOf(rs.Company.State(), r.Node), DamagedFiles: r.DamagedFiles}
 	if r.IsPending {
 		out.Order = r.Order
 	}
@@ -187,6 +187,10 @@ func (rs *Restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 			c.Severity = alerts.SeverityWarning
 			c = c.WithText("%v These mailboxes have not been restored: %s.", c.TextPhrase(), apitypes.FormatList(addresses))
 			c.NextStep = "For the reasons and the next step, run: posthouse backup report."
+		}
+		if len(r.DamagedFiles) > 0 {
+			c.Severity = alerts.SeverityWarning
+			c = c.WithText("%v %v", c.TextPhrase(), apitypes.DescribeDamagedFiles(r.DamagedFiles))
 		}
 		for _, advice := range report.Order.Advise(r.Office) {
 			c = c.WithText("%v %v", c.TextPhrase(), advice)

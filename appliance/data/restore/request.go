@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore"
+	"posthouse/mailstore/log"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -46,11 +47,6 @@ func (b *OpenedBackup) deliveries(m mesh.MailboxID, now time.Time) ([]byte, erro
 		b.delivered = all
 	}
 	return b.delivered[m], nil
-}
-
-func errWrongKey() error {
-	return apitypes.Errorf(apitypes.Usage, "backup.key",
-		"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.")
 }
 
 func errRestoreRunning() error {
@@ -198,7 +194,7 @@ func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 		err = src.kept.CheckKey(r.Key)
 	}
 	if err != nil {
-		return out, explainKey(err)
+		return out, explainKey(err, r.Key)
 	}
 	r.Office = src.kept.Office
 	found := src.describe()
@@ -206,6 +202,10 @@ func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	work := func(ctx context.Context) error { return rs.bring(ctx, r, src, only, then) }
 	if _, ours := rs.Company.State().Node(src.of); !ours { // the backup is another company's, or this node has no company yet
 		lost, err := openLost(ctx, src)
+		if errors.Is(err, log.ErrDamaged) {
+			return out, apitypes.Errorf(apitypes.Unavailable, "backup.damaged", "The users and settings in this backup are damaged.").
+				WithNext("Restore an earlier day or another office first. Then restore this backup's mail there.")
+		}
 		if err != nil {
 			return out, err
 		}
@@ -227,9 +227,9 @@ func (b *keptBackup) describe() string {
 }
 
 // explainKey replaces backup.ErrWrongKey with the error that makes the command ask for the key.
-func explainKey(err error) error {
+func explainKey(err error, key string) error {
 	if errors.Is(err, backup.ErrWrongKey) {
-		return errWrongKey()
+		return backup.ExplainWrongKey(key)
 	}
 	return err
 }
@@ -287,7 +287,7 @@ func (rs *Restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 	}
 	m, src, err := rs.mailboxAsOf(ctx, r)
 	if err != nil {
-		return out, explainKey(err)
+		return out, explainKey(err, r.Key)
 	}
 	if to == nil { // the address is a former one
 		if u, ok := rs.Company.State().UserByMailbox(m); ok && u.Deleted == 0 {

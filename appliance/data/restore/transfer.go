@@ -254,6 +254,7 @@ func (rs *Restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 	before, sent := rs.job.get().Messages, 0
 	for wait, since := time.Second, (time.Time{}); ; wait = min(2*wait, maxRetryDelay) {
 		arrived, there := sent, 0
+		p.Damage = new(move.DamageError)
 		var a restoredReply
 		err := rs.to(ctx, u, func(c *move.Conn) (err error) {
 			if err := errors.Join(c.Write(&q), c.Read(&a)); err != nil {
@@ -278,6 +279,7 @@ func (rs *Restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 					s.Skipped = append(s.Skipped, u.Address+": "+a.Error)
 				}
 			})
+			rs.skipDamaged(u, p.Damage.Messages)
 			if q.InPlace {
 				return rs.restoreDeleted(ctx, u, was)
 			}
@@ -303,6 +305,22 @@ func (rs *Restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 	}
 }
 
+// restoredFolder starts the folder names of a single user's restored mail.
+const restoredFolder = "Restored/"
+
+// skipDamaged names messages without their subjects, which administrators may not read.
+func (rs *Restorer) skipDamaged(u *domain.User, messages []move.Damaged) {
+	const maxNamed = 50
+	for i, m := range messages {
+		if i == maxNamed {
+			rs.skip(fmt.Sprintf("%s: %s", u.Address, apitypes.Pluralize(len(messages)-i, "more damaged message", "more damaged messages")))
+			return
+		}
+		received := m.Received.In(rs.Company.TimeZone()).Format(time.DateTime)
+		rs.skip(fmt.Sprintf("%s: a damaged message in %s, received %s", u.Address, strings.TrimPrefix(m.Folder, restoredFolder), received))
+	}
+}
+
 // chosen returns the part of a mailbox in a backup that a request selects. A single user's mail goes into the folder
 // "Restored", and the mail of all users into its original folders.
 func chosen(was *mailstore.Mailbox, r apitypes.RestoreRequest) (p move.Part, err error) {
@@ -321,7 +339,7 @@ func chosen(was *mailstore.Mailbox, r apitypes.RestoreRequest) (p move.Part, err
 			case r.Folder != "" && !within(x.Name, r.Folder):
 				return "", ""
 			case r.User != "":
-				return "Restored/" + x.Name, ""
+				return restoredFolder + x.Name, ""
 			}
 			return x.Name, x.Use
 		},

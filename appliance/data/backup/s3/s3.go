@@ -19,11 +19,13 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/webproxy"
 )
 
 const (
@@ -34,8 +36,8 @@ const (
 	// maxSingleBytes is the largest object that is sent in one request. Smaller ones avoid multipart uploads, whose
 	// parts remain in the bucket after a crash.
 	maxSingleBytes = 1 << 30
-	// maxReadBytes bounds the memory that Read spends on one object.
-	maxReadBytes = 64 << 20
+	// maxQuoteLength bounds a provider's message in an error.
+	maxQuoteLength = 300
 )
 
 var locationPattern = regexp.MustCompile(`^s3://([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])((?:/[\w-][\w.-]*)*)/?$`)
@@ -48,10 +50,19 @@ type Bucket struct {
 	client             *minio.Core
 	name, prefix, host string
 	maxSingleBytes     int64
+	deletions          *deleteWatcher
+	redactor           *strings.Replacer // removes the credentials from a text
 }
 
-// Open validates a location such as s3://bucket/prefix and its access data. It sends no request.
-func Open(location string, access apitypes.BucketAccess, dial DialFunc) (*Bucket, error) {
+// Object describes a stored object.
+type Object struct {
+	SizeBytes int64
+	// IsArchived reports a storage class from which the object cannot be read.
+	IsArchived bool
+}
+
+// Open validates a location such as s3://bucket/prefix and its access data. It sends no request. proxy may be nil.
+func Open(location string, access apitypes.BucketAccess, dial DialFunc, proxy webproxy.Func) (*Bucket, error) {
 	match := locationPattern.FindStringSubmatch(location)
 	if match == nil || len(location) > 512 {
 		return nil, apitypes.Errorf(apitypes.Usage, "bucket.url",
@@ -67,16 +78,18 @@ func Open(location string, access apitypes.BucketAccess, dial DialFunc) (*Bucket
 	if access.AccessKey == "" || access.SecretKey == "" {
 		return nil, apitypes.Errorf(apitypes.Usage, "bucket.credentials", "Enter the access key and the secret key for the bucket.")
 	}
+	transport := &deleteWatcher{RoundTripper: &http.Transport{DialContext: dial.withTimeouts, Proxy: proxy, DisableCompression: true,
+		IdleConnTimeout: 30 * time.Second, OnProxyConnectResponse: webproxy.CheckResponse}}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
 		Creds: credentials.NewStaticV4(access.AccessKey, access.SecretKey, ""), Secure: endpoint.Scheme == "https",
-		Region: access.Region, MaxRetries: 3,
-		Transport: &http.Transport{DialContext: dial.withTimeouts, DisableCompression: true, IdleConnTimeout: 30 * time.Second},
+		Region: access.Region, MaxRetries: 3, Transport: transport,
 	})
 	if err != nil {
 		return nil, errEndpoint
 	}
 	return &Bucket{client: client, name: match[1], prefix: strings.TrimPrefix(match[2]+"/", "/"), host: endpoint.Host,
-		maxSingleBytes: maxSingleBytes}, nil
+		maxSingleBytes: maxSingleBytes, deletions: transport,
+		redactor: strings.NewReplacer(access.SecretKey, "…", access.AccessKey, "…")}, nil
 }
 
 func (dial DialFunc) withTimeouts(ctx context.Context, network, address string) (net.Conn, error) {
@@ -117,19 +130,19 @@ func (b *Bucket) Check(ctx context.Context) error {
 	return cmp.Or(err, b.Remove(ctx, name))
 }
 
-// List returns the sizes of the objects whose names start with prefix. Like a directory listing, it does not descend
+// List returns the objects whose names start with prefix. Like a directory listing, it does not descend
 // past the next slash: such objects are represented by one name that ends with it.
-func (b *Bucket) List(ctx context.Context, prefix string) (map[string]int64, error) {
-	sizes := map[string]int64{}
+func (b *Bucket) List(ctx context.Context, prefix string) (map[string]Object, error) {
+	objects := map[string]Object{}
 	for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix}) {
 		if object.Err != nil {
 			return nil, b.explain(object.Err)
 		}
 		if name, ok := strings.CutPrefix(object.Key, b.prefix); ok && strings.HasPrefix(name, prefix) {
-			sizes[name] = object.Size
+			objects[name] = Object{object.Size, object.StorageClass == "GLACIER" || object.StorageClass == "DEEP_ARCHIVE"}
 		}
 	}
-	return sizes, b.explain(ctx.Err()) // a canceled listing just ends
+	return objects, b.explain(ctx.Err()) // a canceled listing just ends
 }
 
 // Put stores an object. The server verifies its checksum.
@@ -142,38 +155,6 @@ func (b *Bucket) Put(ctx context.Context, name string, content *io.SectionReader
 // Write is Put for content that is in memory.
 func (b *Bucket) Write(ctx context.Context, name string, content []byte) error {
 	return b.Put(ctx, name, io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content))))
-}
-
-// Get copies a range of an object to w. The error matches fs.ErrNotExist if there is no such object.
-func (b *Bucket) Get(ctx context.Context, name string, offset, length int64, w io.Writer) error {
-	if length == 0 {
-		return nil
-	}
-	var options minio.GetObjectOptions
-	if err := options.SetRange(offset, offset+length-1); err != nil {
-		return err
-	}
-	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, options)
-	if err != nil {
-		return b.explain(err)
-	}
-	defer body.Close()
-	_, err = io.CopyN(w, body, length)
-	return b.explain(err)
-}
-
-// Read returns a small object. The error matches fs.ErrNotExist if there is no such object.
-func (b *Bucket) Read(ctx context.Context, name string) ([]byte, error) {
-	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
-	if err != nil {
-		return nil, b.explain(err)
-	}
-	defer body.Close()
-	content, err := io.ReadAll(io.LimitReader(body, maxReadBytes+1))
-	if len(content) > maxReadBytes {
-		err = fmt.Errorf("%s exceeds %d bytes", name, maxReadBytes)
-	}
-	return content, b.explain(err)
 }
 
 // Remove deletes an object, which need not exist.
@@ -191,16 +172,34 @@ func (b *Bucket) explain(err error) error {
 				"/usr/local/share/ca-certificates as a .crt file, run update-ca-certificates, and restart Posthouse.")
 	}
 	switch reply, _ := errors.AsType[minio.ErrorResponse](err); {
-	case reply.Code == minio.NoSuchKey:
+	case reply.Code == minio.NoSuchKey, reply.StatusCode == http.StatusRequestedRangeNotSatisfiable:
 		return fmt.Errorf("read from the bucket %s: %w", b.name, fs.ErrNotExist)
 	case reply.Code == minio.NoSuchBucket:
 		return apitypes.Errorf(apitypes.NotFound, "bucket.missing", "The bucket %s does not exist at %s.", b.name, b.host).
 			WithNext("Check its name, or create it at your provider.")
+	case reply.Code == "InvalidObjectState":
+		return apitypes.Errorf(apitypes.Unavailable, "bucket.archived", "%s has archived objects in the bucket %s (%s).",
+			b.host, b.name, b.quote(err)).
+			WithNext("At the provider, remove the rule that archives objects, and move them back to the standard storage class.")
 	case reply.Code != "RequestTimeTooSkewed" && (reply.StatusCode == http.StatusForbidden || reply.StatusCode == http.StatusUnauthorized):
-		// The server's message is left out, because it may quote the access key.
-		return apitypes.Errorf(apitypes.Usage, "bucket.denied", "%s denied access to the bucket %s (%s).", b.host, b.name, reply.Code).
-			WithNext("Check the access key and the secret key. They must allow listing, reading, writing and deleting objects.")
+		e := apitypes.Errorf(apitypes.Usage, "bucket.denied", "%s denied access to the bucket %s (%s).", b.host, b.name, b.quote(err))
+		if accountLimitPattern.MatchString(reply.Code + " " + reply.Message) {
+			return e.WithNext("Check the limits and the payments of your account at the provider.")
+		}
+		return e.WithNext("Check the access key and the secret key. They must allow listing, reading, writing and deleting objects.")
 	}
 	return apitypes.Errorf(apitypes.Unavailable, "bucket.failed", "A request for the bucket %s at %s failed: %s.", b.name, b.host,
-		strings.TrimSuffix(err.Error(), ".")).WithNext("Check the endpoint, the region, the firewall and this server's clock.")
+		b.quote(err)).WithNext("Check the endpoint, the region, the firewall and this server's clock.")
+}
+
+var accountLimitPattern = regexp.MustCompile(`(?i)exceeded|quota|billing|payment|suspended|AccountProblem`)
+
+// quote returns the provider's code and message as one short line without the credentials.
+func (b *Bucket) quote(err error) string {
+	text := err.Error()
+	if reply, ok := errors.AsType[minio.ErrorResponse](err); ok && reply.Code != text {
+		text = reply.Code + ": " + text
+	}
+	words := strings.FieldsFunc(b.redactor.Replace(text), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	return strings.TrimSuffix(fmt.Sprintf("%.*s", maxQuoteLength, strings.Join(words, " ")), ".")
 }

@@ -67,7 +67,7 @@ func openOverHTTPS(t *testing.T, host string, isAllowed func(*http.Request) bool
 	b, err := Open("s3://offsite/mail", access,
 		func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
-		})
+		}, nil)
 	must(t, err)
 	return b
 }
@@ -123,7 +123,7 @@ func TestLargeObjectIsSentInParts(t *testing.T) {
 	must(t, b.Get(t.Context(), "large", 1, int64(len(content)-1), &got))
 	sizes, err := b.List(t.Context(), "")
 	must(t, err)
-	if !bytes.Equal(got.Bytes(), content[1:]) || partsLeft.Load() != 0 || len(sizes) != 1 || sizes["large"] != int64(len(content)) {
+	if !bytes.Equal(got.Bytes(), content[1:]) || partsLeft.Load() != 0 || len(sizes) != 1 || sizes["large"].SizeBytes != int64(len(content)) {
 		t.Errorf("read %d bytes after %d parts; the listing is %v", got.Len(), 2-partsLeft.Load(), sizes)
 	}
 }

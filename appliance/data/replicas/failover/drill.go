@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
@@ -64,11 +65,23 @@ func (s *Service) requestDrill() {
 }
 
 // scheduleDrill requests the monthly drill if it is due.
-func (s *Service) scheduleDrill(context.Context) error {
-	if s.isDrillDue() {
+func (s *Service) scheduleDrill(ctx context.Context) error {
+	if s.isDrillDue() || s.isBucketCheckDue(ctx) {
 		s.requestDrill()
 	}
 	return nil
+}
+
+// isBucketCheckDue reports whether this office writes a bucket that has never been read back.
+func (s *Service) isBucketCheckDue(ctx context.Context) bool {
+	if backup.BucketURL(s.Company.State()) == "" {
+		return false
+	}
+	status, err := s.BackupStatus(ctx)
+	if err != nil || status.Bucket == nil {
+		return false
+	}
+	return status.Bucket.Health.TotalBytes > 0 && status.Bucket.Health.CheckedAt.IsZero()
 }
 
 // runDrill is the task that performs the requested drill. A drill takes hours, so one that fails is not repeated.
@@ -181,6 +194,15 @@ func (s *Service) verifyBackups(ctx context.Context, d *apitypes.Drill) {
 		text := fmt.Sprintf("The backup of %s is damaged in %s.", b.Office, apitypes.Pluralize(b.Files, "backup file", "backup files"))
 		d.Problems = append(d.Problems, text)
 	}
+	if v.Bucket == nil {
+		return
+	}
+	if c, hasProblem := v.Bucket.Health.Problem(); hasProblem {
+		d.Problems = append(d.Problems, c.Text)
+		d.DamagedBackups++
+	}
+	d.Bucket = v.Bucket
+	d.Bucket.Health = apitypes.BucketHealth{} // every office receives the report
 }
 
 // mailReport sends the result of a drill to the postmaster.

@@ -116,7 +116,8 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 
 // protection describes the users who would continue elsewhere if their office were lost.
 type protection struct {
-	users   int
+	users   int      // including shared mailboxes and mailing lists
+	people  int      // the users as the other pages count them
 	offices []string // sorted
 	lag     time.Duration
 }
@@ -127,6 +128,9 @@ func (p *protection) add(u *domain.User, office string, lag time.Duration) {
 		return
 	}
 	p.users++
+	if accounts.IsEmployed(u) {
+		p.people++
+	}
 	if i, found := slices.BinarySearch(p.offices, office); !found {
 		p.offices = slices.Insert(p.offices, i, office)
 	}
@@ -135,7 +139,7 @@ func (p *protection) add(u *domain.User, office string, lag time.Duration) {
 // summarize says what would happen if an office were lost now, and when that was last verified.
 func (s *Service) summarize(x *domain.Node, st *apitypes.ReplicaStatus, p protection) string {
 	state := s.Company.State()
-	name, users, at := state.OfficeDisplayName(x.Name), countUsers(p.users), apitypes.FormatList(p.offices)
+	name, users, at := state.OfficeDisplayName(x.Name), countUsers(cmp.Or(p.people, p.users)), apitypes.FormatList(p.offices)
 	var text string
 	switch {
 	case st.Mailboxes == 0:

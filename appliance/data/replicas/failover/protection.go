@@ -26,7 +26,7 @@ const (
 // totals holds the offices' responses to api.OfficeCopies. It is not modified.
 type totals struct {
 	at time.Time
-	// situation describes what makes the totals obsolete at once: the offices that are down, and the settings.
+	// situation describes what makes the totals obsolete at once: the offices that are down, the drills and the settings.
 	situation string
 	offices   map[string]apitypes.OfficeCopies
 }
@@ -57,6 +57,8 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	}
 	backups, err := s.BackupStatus(ctx)
 	c.Own.BackupAt = backups.At
+	c.Own.BackupCheckedAt = s.backupCheckedAt(backups.To)
+	c.Bucket = backups.Bucket
 	state := s.Company.State()
 	down := map[mesh.NodeID]*apitypes.StoredCopies{}
 	for _, x := range state.Members() {
@@ -86,6 +88,19 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	return c, err
 }
 
+// backupCheckedAt returns the time of the last drill at a destination, which is an office or a folder here, if the drill
+// found backups and all were intact.
+func (s *Service) backupCheckedAt(destination string) time.Time {
+	keeper := s.Offices.Self()
+	if x, ok := s.Company.State().NodeByName(destination); ok {
+		keeper = x.ID
+	}
+	if d := s.reportOf(keeper).Drill; d != nil && d.BackupFiles > 0 && d.DamagedBackups == 0 {
+		return d.At
+	}
+	return time.Time{}
+}
+
 // currentTotals returns the cached totals, or asks the offices if they are obsolete.
 func (s *Service) currentTotals(ctx context.Context) (*totals, error) {
 	state := s.Company.State()
@@ -94,6 +109,9 @@ func (s *Service) currentTotals(ctx context.Context) (*totals, error) {
 	isSettling := false
 	for _, x := range members {
 		t.situation += fmt.Sprint(" ", x.ID, s.isDown(x))
+		if d := s.reportOf(x.ID).Drill; d != nil {
+			t.situation += d.At.String()
+		}
 		m, _ := s.Offices.View().Member(x.ID)
 		isSettling = isSettling || s.isDown(x) && s.Now().Sub(m.Since) < 15*time.Second
 	}
@@ -121,6 +139,9 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		}
 	}
 	out := apitypes.Protection{HasBackups: s.HasBackups() && api.IsAllowed(apitypes.ActorFromContext(ctx).Role, api.Backup)}
+	if url := backup.BucketURL(state); url != "" && out.HasBackups {
+		out.Bucket = &apitypes.BucketStatus{URL: url}
+	}
 	folder, older := backup.DestinationOf(state).Folder, outdated(state)
 	for _, x := range placement.Offices(state) {
 		if x.ID != s.Offices.Self() && s.Company.CheckCanAdminister() != nil {
@@ -128,7 +149,11 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		}
 		own, hasResponded := t.offices[x.Name]
 		p := apitypes.OfficeProtection{Office: x.Name, Replicas: own.Own.Replicas, Mailboxes: max(own.Own.Mailboxes, 0),
-			Incomplete: max(own.Own.Incomplete, 0), LagSeconds: max(own.Own.LagSeconds, 0), BackupAt: own.Own.BackupAt}
+			Incomplete: max(own.Own.Incomplete, 0), LagSeconds: max(own.Own.LagSeconds, 0), BackupAt: own.Own.BackupAt,
+			BackupCheckedAt: own.Own.BackupCheckedAt}
+		if own.Bucket != nil && out.Bucket != nil && x.Candidate() {
+			out.Bucket = own.Bucket
+		}
 		place := replicas.PlacementOf(state, x.ID).Office
 		if !hasResponded {
 			_, p.Mailboxes = state.UserCount(x.ID)
@@ -153,6 +178,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		}
 		if p.IsBackupLocal = folder != "" && r.LocalFolder == folder; !out.HasBackups {
 			p.BackupAt, p.IsBackupLocal = time.Time{}, false
+			p.BackupCheckedAt = time.Time{}
 		}
 		out.Offices = append(out.Offices, p)
 	}

@@ -22,6 +22,12 @@ const (
 // It skips the test if rclone is missing or too old; .ci/tools installs it.
 func Start(tb testing.TB) (endpoint, objects string) {
 	tb.Helper()
+	return StartAt(tb, "127.0.0.1")
+}
+
+// StartAt is Start for an IPv4 address in a test's own network namespace.
+func StartAt(tb testing.TB, address string) (endpoint, objects string) {
+	tb.Helper()
 	cache, _ := os.UserCacheDir() // without one, only PATH is searched
 	program, err := exec.LookPath(filepath.Join(cache, "posthouse", "rclone", "bin", "rclone"))
 	if err != nil {
@@ -36,7 +42,7 @@ func Start(tb testing.TB) (endpoint, objects string) {
 	if err := os.MkdirAll(objects, 0o700); err != nil {
 		tb.Fatal(err)
 	}
-	server := exec.Command(program, "serve", "s3", root, "--addr", "127.0.0.1:0", "--auth-key", AccessKey+","+SecretKey,
+	server := exec.Command(program, "serve", "s3", root, "--addr", address+":0", "--auth-key", AccessKey+","+SecretKey,
 		"--log-file", logFile, "--etag-hash", "")
 	server.Env = []string{"HOME=" + dir}
 	if err := server.Start(); err != nil {
@@ -49,7 +55,7 @@ func Start(tb testing.TB) (endpoint, objects string) {
 	var log []byte
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		log, _ = os.ReadFile(logFile) // it may not exist yet
-		if match := regexp.MustCompile(`(http://127\.0\.0\.1:\d+)/`).FindSubmatch(log); match != nil {
+		if match := regexp.MustCompile(`(http://[\d.]+:\d+)/`).FindSubmatch(log); match != nil {
 			return string(match[1]), objects
 		}
 	}
