@@ -155,6 +155,9 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 		admission.Voter = !q.BranchOnly && ms.NeedsCandidates()
 	}
 	ms.preferRelay(admission)
+	if err := ms.holdBackRelay(apitypes.WithActor(ctx, apitypes.Actor{Name: actor}), admission); err != nil {
+		return verdict(domain.Result{}, err)
+	}
 	r, err := ms.cl.ProposeAs(ctx, actor, admission)
 	return verdict(r, err)
 }

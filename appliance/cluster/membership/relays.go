@@ -26,8 +26,12 @@ const (
 var relayList = setting.Key[[]string]{Name: domain.RelaysKey, Codec: setting.List(" "), Level: relayLevel,
 	Label: setting.Label{Name: "relay servers"}}
 
+// waitingRelays holds the IDs of the latest join tokens whose relay servers join with the outbound mode "none".
+var waitingRelays = setting.Key[[]string]{Name: "office.waiting-relays", Codec: setting.List(" "), Level: 6,
+	Label: setting.Label{Name: "relay servers", IsSecondary: true}}
+
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(relayList, officeName, successor)
+var Declared = setting.Declare(relayList, waitingRelays, officeName, successor)
 
 // checkRelayRequest checks a request for a relay server's token.
 func (ms *Members) checkRelayRequest(r apitypes.TokenRequest) error {
@@ -119,4 +123,29 @@ func (ms *Members) preferRelay(a *domain.AdmitNode) {
 		a.Priority = max(a.Priority, x.Priority)
 	}
 	a.Voter, a.Priority = true, a.Priority+relayLead
+}
+
+// recordWaiting adds a token to waitingRelays.
+func (ms *Members) recordWaiting(ctx context.Context, token mesh.ID) error {
+	return waitingRelays.Update(ctx, ms.cl.Company, func(list *[]string) error {
+		*list = append(*list, token.String())
+		*list = (*list)[max(len(*list)-crowdedRelays, 0):]
+		return nil
+	})
+}
+
+// holdBackRelay turns off sending for a new machine whose token asks for that. It precedes the admission, so that no message
+// leaves through the machine in between.
+func (ms *Members) holdBackRelay(ctx context.Context, a *domain.AdmitNode) error {
+	state := ms.cl.state
+	if x, ok := state.Node(a.ID); ok && x.Member() || !slices.Contains(waitingRelays.Get(state), a.Token.String()) {
+		return nil
+	}
+	for _, t := range state.Tokens() {
+		isOpen := t.Revoked == 0 && len(t.UsedBy) == 0 && ms.cl.Now().Before(t.Expires.Std())
+		if t.ID == a.Token && isOpen {
+			return ms.cl.d.Sending.SetOutbound(ctx, &domain.Node{ID: a.ID, Name: a.Name}, mesh.OutboundNone)
+		}
+	}
+	return nil
 }

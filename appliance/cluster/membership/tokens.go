@@ -100,6 +100,11 @@ func (ms *Members) IssueToken(ctx context.Context, r apitypes.TokenRequest) (api
 	if err := ms.recordRelays(ctx, relayToken); err != nil {
 		return apitypes.Token{}, err
 	}
+	if r.Relay && r.WaitsForSwitch {
+		if err := ms.recordWaiting(ctx, relayToken); err != nil {
+			return apitypes.Token{}, err
+		}
+	}
 	if _, err := cl.Propose(ctx, c); err != nil {
 		return apitypes.Token{}, err
 	}

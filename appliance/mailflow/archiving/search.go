@@ -152,18 +152,19 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 		return out, err
 	}
 	for _, x := range a.state.Nodes() { // search the copies for unreachable, restored and former offices
-		away := func(x *domain.Node) bool { return slices.Contains(silent, x.Name) }
-		needsCopy := away(x) || slices.Contains(incomplete, x.Name)
+		needsCopy := slices.Contains(silent, x.Name) || slices.Contains(incomplete, x.Name)
 		if !x.Member() || needsCopy {
 			q.Copies = append(q.Copies, x.ID.String())
 		}
 		if !x.Member() { // a member may come back with more than its copies have
 			found.Add(x.ID.String())
 		}
-		if x.Member() && needsCopy && !slices.ContainsFunc(a.keepers(x.ID), func(k *domain.Node) bool { return !away(k) }) {
-			out.Unreachable = append(out.Unreachable, x.Name)
+		if x.Member() && needsCopy {
+			out.Unreachable = append(out.Unreachable, lackingSources(x, a.keepers(x.ID), silent)...)
 		}
 	}
+	slices.Sort(out.Unreachable)
+	out.Unreachable = slices.Compact(out.Unreachable)
 	if len(q.Copies) > 0 {
 		if _, err := look(); err != nil {
 			return out, err
@@ -179,6 +180,20 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 		out.NextPage = next.String()
 	}
 	return out, nil
+}
+
+// lackingSources names the silent offices because of which a search may miss records of an unreachable or restored office.
+func lackingSources(office *domain.Node, keepers []*domain.Node, silent []string) (names []string) {
+	for _, keeper := range keepers {
+		if !slices.Contains(silent, keeper.Name) {
+			return nil
+		}
+		names = append(names, keeper.Name)
+	}
+	if slices.Contains(silent, office.Name) {
+		return []string{office.Name}
+	}
+	return names
 }
 
 func (a *Archives) text(ctx context.Context, r apitypes.ArchivedRef) (apitypes.ArchivedContent, error) {

@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/mailstore/davd"
 	"posthouse/mesh"
@@ -54,10 +55,11 @@ type Deps struct {
 
 // Checker lists and checks DNS records. It is safe for concurrent use.
 type Checker struct {
-	h     part.Host
-	d     Deps
-	state *domain.Machine
-	last  atomic.Pointer[result]
+	h       part.Host
+	d       Deps
+	state   *domain.Machine
+	last    atomic.Pointer[result]
+	watcher watcher
 }
 
 // result is the outcome of a check of all domains.
@@ -67,11 +69,15 @@ type result struct {
 }
 
 // New returns a Checker.
-func New(h part.Host, d Deps) *Checker { return &Checker{h: h, d: d, state: h.Company.State()} }
+func New(h part.Host, d Deps) *Checker {
+	return &Checker{h: h, d: d, state: h.Company.State(), watcher: watcher{wasLive: map[string]bool{}}}
+}
 
-// Part returns the operation that lists the records.
+// Part returns the operation that lists the records, and the task that watches them.
 func (c *Checker) Part() part.Part {
-	return part.Part{Name: "dns", Ops: []api.Route{api.DomainDNS.Handle(c.DNS)}}
+	return part.Part{Name: "dns", Ops: []api.Route{api.DomainDNS.Handle(c.DNS)}, Conditions: c.conditions,
+		Tasks: []task.Task{{Name: "DNS check", AtMaster: true, Delay: 10 * time.Second, Wake: &c.watcher.wake,
+			Step: task.Every(watchInterval, c.watch)}}}
 }
 
 // CachedDNS returns the result and the time of the last check of all domains, if there was one.
@@ -87,7 +93,7 @@ func (c *Checker) CachedDNS() ([]apitypes.DNSRecord, time.Time) {
 func (c *Checker) MaxSeverity() alerts.Severity {
 	records, at := c.CachedDNS()
 	isMX := func(r apitypes.DNSRecord) bool { return r.Type == "MX" }
-	isLive := func(r apitypes.DNSRecord) bool { return isMX(r) && r.State == apitypes.RecordOK }
+	isLive := func(r apitypes.DNSRecord) bool { return isMX(r) && (r.IsLive || r.State == apitypes.RecordOK) }
 	if c.h.Now().Sub(at) < preparationPeriod && slices.ContainsFunc(records, isMX) && !slices.ContainsFunc(records, isLive) {
 		return alerts.SeverityNotice
 	}
@@ -116,6 +122,9 @@ func (c *Checker) DNS(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DN
 		if r.Domain == "" || mesh.DomainKey(name) == mesh.DomainKey(r.Domain) {
 			cfg.Domain, cfg.Keys = name, c.d.Keys.Records(name)
 			records = append(records, dnsrecords.Records(cfg)...)
+			if r.Check {
+				records = append(records, dnsrecords.PublishedPolicy(cfg))
+			}
 		}
 	}
 	if len(records) == 0 {
@@ -123,7 +132,10 @@ func (c *Checker) DNS(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DN
 	}
 	if r.Check {
 		dnsrecords.Check(ctx, c.h.Env.PublicResolver, records)
+		records = slices.DeleteFunc(records, dnsrecords.Record.IsMoot)
 		c.d.Keys.Recheck()
+		c.watcher.isStale.Store(true)
+		c.watcher.wake.Notify()
 	}
 	out := make([]apitypes.DNSRecord, len(records))
 	for i := range records {

@@ -2,7 +2,6 @@ package dnsrecords
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -61,15 +60,17 @@ func Check(ctx context.Context, r Resolver, records []Record) {
 		wg.Go(func() {
 			defer func() { <-slots }()
 			x := &records[i]
-			var de *net.DNSError
 			found, do, err := x.check.look(ctx, r, x.Name)
 			switch x.Found, x.Advice = found, do; {
-			case err != nil && !(errors.As(err, &de) && de.IsNotFound):
+			case err != nil && !isNotFound(err):
 				x.State, x.Advice = apitypes.RecordUnknown, "No DNS server responded. Try again later."
 			case len(found) == 0:
 				x.State = apitypes.RecordMissing
 				if x.Advice == "" {
 					x.Advice = "Add the record."
+				}
+				if c, is := x.check.(dmarc); is {
+					c.inherit(ctx, r, x)
 				}
 			case do != "":
 				x.State = apitypes.RecordWrong
@@ -78,7 +79,9 @@ func Check(ctx context.Context, r Resolver, records []Record) {
 				}
 			default:
 				x.State = apitypes.RecordOK
-				if _, has := x.check.(joiner); has && len(found) == 1 { // show the published wording
+				_, isShared := x.check.(joiner)
+				_, isReporting := x.check.(reports)
+				if (isShared || isReporting) && len(found) == 1 { // show the published wording
 					x.Value = quoted(found[0])
 				}
 				if c, is := x.check.(dmarc); is && len(found) == 1 {
@@ -92,6 +95,8 @@ func Check(ctx context.Context, r Resolver, records []Record) {
 	}
 	wg.Wait()
 	postpone(records)
+	warnOfPolicy(records)
+	markLive(ctx, r, records)
 }
 
 // address requires the name to resolve, to want if that is known.

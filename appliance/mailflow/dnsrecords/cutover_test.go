@@ -124,7 +124,7 @@ func TestHarmlessRecordsDoNotWaitForTheCutover(t *testing.T) {
 				t.Errorf("%s: %s %s waits for the cutover", name, r.Name, r.Type)
 			}
 		}
-		if text := apitypes.GroupDNSRecords(records)[0].Text; !strings.Contains(text, "without affecting") {
+		if text := apitypes.GroupDNSRecords(records)[0].Text; strings.Contains(text, "without affecting") == records[0].IsLive {
 			t.Errorf("%s: %s", name, text)
 		}
 	}

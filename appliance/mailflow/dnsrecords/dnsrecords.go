@@ -147,11 +147,7 @@ func Records(f Config) (out []Record) {
 			add(name, kind, a.String(), why, address{want: a, f: &f, whole: i == 0})
 		}
 	}
-	var exchangers []Server
 	for _, s := range f.Servers {
-		if s.IsMX && hostname.IsValid(s.Host) {
-			exchangers = append(exchangers, s)
-		}
 		if host(s.Host) {
 			addresses(s.Host, "host name of an office", s.Addresses)
 		}
@@ -176,7 +172,7 @@ func Records(f Config) (out []Record) {
 		}
 		addresses(f.SharedHost, "shared host name for mail clients: one record per office"+note, all)
 	}
-	open, note := answering(exchangers, "TCP port 25", func(s Server) bool { return s.SMTPPortClosed && !s.ForceMX })
+	open, note := f.openExchangers()
 	for i, s := range open {
 		add(domain, "MX", fmt.Sprintf("%d %s.", 10*(i+1), s.Host), "receives incoming mail"+note, exchanger{s.Host, f.Servers, open})
 	}
@@ -223,7 +219,7 @@ func Records(f Config) (out []Record) {
 		// Outlook tries this last, and then reads the settings from a name that the certificate covers.
 		service("_autodiscover._tcp", f.HTTPSPort, f.SharedHost, "lets Outlook configure itself automatically")
 	}
-	doors := slices.DeleteFunc(exchangers, func(s Server) bool { return !under(s.Host) })
+	doors := slices.DeleteFunc(f.exchangers(), func(s Server) bool { return !under(s.Host) })
 	doors, note = answering(doors, fmt.Sprintf("UDP port %d", f.MeshPort), func(s Server) bool { return s.MeshPortClosed })
 	for _, s := range doors {
 		service(joinService, f.MeshPort, s.Host, "lets new offices join using the domain name"+note)
@@ -239,14 +235,25 @@ func Records(f Config) (out []Record) {
 	return out
 }
 
+func (f Config) exchangers() []Server {
+	return slices.DeleteFunc(slices.Clone(f.Servers), func(s Server) bool { return !s.IsMX || !hostname.IsValid(s.Host) })
+}
+
+// openExchangers returns the servers that get an MX record; see answering.
+func (f Config) openExchangers() (open []Server, note string) {
+	return answering(f.exchangers(), "TCP port 25", func(s Server) bool { return s.SMTPPortClosed && !s.ForceMX })
+}
+
 // when returns the stage at which a record is needed if its name is unused; see postpone. A record for apitypes.DNSNow must not
 // take traffic from the current mail server, which clients that use autodiscover or SRV records still need.
 func when(name, kind string) string {
 	first, _, _ := strings.Cut(name, ".")
 	switch {
-	case kind == "MX":
+	case kind == "MX", first == "_mta-sts", first == "mta-sts": // senders keep their cached policy until its id changes
 		return apitypes.DNSCutover
-	case kind == "TXT" && strings.HasPrefix(first, "_"), kind == "SRV", first == "autodiscover", first == "mta-sts":
+	case first == "_dmarc": // large providers require it of bulk senders
+		return apitypes.DNSNow
+	case kind == "TXT" && strings.HasPrefix(first, "_"), kind == "SRV", first == "autodiscover":
 		return apitypes.DNSOptional
 	}
 	return apitypes.DNSNow

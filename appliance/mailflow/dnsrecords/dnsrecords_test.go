@@ -435,10 +435,10 @@ func TestPublicationStages(t *testing.T) {
 		}
 		got += "\n"
 	}
-	const want = `now: hq/A plzen/AAAA praha/A mail/A mail/AAAA mail/A company.com/TXT ph1-rsa._domainkey/TXT autoconfig/CNAME ` +
+	const want = `now: hq/A plzen/AAAA praha/A mail/A mail/AAAA mail/A company.com/TXT ph1-rsa._domainkey/TXT _dmarc/TXT autoconfig/CNAME ` +
 		`1.2.0.192.in-addr.arpa/PTR 2.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa/PTR
-change: company.com/MX
-later: _dmarc/TXT _mta-sts/TXT mta-sts/CNAME _smtp._tls/TXT _imaps._tcp/SRV _submissions._tcp/SRV _submission._tcp/SRV _caldavs._tcp/SRV ` +
+change: company.com/MX _mta-sts/TXT mta-sts/CNAME
+later: _smtp._tls/TXT _imaps._tcp/SRV _submissions._tcp/SRV _submission._tcp/SRV _caldavs._tcp/SRV ` +
 		`_caldavs._tcp/TXT _carddavs._tcp/SRV _carddavs._tcp/TXT autodiscover/CNAME _autodiscover._tcp/SRV _posthouse._udp/SRV
 `
 	if got != want {

@@ -2,11 +2,13 @@ package mailinglists
 
 import (
 	"fmt"
+	"html"
 	"io"
 	"strings"
 
 	"posthouse/mailstore/mime"
 	"posthouse/transport"
+	"posthouse/transport/footer"
 )
 
 // The stored post has the List-Unsubscribe field that colleagues use. A gateway replaces it for each
@@ -33,17 +35,42 @@ func (s *Service) UnsubscribeFields(env *transport.Envelope, r *transport.Recipi
 	if env.List == "" {
 		return nil
 	}
-	if local, host := splitAddress(r.Bounces); strings.Contains(local, "+"+bouncePrefix) {
-		local, secret, _ := strings.Cut(local, "+"+bouncePrefix)
-		if l, err := s.Find(local + "@" + host); err == nil && isSecret(secret) {
-			// RFC 8058 section 3.1
-			return fmt.Appendf(nil, "List-Unsubscribe: <%s>,\r\n <%s?subject=unsubscribe>\r\nList-Unsubscribe-Post: List-Unsubscribe=One-Click\r\n",
-				s.unsubscribeURL(l, secret), mailto(l.tagged(unsubscribePrefix+secret)))
-		}
+	if l, secret, ok := s.memberOf(r); ok {
+		// RFC 8058 section 3.1
+		return fmt.Appendf(nil, "List-Unsubscribe: <%s>,\r\n <%s?subject=unsubscribe>\r\nList-Unsubscribe-Post: List-Unsubscribe=One-Click\r\n",
+			s.unsubscribeURL(l, secret), mailto(l.tagged(unsubscribePrefix+secret)))
 	}
 	// The recipient is a member of a group, or a colleague forwards the post.
 	local, host := splitAddress(env.List)
 	return fmt.Appendf(nil, "List-Unsubscribe: <%s?subject=unsubscribe>\r\n", mailto(local+"+"+unsubscribeTag+"@"+host))
+}
+
+// memberOf returns the list and the unsubscribe code of an external member.
+func (s *Service) memberOf(r *transport.Recipient) (l List, secret string, ok bool) {
+	local, host := splitAddress(r.Bounces)
+	local, secret, _ = strings.Cut(local, "+"+bouncePrefix)
+	if !isSecret(secret) {
+		return l, "", false
+	}
+	l, err := s.Find(local + "@" + host)
+	return l, secret, err == nil
+}
+
+// WithUnsubscribeFooter returns a post that ends with an external member's personal link. It returns nil if the list
+// adds no footer, or if the post cannot have one, for example because it is signed.
+func (s *Service) WithUnsubscribeFooter(env *transport.Envelope, r *transport.Recipient, post transport.Body) (transport.Body, error) {
+	l, secret, ok := s.memberOf(r)
+	if env.List == "" || !ok || !l.HasUnsubscribeFooter {
+		return nil, nil
+	}
+	link := s.unsubscribeURL(l, secret)
+	label := s.h.Company.Language().T("Unsubscribe from %s", l.Address)
+	edited, exemption, err := footer.Add(post, footer.Footer{Text: label + ":\n" + link,
+		HTML: fmt.Sprintf(`<p><a href="%s">%s</a></p>`, html.EscapeString(link), html.EscapeString(label))})
+	if err != nil || exemption != "" {
+		return nil, err
+	}
+	return edited, nil
 }
 
 // cutBody is a message without a range of its bytes.

@@ -57,24 +57,27 @@ var (
 		Label: setting.Label{Name: "subscription setting", Sentences: map[string]string{
 			"anyone": "Anyone can now subscribe to %s", "colleagues": "Colleagues can now subscribe to %s",
 			"closed": "Only administrators can now add members to %s"}}}
+	// footerAttribute is "on" if posts to external members end with an unsubscribe link.
+	footerAttribute = setting.Attribute{Name: "list.unsubscribe-footer", Level: 6, Label: setting.Label{Name: "unsubscribe footer"}}
 	// prefixAttribute holds the prefix for the subjects of a list's posts.
 	prefixAttribute = setting.Attribute{Name: "mailinglist.prefix", Level: RequiredLevel, Merge: setting.Carry,
 		Label: setting.Label{Name: "subject prefix"}}
 )
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(policyAttribute, subscriptionAttribute, prefixAttribute)
+var Declared = setting.Declare(footerAttribute, policyAttribute, subscriptionAttribute, prefixAttribute)
 
 // List is a mailing list's entry in the company configuration, where it is stored as a user with
 // extra attributes.
 type List struct {
 	*domain.User
 	// ListID is the value of List-Id. It is fixed when the list is created, so that it survives a rename.
-	ListID        string
-	Policy        Policy       // who may post without approval
-	Subscription  Subscription // who may ask to subscribe
-	SubjectPrefix string       // added to the subject of each post, such as "[news]"; "" for none
-	Moderators    []mesh.ID    // IDs of the users and groups that moderate the list
+	ListID               string
+	Policy               Policy       // who may post without approval
+	Subscription         Subscription // who may ask to subscribe
+	HasUnsubscribeFooter bool         // posts to external members end with their personal link
+	SubjectPrefix        string       // added to the subject of each post, such as "[news]"; "" for none
+	Moderators           []mesh.ID    // IDs of the users and groups that moderate the list
 }
 
 // ListOf returns the list that u represents, or false if u is not a list.
@@ -85,7 +88,8 @@ func ListOf(u *domain.User) (List, bool) {
 	shared, _ := sharing.MailboxOf(u)
 	return List{User: u, ListID: accounts.ListAttribute.Of(u), Policy: Policy(policyAttribute.Of(u)),
 		Subscription: Subscription(subscriptionAttribute.Of(u)), SubjectPrefix: prefixAttribute.Of(u),
-		Moderators: shared.Readers}, true
+		HasUnsubscribeFooter: footerAttribute.Of(u) != "",
+		Moderators:           shared.Readers}, true
 }
 
 // tagged returns the list's address with a subaddress, or without it if a rename at an older office has made that too long.
@@ -144,12 +148,13 @@ func (s *Service) IsModerator(l List, user mesh.ID) bool {
 
 // Settings holds the settings to change. A nil field keeps its value, or its default in a new list.
 type Settings struct {
-	Name           *string       // the list's display name
-	Policy         *Policy       // who may post without approval; the default is PolicyMembers
-	Subscription   *Subscription // who may ask to subscribe; the default is SubscriptionClosed
-	SubjectPrefix  *string       // added to the subject of each post, such as "[news]"; "" for none
-	Moderators     *[]string     // names or addresses of users and groups; replaces all moderators
-	BaseModerators []string      // if not nil, only the differences between it and Moderators are applied
+	Name                 *string       // the list's display name
+	Policy               *Policy       // who may post without approval; the default is PolicyMembers
+	Subscription         *Subscription // who may ask to subscribe; the default is SubscriptionClosed
+	HasUnsubscribeFooter *bool         // see List
+	SubjectPrefix        *string       // added to the subject of each post, such as "[news]"; "" for none
+	Moderators           *[]string     // names or addresses of users and groups; replaces all moderators
+	BaseModerators       []string      // if not nil, only the differences between it and Moderators are applied
 }
 
 // Create creates a mailing list hosted at the named office. If office is "", it uses the office that
@@ -241,5 +246,12 @@ func (s *Service) attributes(l List, settings Settings) (_ map[string]string, er
 	attributes := sharing.Mailbox{Readers: l.Moderators}.Attributes()
 	attributes[accounts.ListAttribute.Name], attributes[prefixAttribute.Name] = l.ListID, l.SubjectPrefix
 	attributes[policyAttribute.Name], attributes[subscriptionAttribute.Name] = string(l.Policy), string(l.Subscription)
-	return attributes, nil
+	if wanted := settings.HasUnsubscribeFooter; wanted != nil && *wanted != l.HasUnsubscribeFooter {
+		attributes[footerAttribute.Name] = ""
+		if *wanted {
+			attributes[footerAttribute.Name] = "on"
+			err = officelevel.Require(s.h.Company.State().Members(), footerAttribute.Level, "list.older")
+		}
+	}
+	return attributes, err
 }

@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"strings"
 
@@ -60,7 +61,9 @@ func (s *Sender) client(to string) (*smtpout.Carrier, routeVersion, error) {
 		d.Reached = func(domain string, err error) { s.Line.RecordAttempt(s.h.Now(), r.Host, domain, err) }
 	}
 	d.Replied = func(env *transport.Envelope, res transport.Result) {
-		if s.recordReply(r, res); s.d.OnReply != nil {
+		s.recordReply(r, res)
+		s.streaks.record(r, env, res, s.h.Now())
+		if s.d.OnReply != nil {
 			s.d.OnReply(env, res)
 		}
 	}
@@ -74,7 +77,8 @@ func (s *Sender) baseClient() (smtpout.Config, smtpout.Deps) {
 	return smtpout.Config{Hostname: s.h.Config.Host, Port: uint16(s.h.Config.SMTPOutPort)},
 		smtpout.Deps{Resolver: env.Resolver, Dial: env.Dial, Logger: s.h.Log, Rand: env.Random, TLS: &tls.Config{Time: s.h.Now},
 			Ready: s.checkStore, Choose: s.source.Choose, Edit: s.d.Edit, Personal: s.d.Personal, Sign: s.d.Sign, Sender: s.envelopeSender,
-			OwnName: func(host string) bool { return routing.IsOfficeHost(s.state, strings.TrimSuffix(host, ".")) },
+			EditPersonal: s.d.EditPersonal,
+			OwnName:      func(host string) bool { return routing.IsOfficeHost(s.state, strings.TrimSuffix(host, ".")) },
 			Policy: func(ctx context.Context, domain string) func(string) bool {
 				if p := s.Policies.Policy(ctx, domain); p != nil && p.Mode == mtasts.Enforce {
 					return p.Matches
@@ -93,7 +97,8 @@ func (s *Sender) routeClient(cfg smtpout.Config, d smtpout.Deps, r routeVersion,
 		return nil, err
 	}
 	d.Resolver, d.Choose, d.TLS.RootCAs = s.h.Env.SearchResolver, nil, s.h.Env.OldServerRoots
-	cfg.Smarthost = &smtpout.Smarthost{Host: host, Port: port, User: r.User, RequireTLS: r.TLS != "",
+	d.Pool = s.poolFor(r.MailRoute, secret)
+	cfg.Smarthost = &smtpout.Smarthost{Host: host, Port: port, IsRelay: true, User: r.User, RequireTLS: r.TLS != "",
 		ImplicitTLS: r.TLS == apitypes.RouteTLSImplicit || r.TLS == "" && port == 465} // RFC 8314 section 3.3
 	if r.TenantID == "" {
 		cfg.Smarthost.Password = secret
@@ -101,6 +106,18 @@ func (s *Sender) routeClient(cfg smtpout.Config, d smtpout.Deps, r routeVersion,
 		return nil, err
 	}
 	return smtpout.New(cfg, d)
+}
+
+// poolKey is the same for the routes that sign in to one smart host in the same way.
+type poolKey struct {
+	route     apitypes.MailRoute
+	secretSum [sha256.Size]byte
+}
+
+func (s *Sender) poolFor(r apitypes.MailRoute, secret string) *smtpout.Pool {
+	r.Domain = ""
+	pool, _ := s.pools.LoadOrStore(poolKey{r, sha256.Sum256([]byte(secret))}, new(smtpout.Pool))
+	return pool.(*smtpout.Pool)
 }
 
 // cachedTokens is the source of one version of a route's access tokens.

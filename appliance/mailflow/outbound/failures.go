@@ -26,6 +26,7 @@ func (s *Sender) recordFailure(r routeVersion, err error) {
 	switch {
 	case !ok || errors.Is(err, transport.ErrNoSpace) || r.Host == "":
 		return
+	case f.Enhanced == smtpout.StatusRouteRefused:
 	case r.Domain == apitypes.DefaultRoute && (!strings.HasPrefix(f.Enhanced, "4.7.") || r.User == "" && r.TLS == ""):
 		return // Line reports that this host is unreachable
 	}
@@ -40,7 +41,7 @@ func (s *Sender) recordFailure(r routeVersion, err error) {
 func (s *Sender) recordReply(r routeVersion, res transport.Result) {
 	if res.Outcome == transport.Relayed {
 		s.failures.Delete(r.Domain)
-	} else if res.Enhanced == smtpout.StatusSignInFailed {
+	} else if res.Enhanced == smtpout.StatusSignInFailed || res.Enhanced == smtpout.StatusRouteRefused {
 		s.recordFailure(r, transport.Faultf(res.Code, res.Enhanced, "%s: %s", res.By, res.Text))
 	}
 }
@@ -58,6 +59,11 @@ func (s *Sender) routeConditions(t table, isWaiting bool, add func(alerts.Condit
 		c.NextStep = next
 		add(c.WithSince(f.since))
 	}
+	for _, c := range s.streaks.conditions(t, s.h.Now()) {
+		if _, isReported := s.failures.Load(c.Subject); !isReported {
+			add(c)
+		}
+	}
 }
 
 // diagnose returns the server's or the provider's text without a final period, and the next step.
@@ -68,6 +74,10 @@ func diagnose(r apitypes.MailRoute, err error) (reason, nextStep string) {
 	f := transport.AsFault(err)
 	has := func(words string) bool { return strings.Contains(strings.ToLower(f.Text), words) }
 	switch {
+	case f.Enhanced == smtpout.StatusRouteRefused && has("5.2.2 "):
+		nextStep = "The mailbox that the route signs in to is full. Empty its Sent Items folder, which keeps a copy of every message."
+	case f.Enhanced == smtpout.StatusRouteRefused:
+		nextStep = "At the provider, check that this office's public address or account may relay, and that no sending limit is exceeded."
 	case f.Enhanced != smtpout.StatusSignInFailed:
 		nextStep = "Check the route's server, port and encryption, and that no firewall blocks the port."
 	case has("smtpclientauthentication is disabled"):

@@ -126,7 +126,7 @@ func (s *Sender) removeRoute(ctx context.Context, ref apitypes.MailRouteRef) err
 func (s *Sender) testingOffice(name string) (*domain.Node, error) {
 	if name != "" {
 		x, err := s.h.Company.NodeByName(name)
-		if err == nil && !s.Gateway(x) {
+		if err == nil && !s.Gateway(x) && !s.state.IsRelay(x.ID) { // a relay server is tested before it sends
 			err = apitypes.Errorf(apitypes.Usage, "route.gateway", "The office %s does not send mail to the Internet.", x.Name)
 		}
 		return x, err
@@ -170,7 +170,8 @@ func (s *Sender) testRoute(ctx context.Context, q apitypes.MailRouteTest) (out a
 		return out, err
 	}
 	out = apitypes.MailRouteTestResult{Route: r.MailRoute, Office: x.Name}
-	if out.Host, out.IsVerified, err = c.Reach(ctx, name); err != nil {
+	from, to := s.probeAddresses(r.MailRoute, name)
+	if out.Host, out.IsVerified, err = c.Probe(ctx, name, from, to); err != nil {
 		reason, next := diagnose(r.MailRoute, err)
 		failed := apitypes.Errorf(apitypes.Unavailable, "route.failed", "The office %s cannot use the route %s: %s.", x.Name, r.Domain, reason)
 		failed.NextStep = next
@@ -180,4 +181,16 @@ func (s *Sender) testRoute(ctx context.Context, q apitypes.MailRouteTest) (out a
 		err = s.retry(func(to string) bool { return s.path(to).route == r })
 	}
 	return out, err
+}
+
+// probeAddresses returns the envelope with which a route is tested for a domain or a pattern.
+func (s *Sender) probeAddresses(r apitypes.MailRoute, name string) (from, to string) {
+	from = "postmaster@" + mesh.DomainKey(s.h.Company.Name())
+	if strings.Contains(r.User, "@") {
+		from = r.User
+	}
+	if name == apitypes.DefaultRoute {
+		name = "example.com"
+	}
+	return from, "postmaster@" + strings.Replace(name, "*", "test", 1)
 }

@@ -35,9 +35,10 @@ const collectInterval = 20 * time.Second
 // Deps holds what a Sender needs from other features.
 type Deps struct {
 	// Sign, Edit and Personal change a message as it leaves; see smtpout.Deps.
-	Sign     func(context.Context, *transport.Envelope, transport.Body) (smtpout.Signature, error)
-	Edit     func(*transport.Leg) (transport.Body, error)
-	Personal func(*transport.Leg, *transport.Recipient) []byte
+	Sign         func(context.Context, *transport.Envelope, transport.Body) (smtpout.Signature, error)
+	Edit         func(*transport.Leg) (transport.Body, error)
+	Personal     func(*transport.Leg, *transport.Recipient) []byte
+	EditPersonal func(*transport.Envelope, *transport.Recipient, transport.Body) (transport.Body, error)
 	// Forward queues a message again for one recipient.
 	Forward func(context.Context, *transport.Envelope, transport.Recipient, io.Reader) error
 	// IsPendingDomain reports whether the named domain's server is being merged into the company.
@@ -70,6 +71,8 @@ type Sender struct {
 	applied         table // the routes that retryRerouted last saw
 
 	failures       sync.Map // failure by the route's domain
+	streaks        streaks
+	pools          sync.Map // *smtpout.Pool by poolKey
 	creatingTokens sync.Mutex
 	tokens         sync.Map // cachedTokens by the route's domain
 }
@@ -77,7 +80,7 @@ type Sender struct {
 // New returns a Sender.
 func New(h part.Host, d Deps) *Sender {
 	web := &http.Transport{DialContext: h.Env.DialAbsolute, TLSClientConfig: &tls.Config{Time: h.Now}, DisableKeepAlives: true}
-	return &Sender{h: h, d: d, state: h.Company.State(),
+	return &Sender{h: h, d: d, state: h.Company.State(), streaks: streaks{byRoute: map[string]streak{}},
 		Policies: mtasts.New(mtasts.Deps{LookupTXT: h.Env.Resolver.LookupTXT, Transport: web}),
 		source:   sourceip.New(sourceip.Deps{Host: h.Config.Host, LocalAddr: h.Env.SourceAddr, Resolver: h.Env.PublicResolver})}
 }

@@ -188,8 +188,9 @@ func (s *source) Next(context.Context) (*transport.Leg, error) {
 func (f *fixture) send(to, want string) {
 	f.t.Helper()
 	dest, src := route.ToDomain("joe@"+to), &source{legs: make(chan *transport.Leg, 1)}
-	src.legs <- &transport.Leg{Dest: dest, Envelope: transport.Envelope{From: "anna@" + parttest.Domain},
-		Rcpts: []transport.Recipient{{Address: "joe@" + to}}, Body: body("Subject: test\r\n\r\nText\r\n")}
+	src.legs <- &transport.Leg{Dest: dest,
+		Envelope: transport.Envelope{ID: transport.MessageID(identity.NewID()), From: "anna@" + parttest.Domain},
+		Rcpts:    []transport.Recipient{{Address: "joe@" + to}}, Body: body("Subject: test\r\n\r\nText\r\n")}
 	close(src.legs)
 	err := f.Carrier(dest.Domain).Carry(f.t.Context(), dest, src)
 	got := fmt.Sprint(src.result.Outcome, " ", src.result.By, " ", src.result.Text)
@@ -410,7 +411,7 @@ func TestAFailingRouteHasItsOwnAlert(t *testing.T) {
 		f.expectCode(err, "route.failed")
 		f.must(f.save(change{Domain: "a.test", Host: new("relay.test")}))
 		f.expectAlert()
-		f.script("MAIL", "550 5.7.1 the test must not send mail")
+		f.script(".", "550 5.7.1 the test must not send mail")
 		if r, err := f.testRoute(f.t.Context(), apitypes.MailRouteTest{Domain: "A.test"}); err != nil || r.Host != "relay.test" || !r.IsVerified {
 			t.Error(r, err)
 		}

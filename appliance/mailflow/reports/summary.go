@@ -155,7 +155,7 @@ func advise(r apitypes.DomainReports, days int, published []string, dnsErr error
 	lookup, isDNSError := errors.AsType[*net.DNSError](dnsErr)
 	isRecordKnown := len(published) < 2 && (dnsErr == nil || isDNSError && lookup.IsNotFound)
 	nextPolicy := ""
-	switch policy := dnsrecords.DMARCPolicy(a.Published); {
+	switch {
 	case len(own) > 0:
 		a.State, a.Senders = apitypes.DMARCFix, own
 	case len(r.Unreachable) > 0 || r.OverLimit > 0:
@@ -164,7 +164,7 @@ func advise(r apitypes.DomainReports, days int, published []string, dnsErr error
 		a.State = apitypes.DMARCNoReports
 	case !isRecordKnown:
 		a.State = apitypes.DMARCUnchecked
-	case policy == "quarantine" || policy == "reject":
+	case dnsrecords.IsDMARCEnforced(a.Published):
 		a.State = apitypes.DMARCEnforced
 	case days < apitypes.DMARCMinDays || a.OwnPassed < apitypes.DMARCMinMessages:
 		a.State = apitypes.DMARCWait

@@ -26,6 +26,11 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 	found := map[string]*apitypes.TracedMessage{}
 	silent, err := api.CallAll(ctx, tr.Offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) (matches, error) {
 		ids, err := api.OfficeTraceMatches.Call(ctx, c, r)
+		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "request" && !r.DelayedUntil.IsZero() {
+			known := r
+			known.DelayedUntil = time.Time{} // release 1.3 refuses the field
+			ids, err = api.OfficeTraceMatches.Call(ctx, c, known)
+		}
 		if errors.Is(err, api.ErrUnknownPath) {
 			return tr.searchOlder(ctx, c, r)
 		}
@@ -70,6 +75,9 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		m := found[id]
 		slices.SortStableFunc(m.Steps, compareSteps)
 		m.Steps = SimplifySteps(m.Steps)
+		if !r.DelayedUntil.IsZero() && !wasDelayed(m, r.DelayedUntil) {
+			continue
+		}
 		if len(m.Steps) > 0 && tr.isVisible(ctx, m) && (r.Status == "" ||
 			slices.ContainsFunc(m.Outcome(), func(s apitypes.TraceStep) bool { return s.Status() == r.Status })) {
 			t.Messages = append(t.Messages, *m)
@@ -78,6 +86,16 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 	tr.suggestAddresses(t.Messages)
 	slices.SortStableFunc(t.Messages, func(a, b apitypes.TracedMessage) int { return b.Steps[0].At.Compare(a.Steps[0].At) })
 	return t, err
+}
+
+// wasDelayed reports whether a message that arrived by a given time is still waiting, or took longer than a healthy mesh needs.
+func wasDelayed(m *apitypes.TracedMessage, until time.Time) bool {
+	const usualTime = 3 * time.Second
+	if len(m.Steps) == 0 || m.Steps[0].At.After(until) {
+		return false
+	}
+	isWaiting := slices.ContainsFunc(m.Outcome(), func(s apitypes.TraceStep) bool { return s.Status() == apitypes.TraceWaiting })
+	return isWaiting || m.Steps[len(m.Steps)-1].At.Sub(m.Steps[0].At) > usualTime
 }
 
 // maxIDBytes bounds the message IDs that another office can make this one pass on.
@@ -150,6 +168,9 @@ func (tr tracing) matchesHere(ctx context.Context, r apitypes.TraceRequest) ([]s
 		return nil, err
 	}
 	q := tr.query(r)
+	if !r.DelayedUntil.IsZero() {
+		q.Conditions = append(q.Conditions, func(s *Step) bool { return s.At <= r.DelayedUntil.Unix() })
+	}
 	switch r.Status {
 	case "":
 	case apitypes.TraceWaiting, apitypes.TraceQuarantined:

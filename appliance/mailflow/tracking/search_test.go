@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -220,4 +221,26 @@ func TestARejectedMessageIsFoundByItsAuthor(t *testing.T) {
 	if got, _ := outcomes(t.Context(), t, tr, apitypes.TraceRequest{Sender: "Example Bank billing@"}); got != "Invoice rejected" {
 		t.Errorf("got %q", got)
 	}
+}
+
+func TestTraceListsTheMailThatAnOutageDelayed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := parttest.NewOffice(t)
+		to := []string{o.AddUser("eva").Address}
+		tr := newTracing(o)
+		deliver := func(id string, delay time.Duration) {
+			tr.h.Add(Step{MessageID: id, Action: accepted, Subject: id, To: to})
+			time.Sleep(delay)
+			tr.h.Add(Step{MessageID: id, Action: delivered, To: to})
+			time.Sleep(time.Minute)
+		}
+		deliver("before", time.Minute)
+		r := apitypes.TraceRequest{Office: "hq", Since: time.Now(), DelayedUntil: time.Now().Add(10 * time.Minute)}
+		deliver("local", 0)
+		deliver("during", 10*time.Minute)
+		deliver("after", time.Minute)
+		if got, _ := outcomes(t.Context(), t, tr, r); got != "during delivered" {
+			t.Errorf("found %q", got)
+		}
+	})
 }

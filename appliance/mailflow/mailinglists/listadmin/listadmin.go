@@ -90,7 +90,8 @@ func (s *Service) logAuditFailure(err error) {
 // describe returns the settings of l, without counts.
 func (s *Service) describe(l mailinglists.List) apitypes.MailingList {
 	out := apitypes.MailingList{Address: l.Address, Name: l.Name, Home: s.h.Company.State().NodeName(l.Home), Policy: string(l.Policy),
-		Subscription: string(l.Subscription), SubjectPrefix: l.SubjectPrefix, Moderators: []string{}}
+		Subscription: string(l.Subscription), SubjectPrefix: l.SubjectPrefix, Moderators: []string{},
+		HasUnsubscribeFooter: l.HasUnsubscribeFooter}
 	for _, id := range l.Moderators {
 		if address := s.d.Users.TargetAddress(domain.Target{ID: id}); address != "" {
 			out.Moderators = append(out.Moderators, address)
@@ -184,7 +185,8 @@ func (s *Service) show(ctx context.Context, address string) (apitypes.MailingLis
 
 func settingsOf(c apitypes.MailingListChange) mailinglists.Settings {
 	return mailinglists.Settings{Name: c.Name, Policy: (*mailinglists.Policy)(c.Policy), BaseModerators: c.BaseModerators,
-		Subscription: (*mailinglists.Subscription)(c.Subscription), SubjectPrefix: c.SubjectPrefix, Moderators: c.Moderators}
+		Subscription: (*mailinglists.Subscription)(c.Subscription), SubjectPrefix: c.SubjectPrefix, Moderators: c.Moderators,
+		HasUnsubscribeFooter: c.HasUnsubscribeFooter}
 }
 
 func (s *Service) create(ctx context.Context, c apitypes.MailingListChange) (apitypes.MailingList, error) {
