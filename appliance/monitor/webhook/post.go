@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/monitor/alertmail"
 )
 
@@ -33,6 +34,8 @@ type payload struct {
 	Next     string    `json:"next"`
 	Company  string    `json:"company"`
 	URL      string    `json:"url"`
+
+	plain string // Text without the escapes and the URL
 }
 
 func (s *Service) payloadOf(a alertmail.Alert) payload {
@@ -44,40 +47,48 @@ func (s *Service) payloadOf(a alertmail.Alert) payload {
 	if a.IsResolved {
 		p.State, p.Next, text = "resolved", "", line(phrase.New("Resolved: %v", a.TextPhrase()))
 	}
+	p.plain = text
 	// In Slack, angle brackets make links and mentions, and alerts can quote other servers.
 	p.Text = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text) + "\n" + p.URL
 	return p
 }
 
-// post calls the webhook once. The error never contains more of the URL than the host.
+// post calls the webhook once.
 func (s *Service) post(ctx context.Context, u *url.URL, a alertmail.Alert) error {
-	ctx, cancel := context.WithTimeout(ctx, postTimeout)
-	defer cancel()
-	body, err := json.Marshal(s.payloadOf(a))
+	body, header, err := encode(s.formatOf(u), u, s.payloadOf(a))
 	if err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), bytes.NewReader(body))
+	return call(ctx, s.h, http.MethodPost, u, header, body)
+}
+
+// call makes one request. The error never contains more of the URL than the host.
+func call(ctx context.Context, h part.Host, method string, u *url.URL, header http.Header, body []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
 	if err != nil {
 		return errors.New("invalid URL")
 	}
-	r.Header.Set("Content-Type", "application/json")
+	r.Header = header
 	if password, _ := u.User.Password(); u.User != nil {
 		r.SetBasicAuth(u.User.Username(), password)
 	}
 	// Unlike a client, a transport neither follows redirects nor quotes the URL in errors.
 	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, TLSHandshakeTimeout: postTimeout,
-		TLSClientConfig: &tls.Config{Time: s.h.Env.Now},
+		TLSClientConfig:        &tls.Config{Time: h.Env.Now},
+		Proxy:                  webproxy.Through(webproxy.Stored(h.Company.State()), h.Env.SearchResolver),
+		OnProxyConnectResponse: webproxy.CheckResponse,
 		// The transport's own context outlives the request.
 		DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
-			return s.h.Env.DialSearch(ctx, network, address)
+			return h.Env.DialSearch(ctx, network, address)
 		}}
 	response, err := transport.RoundTrip(r)
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
 		return fmt.Errorf("no response within %v", postTimeout)
-	case errors.As(err, new(net.Error)), errors.As(err, new(*tls.CertificateVerificationError)):
+	case errors.As(err, new(net.Error)), errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, webproxy.ErrRefused):
 		return err
 	default: // the error may quote a response that repeats the request
 		return errors.New("no valid HTTP response")

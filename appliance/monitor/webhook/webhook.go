@@ -1,10 +1,12 @@
-// Package webhook posts the company's alerts to an HTTP endpoint, such as a chat channel. The URL is a secret of the
-// master candidates, so only they call it. Package alertmail decides when an alert is due.
+// Package webhook posts the company's alerts to an HTTP endpoint, such as a chat channel, and calls the heartbeat URL.
+// The URLs are secrets of the master candidates, so only they call them. Package alertmail decides when an alert is due.
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,8 +28,12 @@ const maxURLBytes = 2000
 var urlSecret = setting.Secret{Name: "alerts.webhook", Label: setting.Label{Name: "alert webhook"},
 	AfterTheft: setting.Advice{Kind: apitypes.SecretWebhook, Text: apitypes.WebhookAdvice, Subject: receiver}}
 
+// formatSetting holds the format of the webhook's calls. If it is absent, the URL decides.
+var formatSetting = setting.Key[string]{Name: "alerts.webhook-format", Codec: setting.Text, Level: 6,
+	Label: setting.Label{Name: "webhook format"}}
+
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(urlSecret)
+var Declared = setting.Declare(urlSecret, formatSetting, heartbeatSecret)
 
 // Status provides the alerts; see status.Monitor.
 type Status interface {
@@ -91,26 +97,56 @@ func receiver(state *domain.Machine, secret setting.Secret) (host string, isSet 
 	return "", false
 }
 
-func (s *Service) show(context.Context) (apitypes.Webhook, error) {
-	host, _ := receiver(s.h.Company.State(), urlSecret)
-	return apitypes.Webhook{Host: host}, s.h.Company.CheckCanAdminister()
-}
-
-func (s *Service) set(ctx context.Context, r apitypes.WebhookChange) (apitypes.Webhook, error) {
-	if err := s.h.Company.CheckCanAdminister(); err != nil {
-		return apitypes.Webhook{}, err
+// planURL validates a URL and returns the command that stores it.
+func planURL(h part.Host, secret setting.Secret, text string) (*url.URL, *domain.SetSettings, error) {
+	if err := h.Company.CheckCanAdminister(); err != nil {
+		return nil, nil, err
 	}
-	text := strings.TrimSpace(r.URL)
+	text = strings.TrimSpace(text)
 	u := parseURL(text)
 	if u == nil {
-		return apitypes.Webhook{}, apitypes.Errorf(apitypes.Usage, "webhook.url",
+		return nil, nil, apitypes.Errorf(apitypes.Usage, "webhook.url",
 			"Enter a URL that begins with https:// or http:// and has at most %d characters.", maxURLBytes)
 	}
-	box, err := urlSecret.Seal(s.h.Company.State(), []byte(text))
-	if err == nil {
-		_, err = s.h.Company.Propose(ctx, urlSecret.Command(box))
+	box, err := secret.Seal(h.Company.State(), []byte(text))
+	return u, secret.Command(box), err
+}
+
+func removeURL(ctx context.Context, h part.Host, secret setting.Secret) error {
+	err := h.Company.CheckCanAdminister()
+	if err == nil && secret.IsStored(h.Company.State()) {
+		_, err = h.Company.Propose(ctx, secret.Command(nil))
 	}
-	return apitypes.Webhook{Host: u.Host}, err
+	return err
+}
+
+func (s *Service) formatOf(u *url.URL) string {
+	return cmp.Or(formatSetting.Get(s.h.Company.State()), detectFormat(u))
+}
+
+func (s *Service) show(context.Context) (w apitypes.Webhook, _ error) {
+	if u := storedURL(s.h.Company.State(), urlSecret); u != nil {
+		w = apitypes.Webhook{Host: u.Host, Format: s.formatOf(u)}
+	}
+	return w, s.h.Company.CheckCanAdminister()
+}
+
+func (s *Service) set(ctx context.Context, r apitypes.WebhookChange) (w apitypes.Webhook, err error) {
+	_, change, err := planURL(s.h, urlSecret, r.URL)
+	if err != nil {
+		return w, err
+	}
+	if r.Format != "" && !slices.Contains(apitypes.WebhookFormats(), r.Format) {
+		return w, apitypes.Errorf(apitypes.Usage, "webhook.format", "Choose one of these formats: %s.",
+			strings.Join(apitypes.WebhookFormats(), ", "))
+	}
+	if r.Format != "" || formatSetting.Get(s.h.Company.State()) != "" {
+		change.Values = map[string]string{formatSetting.Name: r.Format}
+	}
+	if _, err := s.h.Company.Propose(ctx, change); err != nil {
+		return w, err
+	}
+	return s.show(ctx)
 }
 
 func (s *Service) test(ctx context.Context, _ api.None) error {
@@ -138,9 +174,5 @@ func (s *Service) confirmRemoval(ctx context.Context, _ api.None) (apitypes.Conf
 }
 
 func (s *Service) remove(ctx context.Context, _ api.None) error {
-	err := s.h.Company.CheckCanAdminister()
-	if err == nil && urlSecret.IsStored(s.h.Company.State()) {
-		_, err = s.h.Company.Propose(ctx, urlSecret.Command(nil))
-	}
-	return err
+	return removeURL(ctx, s.h, urlSecret)
 }

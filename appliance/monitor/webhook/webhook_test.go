@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,7 @@ const (
 // world is the company's alerts, the DNS and the webhook's server, all in memory.
 type world struct {
 	resolver.Resolver
+	canAccept atomic.Bool
 
 	mu       sync.Mutex
 	active   []alerts.Condition
@@ -112,7 +114,7 @@ func start(t *testing.T, names ...string) (*world, []*parttest.Office, *Service)
 			return client, nil
 		}
 		first = New(o.Host(), w)
-		o.Start(first.Part())
+		o.Start(first.Part(), HeartbeatPart(o.Host(), w.canAccept.Load))
 	}
 	if shown, err := first.set(t.Context(), apitypes.WebhookChange{URL: secretURL + "\n"}); err != nil || shown.Host != "chat.test" {
 		t.Fatal(shown, err)
