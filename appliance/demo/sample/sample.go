@@ -84,6 +84,7 @@ func Load(ctx context.Context, dir string, now time.Time, progress io.Writer) er
 		{"contacts", "contacts", l.loadContacts},
 		{"calendars", "meetings and room bookings", l.loadCalendars},
 		{"invitation", "an invitation", l.loadInvitation},
+		{"history", "a week of history", func(context.Context) error { return writeHistory(l.demo, now) }},
 	}
 	for i, s := range steps {
 		if slices.Contains(strings.Fields(string(done)), s.name) {

@@ -86,7 +86,8 @@ func (m *Monitor) DescribeMesh(ctx context.Context) (apitypes.MeshHealth, error)
 	for _, x := range view.Members {
 		r := reports[x.ID]
 		out.Offices = append(out.Offices, apitypes.OfficeSummary{Name: x.Name, Users: users[x.ID], AsOf: r.asOf,
-			FreeDiskBytes: r.FreeDiskBytes, Links: r.describeLinks(view, x.ID), Queues: r.describeQueues(m.h.Company.State(), x.Name)})
+			FreeDiskBytes: r.FreeDiskBytes, Links: r.describeLinks(view, x.ID),
+			Queues: markOld(r.describeQueues(m.h.Company.State(), x.Name), !isOnline(x) && x.ID != view.Self)})
 	}
 	return out, nil
 }

@@ -137,6 +137,9 @@ func TestUnreachableOfficeKeepsItsLastReport(t *testing.T) {
 		if got := hq.summary(t, 1); !got.AsOf.Equal(first.AsOf) || got.FreeDiskBytes != 101 {
 			t.Errorf("the dead office has %+v", got)
 		}
+		if !hq.health(t, all[1].Name).IsOld || hq.health(t, all[2].Name).IsOld {
+			t.Error("only the dead office's report is old")
+		}
 		if got := hq.summary(t, 3); !got.AsOf.IsZero() || len(got.Links) != 0 || all[3].requests.Load() != 1 {
 			t.Errorf("the older office was asked %d times and has %+v", all[3].requests.Load(), got)
 		}

@@ -37,7 +37,8 @@ func (m *Monitor) describeOffice(ctx context.Context, name string) (h apitypes.O
 	}
 	r := reports[office.ID]
 	h = r.describe()
-	h.Queues = r.describeQueues(state, office.Name)
+	h.IsOld = !isOnline(office) && office.ID != view.Self
+	h.Queues = markOld(r.describeQueues(state, office.Name), h.IsOld)
 	for _, other := range view.Members {
 		if other.ID == office.ID {
 			continue
@@ -54,6 +55,9 @@ func (m *Monitor) describeOffice(ctx context.Context, name string) (h apitypes.O
 		}
 		l.To = other.Name
 		h.Links = append(h.Links, l)
+		if !isOnline(other) && other.ID != view.Self { // it may have delivered its mail since its last report
+			continue
+		}
 		h.Queues = append(h.Queues, slices.DeleteFunc(theirs.describeQueues(state, other.Name),
 			func(q apitypes.QueueSummary) bool { return q.To != office.Name })...)
 	}
@@ -67,6 +71,13 @@ func (m *Monitor) describeOffice(ctx context.Context, name string) (h apitypes.O
 		h.NextStep = nextStep.String()
 	}
 	return h, nil
+}
+
+func markOld(queues []apitypes.QueueSummary, isOld bool) []apitypes.QueueSummary {
+	for i := range queues {
+		queues[i].IsOld = isOld
+	}
+	return queues
 }
 
 // describe returns the facts that only the office itself knows.

@@ -12,6 +12,7 @@ import (
 
 // OfficeReport is another office's name and latest report.
 type OfficeReport struct {
+	IsAbsent bool // the office is unreachable or stopped
 	// Name is the name of the office that published the report.
 	Name string
 	Report
@@ -24,6 +25,8 @@ const staleAfter = 2 * time.Minute
 // IsStale reports whether the report may be outdated: it was last known to be current (AsOf) more than
 // two minutes ago.
 func (o OfficeReport) IsStale(now time.Time) bool { return now.Sub(o.AsOf) > staleAfter }
+
+func (o OfficeReport) hasCurrentCounts(now time.Time) bool { return !o.IsAbsent && !o.IsStale(now) }
 
 // RemoteConditions returns the alerts of other offices for display at this office, each labeled
 // with the name of its office. It omits alerts that already appear in local (this office's alerts)
@@ -122,10 +125,12 @@ func (o *Monitor) others() (out []OfficeReport) {
 			o.h.Log.Warn("cannot read an office's status report", "peer", x.Name, "err", err)
 			continue
 		}
-		if m, _ := o.h.Offices.View().Member(x.ID); m.Maintenance {
+		m, _ := o.h.Offices.View().Member(x.ID)
+		if m.Maintenance {
 			is.Conditions = nil
 		}
-		out = append(out, OfficeReport{Name: x.Name, Report: is, AsOf: o.h.Store.Publisher().AsOf(x.ID)})
+		out = append(out, OfficeReport{Name: x.Name, Report: is, AsOf: o.h.Store.Publisher().AsOf(x.ID),
+			IsAbsent: m.State == mesh.Unreachable || m.State == mesh.Left})
 	}
 	return out
 }

@@ -302,7 +302,7 @@ func (o *Monitor) noMaster(m *meshSnapshot) (text, next string) {
 		next = "If " + apitypes.FormatList(away) + lost + " permanently lost, run: posthouse mesh promote."
 	}
 	if len(es.Voters) == 1 {
-		return away[0] + ", the master, is unreachable. Mail is not affected. You can change users and settings when the master is back online.",
+		return away[0] + ", the master, is unreachable. You can change users and settings when the master is back online.",
 			next
 	}
 	back := "one of them is back online"
@@ -315,7 +315,7 @@ func (o *Monitor) noMaster(m *meshSnapshot) (text, next string) {
 	if len(away) == 1 {
 		verb = "is"
 	}
-	return fmt.Sprintf("There is no master because %s %s unreachable. Mail is not affected. You can change users and settings when %s.",
+	return fmt.Sprintf("There is no master because %s %s unreachable. You can change users and settings when %s.",
 		apitypes.FormatList(away), verb, back), next
 }
 

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"posthouse/appliance/core/alerts"
@@ -48,27 +50,39 @@ func outage(conditions []alerts.Condition, users, queued map[string]int, now tim
 	return &c
 }
 
-// describeOutage returns the value of Health.Outage, and the value of Report.OutageBacklog.
-func (o *Monitor) describeOutage(s *apitypes.Status, w *waits, offices []OfficeReport) (*alerts.Condition, map[string]int) {
-	var counts map[mesh.NodeID]int
-	users, queued, own := map[string]int{}, map[string]int{}, map[string]int{}
-	for _, m := range o.h.Offices.View().Members {
-		if m.State != mesh.Unreachable && m.State != mesh.Left {
-			continue
+// countQueued sets the members' QueuedAt, from which every screen takes its figures, and returns Report.OutageBacklog.
+func countQueued(s *apitypes.Status, w *waits, offices []OfficeReport) (own map[string]int) {
+	own = map[string]int{}
+	for i := range s.Members {
+		m := &s.Members[i]
+		id, _ := mesh.ParseNodeID(m.ID)
+		here := w.nodes[id]
+		if here.Messages > 0 && (m.IsAbsent() || here.Oldest >= ReportDelay) {
+			own[m.Name] = here.Messages
 		}
-		if counts == nil {
-			counts = o.d.UserCounts()
-		}
-		if users[m.Name], queued[m.Name] = counts[m.ID], w.nodes[m.ID].Messages; queued[m.Name] > 0 {
-			own[m.Name] = queued[m.Name]
-		}
+		m.QueuedAt = map[string]int{s.Node: here.Messages}
 		for _, x := range offices {
-			if !x.IsStale(s.AsOf) {
-				queued[m.Name] += min(max(x.OutageBacklog[m.Name], 0), maxBacklog)
+			if x.hasCurrentCounts(s.AsOf) {
+				m.QueuedAt[x.Name] = x.OutageBacklog[m.Name]
 			}
 		}
+		maps.DeleteFunc(m.QueuedAt, func(_ string, count int) bool { return count == 0 })
 	}
-	return outage(s.Conditions, users, queued, s.AsOf), own
+	return own
+}
+
+// describeOutage returns the value of Health.Outage.
+func (o *Monitor) describeOutage(s *apitypes.Status) *alerts.Condition {
+	counts := sync.OnceValue(o.d.UserCounts)
+	users, queued := map[string]int{}, map[string]int{}
+	for _, m := range s.Members {
+		if m.IsAbsent() {
+			id, _ := mesh.ParseNodeID(m.ID)
+			users[m.Name] = counts()[id]
+			queued[m.Name] = m.QueuedMessages()
+		}
+	}
+	return outage(s.Conditions, users, queued, s.AsOf)
 }
 
 // summarize returns the value of Health.Summary: the first problems, with several outages as one, and a count of the rest.

@@ -20,7 +20,7 @@ type Report struct {
 	ExternalBacklog Backlog            `json:"outside,omitzero"` // mail queued at the office for external mail servers
 	// GatewayBacklog is the Internet-bound mail that is waiting to be relayed through a gateway office.
 	GatewayBacklog Backlog `json:"gateway,omitzero"`
-	// OutageBacklog is the number of messages that are queued for each office that is down, by its name.
+	// OutageBacklog is the number of messages that are queued for each office that is down or late, by its name.
 	OutageBacklog map[string]int `json:"outage,omitempty"`
 	Queue         Backlog        `json:"queue,omitzero"`        // all mail queued at the office, including mail on hold
 	Quarantined   int            `json:"quarantined,omitempty"` // number of messages in the office's quarantine
@@ -78,6 +78,12 @@ func Decode(b []byte) (r Report, err error) {
 		return Report{}, errors.New("decode report: missing version or negative count")
 	}
 	r.Queue.Messages, r.Quarantined = min(max(r.Queue.Messages, 0), maxBacklog), min(max(r.Quarantined, 0), maxBacklog)
+	forOffices := 0
+	for name, count := range r.OutageBacklog {
+		r.OutageBacklog[name] = min(max(count, 0), maxBacklog)
+		forOffices += r.OutageBacklog[name]
+	}
+	r.Queue.Messages = max(r.Queue.Messages, min(forOffices, maxBacklog)) // Queue is empty for the first ReportDelay
 	r.Conditions = slices.DeleteFunc(r.Conditions,
 		func(c alerts.Condition) bool { return !isReportable(c.Name, alerts.ParseSeverity(c.SeverityName)) })
 	r.Conditions = r.Conditions[:min(len(r.Conditions), maxConditions)]

@@ -98,7 +98,7 @@ func (r *Reporter) Next(now time.Time, current Report) (Report, bool) {
 		return a.Text == b.Text && a.NextStep == b.NextStep
 	})
 	if !r.at.IsZero() && !r.news(current) && same && current.ExternalBacklog == r.said.ExternalBacklog &&
-		current.GatewayBacklog == r.said.GatewayBacklog && maps.Equal(current.OutageBacklog, r.said.OutageBacklog) &&
+		current.GatewayBacklog == r.said.GatewayBacklog &&
 		current.Queue.Messages == r.said.Queue.Messages && current.Quarantined == r.said.Quarantined {
 		return Report{}, false
 	}
@@ -109,12 +109,12 @@ func (r *Reporter) Next(now time.Time, current Report) (Report, bool) {
 // MarkFailed records that the last report could not be stored, so that Next returns a report again.
 func (r *Reporter) MarkFailed() { r.said, r.at = Report{}, time.Time{} }
 
-// news reports whether something began or ended, and not only its text changed.
+// news reports whether something began or ended, or the mail for an absent office has changed, and not only a text.
 func (r *Reporter) news(is Report) bool {
 	waits := func(x Report) [4]bool {
 		return [4]bool{x.ExternalBacklog.Messages > 0, x.GatewayBacklog.Messages > 0, x.Queue.Messages > 0, x.Quarantined > 0}
 	}
-	return r.at.IsZero() || waits(is) != waits(r.said) || len(is.OutageBacklog) != len(r.said.OutageBacklog) ||
+	return r.at.IsZero() || waits(is) != waits(r.said) || !maps.Equal(is.OutageBacklog, r.said.OutageBacklog) ||
 		!slices.EqualFunc(is.Conditions, r.said.Conditions, func(a, b alerts.Condition) bool {
 			return a.Name == b.Name && a.Subject == b.Subject && a.Severity == b.Severity
 		})

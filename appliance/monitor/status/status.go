@@ -256,7 +256,9 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	if worst > 0 {
 		s.Health.Level = worst.String()
 	}
-	if s.Health.Outage, is.OutageBacklog = o.describeOutage(&s, &w, offices); worst > 0 {
+	is.OutageBacklog = countQueued(&s, &w, offices)
+	s.Health.Outage = o.describeOutage(&s)
+	if worst > 0 {
 		s.Health.Summary = summarize(&s)
 	}
 	return s, is, nil

@@ -3,6 +3,11 @@ package status
 import (
 	"testing"
 	"time"
+
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
+	"posthouse/transport/queue"
 )
 
 func TestCompanyTotalsUseOnlyCurrentAndPlausibleCounts(t *testing.T) {
@@ -36,5 +41,29 @@ func TestAChangedQuarantineCountIsPublishedWithinAMinute(t *testing.T) {
 		if _, isDue := r.Next(start.Add(c.after), Report{Quarantined: c.count}); isDue != c.isDue {
 			t.Errorf("%+v: due is %v", c, isDue)
 		}
+	}
+}
+
+func TestBannerTableAndSidebarCountTheSameMail(t *testing.T) {
+	now := time.Now()
+	young, err := Decode([]byte(`{"v":1,"outage":{"plzen":2}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	offices := []OfficeReport{{Name: "praha", Report: young, AsOf: now}, {Name: "dead", Report: young, AsOf: now, IsAbsent: true}}
+	s := apitypes.Status{Node: "hq", AsOf: now, Members: []apitypes.Member{{Name: "plzen", ID: mesh.NodeID(2).String(), State: "unreachable"}}}
+	countQueued(&s, &waits{nodes: map[mesh.NodeID]queue.DestRow{2: {Counts: queue.Counts{Messages: 1}}}}, offices)
+	total, _ := companyTotals(Report{Queue: Backlog{Messages: 1}}, offices, now)
+	if got := s.Members[0].QueuedMessages(); got != 3 || total != 3 {
+		t.Errorf("%d messages wait for plzen, and %d in all; want 3", got, total)
+	}
+}
+
+func TestIsolationIsOneProblem(t *testing.T) {
+	s := apitypes.Status{Conditions: []alerts.Condition{{Name: alerts.OfficeIsolated, SeverityName: "warning", Text: "Isolated."},
+		{Name: alerts.NoMaster, SeverityName: "warning", Text: "No master."}}}
+	s.Health.Summary = "Isolated. No master."
+	if got := s.Problems(); len(got) != 1 || got[0].Text != "Isolated. No master." || s.Alerts()[0].Text != "Isolated." {
+		t.Errorf("problems: %+v", got)
 	}
 }

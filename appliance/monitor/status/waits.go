@@ -200,7 +200,7 @@ func queueBacklog(rows []queue.DestRow, now time.Time) (total Backlog) {
 func companyTotals(own Report, offices []OfficeReport, now time.Time) (queued, quarantined int) {
 	queued, quarantined = own.Queue.Messages, own.Quarantined
 	for _, x := range offices {
-		if !x.IsStale(now) {
+		if x.hasCurrentCounts(now) {
 			queued, quarantined = queued+x.Queue.Messages, quarantined+x.Quarantined
 		}
 	}
@@ -211,8 +211,11 @@ func companyTotals(own Report, offices []OfficeReport, now time.Time) (queued, q
 func (w *waits) addReports(offices []OfficeReport, now time.Time) (outside Backlog) {
 	outside = w.outside.report(now)
 	for _, x := range offices {
+		if x.IsAbsent { // it may have sent the mail since
+			continue
+		}
 		outside = outside.Add(x.ExternalBacklog)
-		if g := x.GatewayBacklog; g.Messages > 0 && !x.IsStale(now) { // else that office is cut off, and named as such
+		if g := x.GatewayBacklog; g.Messages > 0 && x.hasCurrentCounts(now) { // else that office is cut off, and named as such
 			w.toGateway.messages += g.Messages
 			w.toGateway.oldest = max(w.toGateway.oldest, now.Sub(g.Since))
 		}
@@ -233,7 +236,7 @@ func outsideText(w Backlog, here int, offices []OfficeReport, now time.Time) str
 			names = append(names, "here")
 		}
 		for _, x := range offices {
-			if x.ExternalBacklog.Messages > 0 {
+			if x.ExternalBacklog.Messages > 0 && !x.IsAbsent {
 				names = append(names, "at "+x.Name)
 			}
 		}

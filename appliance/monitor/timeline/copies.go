@@ -208,6 +208,10 @@ func decodeBatch(response []byte, since, now int64, isOffice func(mesh.NodeID) b
 		p.Version = strings.ToValidUTF8(p.Version[:min(len(p.Version), 64)], "")
 		maps.DeleteFunc(p.Peers, func(id mesh.NodeID, _ reach) bool { return !isOffice(id) })
 		maps.DeleteFunc(p.Queued, func(id mesh.NodeID, n int) bool { return id != 0 && !isOffice(id) || n < 0 || n > 1<<24 })
+		maps.DeleteFunc(p.Failovers, func(id mesh.NodeID, f failover) bool { return !isOffice(id) || f.At <= 0 || f.At > now+noticeSeconds })
+		if p.Failovers != nil {
+			p.Failovers = maps.Collect(maps.All(p.Failovers))
+		}
 		p.Drained = slices.Clone(slices.Compact(slices.Sorted(slices.Values(
 			slices.DeleteFunc(p.Drained, func(id mesh.NodeID) bool { return !isOffice(id) })))))
 		p.Peers, p.Queued = maps.Collect(maps.All(p.Peers)), maps.Collect(maps.All(p.Queued)) // releases the space of deleted entries

@@ -17,11 +17,14 @@ func describe(x apitypes.Incident) string {
 	case x.Users > 0:
 		parts = append(parts, phrase.Plural("%d user is affected.|%d users are affected.", x.Users).String())
 	}
-	switch {
-	case x.DelayedMessages > 0 && isOver:
+	if x.DelayedMessages > 0 && isOver { // until then, the status has the current figure
 		parts = append(parts, phrase.Plural("%d message was delayed.|%d messages were delayed.", x.DelayedMessages).String())
-	case x.DelayedMessages > 0:
-		parts = append(parts, phrase.Plural("%d message is delayed.|%d messages are delayed.", x.DelayedMessages).String())
+	}
+	if x.ActingMaster != "" {
+		parts = append(parts, phrase.New("%s took over as the master.", x.ActingMaster).String())
+	}
+	if x.IsSample {
+		parts = append(parts, phrase.New("This is a sample.").String())
 	}
 	return strings.Join(parts, " ")
 }
@@ -30,6 +33,12 @@ func headline(x apitypes.Incident) *phrase.Message {
 	switch isOver := !x.End.IsZero(); {
 	case x.Kind == apitypes.IncidentMaster:
 		return phrase.New("%s replaced %s as the master.", x.Office, x.Peer)
+	case x.Kind == apitypes.IncidentFailover:
+		return phrase.New("Mailboxes of %s were failed over to %s.", x.Office, x.Peer)
+	case x.Kind == apitypes.IncidentRevoked:
+		return phrase.New("The machine of the office %s was revoked.", x.Office)
+	case x.Kind == apitypes.IncidentRemoved:
+		return phrase.New("The office %s was decommissioned.", x.Office)
 	case x.Kind == apitypes.IncidentUpdate:
 		return phrase.New("%s started with version %s.", x.Office, x.Version)
 	case x.Kind == apitypes.IncidentRelayed && isOver:

@@ -16,6 +16,7 @@ type office struct {
 	id                mesh.NodeID
 	name              string
 	admitted, removed domain.Time
+	isRevoked         bool
 	// isTrusted is true for candidates and for this office. Their reports about others take precedence.
 	isTrusted bool
 	periods   []period

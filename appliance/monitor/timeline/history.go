@@ -47,6 +47,8 @@ type Service struct {
 	mu sync.Mutex
 	// periods holds each office's periods, oldest first. It is nil until they are loaded. The slices are replaced, never modified.
 	periods map[mesh.NodeID][]period
+	// failovers holds those that the recorder has not taken yet, by the former home.
+	failovers map[mesh.NodeID]failover
 	// completeUntil is the Unix time up to which each office's records are stored here.
 	completeUntil map[mesh.NodeID]int64
 	// cache holds the statistics that were computed since the last write, and outages the result of outageStarts.
@@ -61,10 +63,11 @@ func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d} }
 // Part returns the operations and the background work.
 func (s *Service) Part() part.Part {
 	return part.Part{Name: "timeline",
-		Ops:      []api.Route{api.Events.Handle(s.Events), api.Statistics.Handle(s.Statistics)},
-		Services: []part.Service{{Name: copyService, Serve: func(_ context.Context, c *link.Conn) error { return s.serveCopy(c, c.Peer()) }}},
-		OnPeerUp: func(mesh.NodeID) { s.copyWake.Notify() },
-		Run:      []func(context.Context) error{s.record},
+		Ops:        []api.Route{api.Events.Handle(s.Events), api.Statistics.Handle(s.Statistics)},
+		Services:   []part.Service{{Name: copyService, Serve: func(_ context.Context, c *link.Conn) error { return s.serveCopy(c, c.Peer()) }}},
+		OnPeerUp:   func(mesh.NodeID) { s.copyWake.Notify() },
+		OnTakeover: s.noteTakeover,
+		Run:        []func(context.Context) error{s.record},
 		Tasks: []task.Task{{Name: "history copy", Wake: &s.copyWake, Step: s.copyAll},
 			{Name: "history cleanup", Delay: time.Hour, Step: task.Every(time.Hour, s.expire)}},
 	}
@@ -98,6 +101,9 @@ func (s *Service) Events(_ context.Context, q apitypes.HistoryRequest) (apitypes
 		return apitypes.Timeline{}, err
 	}
 	t := buildTimeline(s.offices(now), since.Unix(), now.Unix())
+	if invented := s.sampleSince(since); invented != nil {
+		invented.prependTo(&t)
+	}
 	if q.Office != "" {
 		t.Offices = slices.DeleteFunc(t.Offices, func(o apitypes.OfficeTimeline) bool { return o.Name != q.Office })
 		t.Incidents = slices.DeleteFunc(t.Incidents, func(i apitypes.Incident) bool { return i.Office != q.Office && i.Peer != q.Office })
@@ -111,6 +117,9 @@ func (s *Service) Events(_ context.Context, q apitypes.HistoryRequest) (apitypes
 			x.Users = users()[office.ID]
 		}
 		x.Users = max(x.Users, 0)
+		if q.Office != "" && x.FoldedInto != q.Office { // that outage is not listed
+			x.FoldedInto = ""
+		}
 		x.Text = describe(*x)
 	}
 	return t, nil
@@ -147,7 +156,7 @@ func (s *Service) offices(now time.Time) []office {
 	var all []office
 	self := s.h.Offices.Self()
 	for _, n := range s.h.Company.State().Nodes() {
-		o := office{id: n.ID, name: n.Name, admitted: n.Admitted, removed: n.Removed, isTrusted: n.Voter || n.ID == self}
+		o := office{id: n.ID, name: n.Name, admitted: n.Admitted, removed: n.Removed, isRevoked: n.Revoked, isTrusted: n.Voter || n.ID == self}
 		if n.ID == self || s.h.Offices.IsCandidate(self) { // a former candidate no longer has current copies
 			o.periods = periods[n.ID]
 		}

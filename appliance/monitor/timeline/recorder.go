@@ -93,6 +93,7 @@ func (r *recorder) observe() (isDue bool) {
 		r.current, isDue = next, true
 	}
 	r.measure(view)
+	isDue = r.takeFailovers() || isDue
 	r.observed, r.observedWall = time.Now(), now
 	if isDue {
 		r.current.Users = r.d.UserCounts()[view.Self]

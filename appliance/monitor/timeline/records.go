@@ -47,6 +47,8 @@ type period struct {
 	Users int `cbor:"11,keyasint,omitempty"`
 	// Queued is the peak number of messages that waited for each office that was down. The key 0 stands for the Internet.
 	Queued map[mesh.NodeID]int `cbor:"12,keyasint,omitempty"`
+	// Failovers holds the offices whose mailboxes this one took over.
+	Failovers map[mesh.NodeID]failover `cbor:"13,keyasint,omitempty"`
 }
 
 // hasSameView reports whether q continues p.

@@ -60,6 +60,9 @@ func (s *Service) Statistics(_ context.Context, q apitypes.HistoryRequest) (apit
 	if out.Intervals, err = s.intervals(starts, step, selected); err != nil {
 		return out, err
 	}
+	if invented := s.sampleSince(since); invented != nil && step >= time.Hour {
+		s.addSampleHours(invented, &out, selected)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if cache != nil && len(cache) < maxCached {

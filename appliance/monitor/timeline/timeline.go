@@ -31,8 +31,9 @@ type incident struct {
 	start, end int64
 	isOpen     bool
 	// causes holds the seconds that each cause explains.
-	causes  map[apitypes.OutageCause]int64
-	version string
+	causes                   map[apitypes.OutageCause]int64
+	version                  string
+	actingMaster, foldedInto *office // see apitypes.Incident
 }
 
 // builder derives incidents and availability by visiting each moment at which any office's records change.
@@ -59,6 +60,8 @@ func buildTimeline(offices []office, since, until int64) apitypes.Timeline {
 			break
 		}
 	}
+	b.addDecisions(since)
+	b.foldElections()
 	t := apitypes.Timeline{Since: unix(since), Until: unix(until), Incidents: []apitypes.Incident{}, Offices: []apitypes.OfficeTimeline{}}
 	for _, x := range b.incidents {
 		if x.kind == apitypes.IncidentRelayed && x.end-x.start < minRelayedSeconds || !x.isOpen && x.end < since {
@@ -231,6 +234,12 @@ func (b *builder) export(x *incident) apitypes.Incident {
 	}
 	if x.peer != nil {
 		out.Peer = x.peer.name
+	}
+	if x.actingMaster != nil {
+		out.ActingMaster = x.actingMaster.name
+	}
+	if x.foldedInto != nil {
+		out.FoldedInto = x.foldedInto.name
 	}
 	if x.kind != apitypes.IncidentOutage {
 		return out

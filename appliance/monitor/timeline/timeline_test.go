@@ -110,7 +110,7 @@ func TestAnOutageKeepsItsStartAndEndsWithTheOfficesRemoval(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	offices[1].removed = 5000 * 1000
-	if got, spans := format(buildTimeline(offices, 100, now)); got != "outage b unknown 200-5000" || len(spans) != 1 {
+	if got, spans := format(buildTimeline(offices, 100, now)); got != "removed b 5000-5000; outage b unknown 200-5000" || len(spans) != 1 {
 		t.Errorf("got %q and %q", got, spans)
 	}
 }

@@ -163,14 +163,14 @@ func (acc *Accounts) SessionActor(a *domain.Admin) apitypes.Actor {
 			return false
 		}
 		may := acc.Actor(now)
-		return may.Role == actor.Role && may.Office == actor.Office && acc.works(now, person)
+		return may.Role == actor.Role && may.Office == actor.Office && acc.IsEmployed(now, person)
 	}
 	return actor
 }
 
-// works reports whether the user linked to an account may sign in. The last company administrator always may, because no one
+// IsEmployed reports whether the user linked to an account may sign in. The last company administrator always may, because no one
 // else could restore that access.
-func (acc *Accounts) works(a *domain.Admin, person mesh.ID) bool {
+func (acc *Accounts) IsEmployed(a *domain.Admin, person mesh.ID) bool {
 	u, ok := acc.state.User(person)
 	return person.IsZero() || ok && !u.Disabled || acc.notLast(a) != nil
 }

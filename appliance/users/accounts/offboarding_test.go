@@ -95,11 +95,11 @@ func TestPeopleAreCounted(t *testing.T) {
 	for name, attributes := range map[string]map[string]string{"a room": {roomType.Name: "ROOM"},
 		"a leaver":         {sharing.OffboardedAttribute.Name: "{}"},
 		"a shared mailbox": sharing.Mailbox{EveryoneCanRead: true}.Attributes()} {
-		if works(&domain.User{Attributes: attributes}) {
+		if IsEmployed(&domain.User{Attributes: attributes}) {
 			t.Errorf("%s is a person", name)
 		}
 	}
-	if !works(&domain.User{Attributes: map[string]string{JobTitleAttribute.Name: "cook"}}) {
+	if !IsEmployed(&domain.User{Attributes: map[string]string{JobTitleAttribute.Name: "cook"}}) {
 		t.Error("a cook is none")
 	}
 }

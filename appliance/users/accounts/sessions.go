@@ -57,7 +57,7 @@ func (acc *Accounts) endSessions(ctx context.Context, u *domain.User) error {
 			return err
 		}
 	}
-	if a, ok := acc.LinkedAdmin(u.ID); ok && !acc.works(a, u.ID) {
+	if a, ok := acc.LinkedAdmin(u.ID); ok && !acc.IsEmployed(a, u.ID) {
 		return signOut(credentials.Account{ID: a.ID, IsAdmin: true})
 	}
 	return nil

@@ -68,7 +68,7 @@ func (acc *Accounts) isRead(ids []mesh.ID, seen map[mesh.ID]bool) bool {
 				continue
 			}
 			seen[u.ID] = true
-			if works(u) {
+			if IsEmployed(u) {
 				return true
 			}
 			d, _ := DecisionFor(u)

@@ -107,15 +107,15 @@ func (acc *Accounts) Users(ctx context.Context) ([]apitypes.User, error) {
 func (acc *Accounts) UserCounts() map[mesh.NodeID]int {
 	out := map[mesh.NodeID]int{}
 	for _, u := range acc.state.Users() {
-		if works(u) {
+		if IsEmployed(u) {
 			out[u.Home]++
 		}
 	}
 	return out
 }
 
-// works reports whether a mailbox belongs to a person who has not been offboarded.
-func works(u *domain.User) bool { return IsPerson(u) && sharing.OffboardedAttribute.Of(u) == "" }
+// IsEmployed reports whether a mailbox belongs to a person who has not been offboarded.
+func IsEmployed(u *domain.User) bool { return IsPerson(u) && sharing.OffboardedAttribute.Of(u) == "" }
 
 // defaultHome returns the office for a new mailbox if the request names none.
 func (acc *Accounts) defaultHome() mesh.NodeID {
