@@ -26,6 +26,7 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/metrics"
+	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/outbound"
@@ -62,6 +63,11 @@ func newSettings(n *Node) *companysettings.Service {
 		},
 		Change: func(_ context.Context, r request, c command) error { return n.sending.Change(r, c) }, // first: it replaces c.Secrets
 	}, companysettings.Postmaster(n.state, n.accounts), {
+		Read: func(s view) { s.WebProxy = webproxy.Show(n.state) },
+		Change: func(ctx context.Context, r request, c command) error {
+			return webproxy.Change(ctx, n.state, r.WebProxy, c)
+		},
+	}, {
 		Read: func(s view) { s.ACME = manager.ACMESetting.Get(n.state) },
 		Change: func(ctx context.Context, r request, c command) error {
 			if r.ACME != nil {

@@ -3,6 +3,7 @@ package appliance
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/migration"
 	"posthouse/appliance/data/replicas"
@@ -125,6 +127,16 @@ func newRelaying(n *Node) *relaying.Service {
 			x, ok := n.state.Node(n.record.NodeID)
 			return ok && n.sending.Gateway(x) && !n.cluster.Peers.IsRelieved()
 		}})
+}
+
+// canAcceptMail reports whether this office would take a message from the Internet now.
+func (n *Node) canAcceptMail() bool {
+	if n.life.CheckReady() != nil {
+		return false
+	}
+	obstacle := errors.Join(listener.CheckOpen(n.alerts.Conditions()), n.diskWatch.Err(), n.cluster.CheckSingle())
+	isWithdrawn := n.cluster.Peers.IsRevoked() || maintenance.IsOn(n.state, n.record.NodeID)
+	return obstacle == nil && !isWithdrawn && !n.store.Journal.Full()
 }
 
 // carrier returns the carrier for a destination.
@@ -252,6 +264,9 @@ func newSending(n *Node) *sending {
 		Personal: func(leg *transport.Leg, r *transport.Recipient) []byte {
 			return n.lists.UnsubscribeFields(&leg.Envelope, r)
 		},
+		EditPersonal: func(env *transport.Envelope, r *transport.Recipient, post transport.Body) (transport.Body, error) {
+			return n.lists.WithUnsubscribeFooter(env, r, post)
+		},
 		OnLineChange: func() {
 			n.logger("sending").Info("Internet connectivity changed", "down", s.Line.IsDown())
 			n.cluster.Peers.PublishTags()
@@ -262,7 +277,8 @@ func newSending(n *Node) *sending {
 		OldServers: func() []string { return migration.ServerHosts(n.state) },
 		Describe: func(x *domain.Node, d *dnsrecords.Server) {
 			tested, _ := n.reachability.Of(x.ID)
-			d.SendsOutbound, d.ForceMX = s.Gateway(x), n.reachability.KeepsMX(x)
+			d.SendsOutbound = s.Gateway(x) || n.state.IsRelay(x.ID) // a relay server needs its records before it starts
+			d.ForceMX = n.reachability.KeepsMX(x)
 			d.SMTPPortClosed, d.MeshPortClosed = tested.Mail == reachability.Unreachable, tested.Join == reachability.Unreachable
 		},
 		Responds: func(ctx context.Context, x *domain.Node, a netip.Addr) bool {

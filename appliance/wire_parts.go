@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/cluster/updates"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/migration"
@@ -58,7 +59,7 @@ import (
 // the secrets in this order.
 var Declared = slices.Concat(
 	migration.Declared, ldapsync.Declared, sso.Declared, backup.Declared, outbound.Declared, webhook.Declared, reputation.Declared,
-	expected.Declared,
+	expected.Declared, webproxy.Declared,
 	signing.Declared, checklist.Declared, manager.Declared, sharedcert.Declared, maintenance.Declared, membership.Declared,
 	merge.Declared, reachability.Declared, twins.Declared, updates.Declared, part.Declared, copyrate.Declared, recovery.Declared,
 	replicas.Declared, failover.Declared, retention.Declared, archiving.Declared, filtering.Declared, footers.Declared,
@@ -83,6 +84,7 @@ func makeParts(n *Node) (parts, error) {
 		n.status.Part(),
 		n.status.AcknowledgePart(),
 		webhook.New(n.host("webhook"), n.status).Part(),
+		webhook.HeartbeatPart(n.host("heartbeat"), n.canAcceptMail),
 		logsPart(n),
 		connectionsPart(n),
 		{Name: "proxies", Conditions: n.proxies.Conditions},

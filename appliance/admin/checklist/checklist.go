@@ -190,6 +190,14 @@ func published(records []apitypes.DNSRecord, at time.Time, name, when string) ap
 		x.Checked = &at
 	}
 	for _, r := range records {
+		followsOffices := r.Type == "MX" || strings.HasPrefix(r.Name, "_mta-sts.")
+		if r.IsLive && followsOffices && r.State != apitypes.RecordOK { // a new office needs records, but no second cutover
+			if when == apitypes.DNSCutover {
+				r.State = apitypes.RecordOK
+			} else {
+				r.Phase = when
+			}
+		}
 		if r.Phase != when {
 			continue
 		}

@@ -14,7 +14,7 @@ func (a *app) alert() *cobra.Command {
 		Long: `Posthouse sends an alert when a warning or problem lasts for 5 minutes, and another when
 it is resolved. For the current alerts, use posthouse status.`,
 		Example: "  posthouse alert test"}
-	c.AddCommand(a.testAlert(), a.webhook())
+	c.AddCommand(a.testAlert(), a.webhook(), a.heartbeat())
 	return c
 }
 

@@ -59,7 +59,7 @@ shown only once and is not stored at any office.`,
 				case o.NextDestination != "":
 					row(o, "ok; the next backup goes to "+o.NextDestination)
 				default:
-					row(o, "ok")
+					row(o, bucketState(s.Bucket, o.Office))
 				}
 			}
 			for _, o := range kept {
@@ -74,6 +74,7 @@ shown only once and is not stored at any office.`,
 	}
 	var newKey bool
 	var keep, via string
+	var budget size
 	var access apitypes.BucketAccess
 	on := a.asks(&cobra.Command{Use: "on OFFICE|/FOLDER|s3://BUCKET/PREFIX", Short: "Turn on nightly backups to an office, folder or bucket",
 		Args: usage(cobra.RangeArgs(1, 2)),
@@ -104,7 +105,8 @@ until you pass --keep again. Lower numbers and --keep=off take effect after 7 da
 			if err != nil {
 				return err
 			}
-			change := apitypes.BackupChange{To: args[0], NewKey: newKey, Keep: retention, Via: via}
+			change := apitypes.BackupChange{To: args[0], NewKey: newKey, Keep: retention, Via: via,
+				VerifyBudgetBytes: ifSet(c, "verify-budget", int64(budget))}
 			if change.Bucket, err = a.askBucketAccess(change.To, access); err != nil {
 				return err
 			}
@@ -135,6 +137,7 @@ until you pass --keep again. Lower numbers and --keep=off take effect after 7 da
 			return nil
 		})})
 	bucketFlags(on, &access)
+	on.Flags().Var(&budget, "verify-budget", "how much of the bucket the drills may read back in a month; 20G at first, 0 for nothing")
 	on.Flags().StringVar(&via, "via", "", "master candidate that copies the backups to the bucket (default: the storing office, or this one)")
 	on.Flags().BoolVar(&newKey, "new-key", false, "replace a lost backup key; all mail is backed up again with the new key")
 	on.Flags().StringVar(&keep, "keep", "", "keep `DAILY,WEEKLY,MONTHLY` restore points, or off for only the latest backup")
@@ -232,6 +235,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
   posthouse restore plzen --user eva@company.com --message invoice`}
 	c.Flags().StringVar(&r.From, "from", "", "local folder or S3 bucket to restore from (on an empty machine, the entire office is restored)")
 	bucketFlags(c, &access)
+	c.Flags().StringVar(&r.WebProxy, "web-proxy", "", "`URL` of the web proxy through which an empty machine reaches the bucket")
 	c.Flags().StringVar(&r.User, "user", "",
 		"restore only this user's missing items into a folder, a calendar and an address book, each named Restored")
 	c.Flags().StringVar(&r.Folder, "folder", "", "with --user, restore only this folder and its subfolders")
@@ -259,6 +263,9 @@ user's home office. A branch-only office never needs or asks for the key.`,
 		}
 		if c.Flags().Changed("as-of") && r.AsOf == "" { // an unset variable in a script must not select the latest backup
 			return &ExitError{exUsage, errors.New("--as-of requires a date, such as 2026-12-18")}
+		}
+		if err := a.askProxyPassword(&r.WebProxy); err != nil {
+			return err
 		}
 		if r.Bucket, err = a.askBucketAccess(r.From, access); err != nil {
 			return err
@@ -365,9 +372,9 @@ user's home office. A branch-only office never needs or asks for the key.`,
 	return a.asks(a.listing(c))
 }
 
-// exitIfMissing returns a failure without a message, for JSON output, if mailboxes are missing.
+// exitIfMissing returns a failure without a message, for JSON output, if mailboxes or files are missing.
 func exitIfMissing(r apitypes.RestoreReport) error {
-	if len(r.Missing) > 0 {
+	if len(r.Missing)+len(r.DamagedFiles) > 0 {
 		return &ExitError{apitypes.Unavailable.ExitCode(), nil}
 	}
 	return nil
@@ -432,6 +439,9 @@ func (a *app) restoredOffice(ctx context.Context, n *api.Client, request apitype
 	}
 	if len(report.Missing)+len(skipped) > 0 {
 		return apitypes.Errorf(apitypes.Unavailable, "restore", "Some mailboxes could not be restored.")
+	}
+	if len(report.DamagedFiles) > 0 {
+		return apitypes.Errorf(apitypes.Unavailable, "restore", "Some items could not be restored.")
 	}
 	return nil
 }

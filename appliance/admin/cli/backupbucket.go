@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +47,28 @@ func (a *app) printBucket(s *apitypes.BucketStatus) {
 	if s.Error != "" {
 		fmt.Fprintln(a.Out, "The last attempt failed:", printable(s.Error))
 	}
+	for _, line := range s.Health.Describe() {
+		fmt.Fprintln(a.Out, printable(line))
+	}
+}
+
+// bucketState returns the state of an office's finished backup. s is nil without a bucket.
+func bucketState(s *apitypes.BucketStatus, office string) string {
+	switch {
+	case s == nil:
+		return "ok"
+	case !s.IsKnown:
+		return "unknown in the bucket"
+	case slices.Contains(s.Pending, office):
+		return "not in the bucket yet"
+	case slices.Contains(s.Health.DamagedOffices, office):
+		return "damaged in the bucket"
+	case s.Health.ArchivedBytes > 0 || s.Health.CheckError != "":
+		return "unreadable in the bucket"
+	case s.Health.VerifiedBytes == 0:
+		return "copied, not verified yet"
+	}
+	return "ok"
 }
 
 // awaitBucket waits until the bucket, if there is one, has the latest backups.
@@ -60,6 +83,9 @@ func (a *app) awaitBucket(ctx context.Context, n *api.Client) error {
 			return nil
 		case len(s.Pending) == 0:
 			fmt.Fprintf(a.Out, "Copied to %s.\n", s.URL)
+			if c, hasProblem := s.Health.Problem(); hasProblem {
+				fmt.Fprintln(a.Out, printable(c.Text), c.NextStep)
+			}
 			return nil
 		case !s.Running && s.Error != "":
 			return &apitypes.Error{Kind: apitypes.Unavailable, Code: "backup.failed", Text: s.Error}

@@ -159,7 +159,8 @@ To change these, use posthouse domain set.`,
 at your DNS provider. The first run also creates the DKIM keys that sign outgoing mail.
 The records are printed in three groups:
 
-  now     required now; these do not affect your current mail delivery
+  now     required now; these do not change where your mail goes, but other servers may
+          reject mail from Posthouse without them
   change  for the day of the cutover; these direct incoming mail to your offices, or
           replace records that point to your current server
   later   optional

@@ -37,6 +37,9 @@ once the office is back. With --json, the result includes each office's availabi
 
 func (a *app) printEvents(t apitypes.Timeline) error {
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
+	if !a.json {
+		t.DropFolded()
+	}
 	if len(t.Incidents) == 0 && !a.json {
 		fmt.Fprintf(a.Out, "No incidents were recorded since %s.\n", local(t.Since))
 	} else if err := a.print(t, "START DURATION INCIDENT", func(add func(...any)) {

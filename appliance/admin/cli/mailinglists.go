@@ -30,13 +30,15 @@ func mailingListFlags(c *cobra.Command) func(address string) apitypes.MailingLis
 	policy := flags.String("policy", "", "who can post without approval: anyone, members or moderated (only moderators)")
 	subscription := flags.String("subscription", "", "who can subscribe: anyone, colleagues or closed (no one)")
 	prefix := flags.String("subject-prefix", "", "text to put before each subject, such as [news]; \"\" for none")
+	var footer onOff
+	flags.Var(&footer, "unsubscribe-footer", "personal unsubscribe link at the end of posts to external members: on or off")
 	moderators := flags.StringSlice("moderator", nil, "complete list of users and groups who approve held posts; \"\" for none")
 	return func(address string) apitypes.MailingListChange {
 		home, _ := flags.GetString("office") // only the command "add" has it
 		return apitypes.MailingListChange{Address: address, Name: ifSet(c, "name", *name), Home: ifSet(c, "office", home),
 			Policy: ifSet(c, "policy", *policy), Subscription: ifSet(c, "subscription", *subscription),
-			SubjectPrefix: ifSet(c, "subject-prefix", *prefix),
-			Moderators:    ifSet(c, "moderator", append([]string{}, *moderators...))} // null would mean no change
+			SubjectPrefix: ifSet(c, "subject-prefix", *prefix), HasUnsubscribeFooter: ifSet(c, "unsubscribe-footer", bool(footer)),
+			Moderators: ifSet(c, "moderator", append([]string{}, *moderators...))} // null would mean no change
 	}
 }
 
@@ -132,6 +134,9 @@ func (a *app) showMailingList() *cobra.Command {
 			return a.print(l, "FIELD VALUE", func(add func(...any)) {
 				for i, field := range strings.Fields("address name home policy subscription prefix moderators page members suspended held") {
 					add(field, values[i])
+				}
+				if l.HasUnsubscribeFooter {
+					add("unsubscribe-footer", "on")
 				}
 			})
 		})})

@@ -80,6 +80,8 @@ func addHealthRows(h apitypes.OfficeHealth, add func(...any)) {
 		state := fmt.Sprintf("%s %d, closed", s.Protocol, s.Port)
 		if s.Port == 0 {
 			state = "off"
+		} else if s.IsListening && h.IsOld {
+			state = fmt.Sprintf("%s %d, open at the last report", s.Protocol, s.Port)
 		} else if s.IsListening {
 			state = fmt.Sprintf("%s %d, open", s.Protocol, s.Port)
 		}

@@ -156,11 +156,14 @@ func (a *app) printRecoveryPlan(p apitypes.Recovery) error {
 			order = append(order, g)
 		}
 	}
-	err := a.print(nil, "CONTINUE-AT FROM MAILBOXES", func(add func(...any)) {
-		for _, g := range order {
-			add(g.to, g.source, brief(addresses[g]))
-		}
-	})
+	var err error
+	if len(order) > 0 {
+		err = a.print(nil, "CONTINUE-AT FROM MAILBOXES", func(add func(...any)) {
+			for _, g := range order {
+				add(g.to, g.source, brief(addresses[g]))
+			}
+		})
+	}
 	a.printSection("Steps:", p.Steps, true)
 	if len(p.Steps) == 0 {
 		a.line("", "There is nothing to do now.")
@@ -219,7 +222,9 @@ func (a *app) printRecovery(r apitypes.Recovery) error {
 	if !a.json {
 		a.line("")
 	}
-	if err := a.print(r, "MAILBOX OFFICE MESSAGES FROM", func(add func(...any)) {
+	if len(r.Mailboxes) == 0 && !a.json {
+		a.line("No mailboxes were recovered.")
+	} else if err := a.print(r, "MAILBOX OFFICE MESSAGES FROM", func(add func(...any)) {
 		for _, m := range r.Mailboxes {
 			messages := "-"
 			if m.Messages != nil {

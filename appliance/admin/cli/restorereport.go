@@ -82,6 +82,9 @@ func (a *app) printRestoreReport(r apitypes.RestoreReport, skipped []string) {
 	for _, text := range skipped {
 		line("Not restored: %s", text)
 	}
+	if len(r.DamagedFiles) > 0 {
+		line("%s For the affected messages, see posthouse status.", apitypes.DescribeDamagedFiles(r.DamagedFiles))
+	}
 	if r.CanRetry() {
 		line("Before the next nightly backup replaces those backups, run: posthouse restore %s --missing [--from FOLDER]", r.Office)
 	}
@@ -156,8 +159,8 @@ func (a *app) completeOfficeRestore(ctx context.Context, n *api.Client, r apityp
 	if !report.CanRetry() && len(report.Outdated) == 0 {
 		return report, nil, nil
 	}
-	if err := api.Restore.Do(ctx, n,
-		apitypes.RestoreRequest{Office: s.Node, Key: r.Key, From: r.From, Bucket: r.Bucket, AsOf: r.AsOf, Missing: true}); err != nil {
+	r = apitypes.RestoreRequest{Office: s.Node, Key: r.Key, From: r.From, Bucket: r.Bucket, WebProxy: r.WebProxy, AsOf: r.AsOf, Missing: true}
+	if err := api.Restore.Do(ctx, n, r); err != nil {
 		return report, []string{err.Error()}, nil
 	}
 	state, err := watch(ctx, a, func() (apitypes.RestoreState, error) {

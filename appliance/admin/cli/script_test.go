@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -46,7 +48,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 			"accounted": accounted, "until": until, "as": as, "asks": asks, "interact": interact, "press": press, "judge": judge,
 			"disk": disk, "signin": signInAsUser, "provider": startProvider, "ssosignin": signInThroughProvider,
 			"holdimap": holdIMAP, "damage": damageLog,
-			"oldserver": startOldServer, "inbox": changeInbox,
+			"oldserver": startOldServer, "inbox": changeInbox, "monitor": startMonitor,
 		},
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("NO_COLOR", "1")
@@ -172,4 +174,11 @@ func capture(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Fatalf("no %s in %s", args[1], ts.ReadFile("stdout"))
 	}
 	ts.Setenv(args[0], m[1])
+}
+
+// startMonitor implements "monitor FILE": it starts a web server that accepts every request, and writes its URL to the file.
+func startMonitor(ts *testscript.TestScript, _ bool, args []string) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	ts.Defer(server.Close)
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(server.URL+"/ping\n"), 0o600))
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"reflect"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/webproxy"
 )
 
 // ifSet returns the value for an optional field of a request, or nil if its flag was not given.
@@ -102,7 +104,7 @@ func (a *app) settings() *cobra.Command {
 	var (
 		largest, quota                    size
 		smarthost, clientName, postmaster string
-		forwarding                        string
+		forwarding, proxy                 string
 		user, password, sts, acme, zone   string
 		from, language, twoFactor         string
 		ldapAddressBook                   onOff
@@ -133,6 +135,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 			add("pop3", (*onOff)(&s.POP3))
 			add("external-forwarding", dash(s.ExternalForwarding))
 			add("two-factor", dash(s.TwoFactor))
+			add("web-proxy", dash(s.WebProxy))
 			if !s.TwoFactorDeadline.IsZero() {
 				add("two-factor-deadline", s.TwoFactorDeadline.Local().Format("2006-01-02 15:04"))
 			}
@@ -161,6 +164,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 				LDAPAddressBook:    ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
 				POP3:               ifSet(c, "pop3", bool(pop3)),
 				ExternalForwarding: ifSet(c, "external-forwarding", forwarding),
+				WebProxy:           ifSet(c, "web-proxy", proxy),
 				TwoFactor:          ifSet(c, "two-factor", twoFactor),
 				TwoFactorGraceDays: ifSet(c, "two-factor-grace", int(grace)),
 			}
@@ -171,6 +175,9 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 				if err := a.complete(c, r.Postmaster); err != nil {
 					return err
 				}
+			}
+			if err := a.askProxyPassword(r.WebProxy); err != nil {
+				return err
 			}
 			if user != "" && r.SmarthostPassword == nil {
 				var err error
@@ -215,6 +222,8 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 		"days from now in which accounts can still sign in without enrolling; 14 if omitted when the mode becomes stricter")
 	set.Flags().StringVar(&forwarding, "external-forwarding", "",
 		"automatic forwarding to addresses outside the company, also by rules: allow or forbid")
+	set.Flags().StringVar(&proxy, "web-proxy", "",
+		"`URL` of the proxy for the backup bucket, the webhook and the heartbeat; with user@, the password is prompted; \"\" for none")
 	c.AddCommand(a.externalForwarding())
 	c.AddCommand(set, a.listing(&cobra.Command{Use: "show", Short: "Show company-wide settings", Args: usage(cobra.NoArgs),
 		Long: "Shows the current values of the settings that apply to all offices.",
@@ -222,4 +231,22 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
   posthouse settings show --json`,
 		RunE: onRead(a, api.Settings, print)}))
 	return c
+}
+
+// askProxyPassword completes the URL of a web proxy that has a user name but no password. proxy may be nil.
+func (a *app) askProxyPassword(proxy *string) error {
+	if proxy == nil || *proxy == "" {
+		return nil
+	}
+	u, err := webproxy.Parse(*proxy)
+	if err != nil {
+		return err
+	}
+	if _, hasPassword := u.User.Password(); hasPassword || u.User == nil {
+		return nil
+	}
+	password, err := a.secret("Web proxy password: ")
+	u.User = url.UserPassword(u.User.Username(), password)
+	*proxy = u.String()
+	return err
 }

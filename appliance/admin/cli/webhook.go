@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,24 +23,26 @@ This works even if mail does not.`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			return a.printWebhook(api.Webhook.Call(c.Context(), n))
 		})})
+	var format string
 	set := a.listing(&cobra.Command{Use: "set", Short: "Set or replace the webhook's URL", Args: usage(cobra.NoArgs),
 		Long:    "Reads the URL from a prompt or standard input, because it is a secret.",
 		Example: "  posthouse alert webhook set\n  posthouse alert webhook set < url.txt",
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			restore := hideTyping(a.In)
-			url, err := a.ask("Webhook URL: ")
-			restore()
-			if fmt.Fprintln(a.Err); err != nil && !errors.Is(err, io.EOF) { // the operation refuses an empty URL
+			url, err := a.askSecretURL("Webhook URL: ")
+			if err != nil {
 				return err
 			}
-			return a.printWebhook(api.SetWebhook.Call(c.Context(), n, apitypes.WebhookChange{URL: url}))
+			return a.printWebhook(api.SetWebhook.Call(c.Context(), n, apitypes.WebhookChange{URL: url, Format: format}))
 		})})
+	set.Flags().StringVar(&format, "format", "",
+		"format of the calls, if the URL does not show the service: "+strings.Join(apitypes.WebhookFormats(), ", "))
 	test := &cobra.Command{Use: "test", Short: "Post a test alert to the webhook", Args: usage(cobra.NoArgs),
 		Long: "Posts a test alert from this office, and fails unless the webhook accepts it.", Example: "  posthouse alert webhook test",
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			err := api.TestWebhook.Do(c.Context(), n, api.None{})
 			if err == nil {
 				fmt.Fprintln(a.Out, "The webhook accepted the test alert.")
+				fmt.Fprintln(a.Out, "Check that it appears in the channel. If it does not, set the webhook again with --format.")
 			}
 			return err
 		})}
@@ -52,6 +55,17 @@ This works even if mail does not.`,
 	return c
 }
 
+func (a *app) askSecretURL(prompt string) (string, error) {
+	restore := hideTyping(a.In)
+	url, err := a.ask(prompt)
+	restore()
+	fmt.Fprintln(a.Err)
+	if errors.Is(err, io.EOF) { // the operation refuses an empty URL
+		return url, nil
+	}
+	return url, err
+}
+
 func (a *app) printWebhook(w apitypes.Webhook, err error) error {
 	switch {
 	case err != nil || a.json:
@@ -60,6 +74,9 @@ func (a *app) printWebhook(w apitypes.Webhook, err error) error {
 		fmt.Fprintln(a.Out, "No webhook is set.")
 	default:
 		fmt.Fprintf(a.Out, "Alerts are sent to the webhook at %s.\n", printable(w.Host))
+		if w.Format != "" {
+			fmt.Fprintf(a.Out, "Format: %s\n", printable(w.Format))
+		}
 	}
 	return nil
 }

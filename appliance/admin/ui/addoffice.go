@@ -85,6 +85,7 @@ func (s *Server) addOffice(ctx context.Context, r *http.Request) (done, error) {
 	request := apitypes.TokenRequest{Candidate: role == "candidate", BranchOnly: role == "branch-only", Relay: role == "relay"}
 	if request.Relay {
 		request.ConnectTo = strings.TrimSpace(r.PostFormValue("connect_to"))
+		request.WaitsForSwitch = s.isAlreadySending(ctx)
 	}
 	t, err := api.CreateToken.Call(ctx, s.node, request)
 	if err != nil {

@@ -14,7 +14,7 @@ const backupsPath = "/backups"
 
 func (s *Server) routeBackups(mux router) {
 	mux.HandleFunc("GET "+backupsPath, s.page(s.backupsPage))
-	s.routeActions(mux, map[string]action{"backup": s.changeBackups, "backup-now": s.backUpNow})
+	s.routeActions(mux, map[string]action{"backup": s.changeBackups, "backup-now": s.backUpNow, "backup-verify": s.verifyBackups})
 }
 
 func (s *Server) backupsPage(ctx context.Context, x *frame, _ *http.Request) (err error) {
@@ -39,4 +39,8 @@ func (s *Server) changeBackups(ctx context.Context, r *http.Request) (done, erro
 
 func (s *Server) backUpNow(ctx context.Context, _ *http.Request) (done, error) {
 	return done{Back: backupsPath, Message: "Backups started."}, api.BackUpNow.Do(ctx, s.node, apitypes.BackupRequest{AllOffices: true})
+}
+
+func (s *Server) verifyBackups(ctx context.Context, _ *http.Request) (done, error) {
+	return done{Back: backupsPath, Message: "The backups are being verified."}, api.VerifyReplicas.Do(ctx, s.node, api.None{})
 }

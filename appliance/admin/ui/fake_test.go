@@ -292,6 +292,7 @@ func (f *fakeOps) served() []api.Route {
 		}),
 		api.MailRoutes.Handle(f.routes.list), api.AddMailRoute.Handle(f.routes.save), api.ChangeMailRoute.Handle(f.routes.save),
 		api.TestMailRoute.Handle(f.routes.test),
+		api.Heartbeat.Handle(func(context.Context) (apitypes.Heartbeat, error) { return apitypes.Heartbeat{Host: evil}, nil }),
 		api.Webhook.Handle(func(context.Context) (apitypes.Webhook, error) {
 			return apitypes.Webhook{Host: "chat.example.net"}, nil
 		}),

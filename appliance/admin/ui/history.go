@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -16,9 +17,10 @@ const historyPath = "/history"
 
 type historyBody struct {
 	apitypes.Timeline
-	Period period
-	Office string // the selected office, or "" for all
-	Charts []chart
+	Period  period
+	Office  string // the selected office, or "" for all
+	Charts  []chart
+	Changes *auditBody // nil for a role that may not read the audit log
 }
 
 func (s *Server) historyPage(ctx context.Context, x *frame, r *http.Request) (err error) {
@@ -28,7 +30,9 @@ func (s *Server) historyPage(ctx context.Context, x *frame, r *http.Request) (er
 	if b.Timeline, err = api.Events.Call(ctx, s.node, request); err != nil {
 		return err
 	}
+	b.DropFolded()
 	slices.SortFunc(b.Offices, func(a, b apitypes.OfficeTimeline) int { return compareNumbered(a.Name, b.Name) })
+	b.Changes = s.latestChanges(ctx, b.Period.Since)
 	stats, err := api.Statistics.Call(ctx, s.node, request)
 	level := func(title, legend i18n.Text, color, unit string, value func(apitypes.Interval) float64) chart {
 		return chart{Title: title, Statistics: stats, IsLine: true, Unit: unit, Series: []series{{legend, color, value}}}
@@ -59,6 +63,22 @@ func (s *Server) historyPage(ctx context.Context, x *frame, r *http.Request) (er
 	return err
 }
 
+// latestChanges returns what administrators did, such as adding an office or offboarding a user. It returns nil if the
+// audit log is not available, which the page can do without.
+func (s *Server) latestChanges(ctx context.Context, since time.Time) *auditBody {
+	const shown = 8
+	if !api.IsAllowed(apitypes.ActorFromContext(ctx).Role, api.SearchAudit) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
+	defer cancel()
+	list, err := api.SearchAudit.Call(ctx, s.node, apitypes.AuditSearch{Since: since, Limit: shown})
+	if err != nil || len(list.Entries) == 0 {
+		return nil
+	}
+	return &auditBody{AuditList: list}
+}
+
 // mailChart shows the accepted and the filtered messages.
 func mailChart(stats apitypes.Statistics) chart {
 	c := chart{Title: "Messages per hour", Statistics: stats, Series: []series{
@@ -84,6 +104,20 @@ func mailChart(stats apitypes.Statistics) chart {
 func queueChart(stats apitypes.Statistics) chart {
 	return chart{Title: "Queued messages", Statistics: stats, IsLine: true,
 		Series: []series{{Title: "Peak", Color: "amber", Value: func(i apitypes.Interval) float64 { return float64(i.Queued) }}}}
+}
+
+// delayedMailURL returns the trace of the mail that an outage has delayed, or "" if there is none or it is too old.
+func delayedMailURL(i apitypes.Incident) string {
+	isTraced := time.Since(i.Start) < apitypes.MaxTraceDays*24*time.Hour
+	hasMail := i.DelayedMessages > 0 || i.End.IsZero()
+	if i.Kind != apitypes.IncidentOutage || i.IsSample || !isTraced || !hasMail {
+		return ""
+	}
+	query := url.Values{"office": {i.Office}, "outage": {i.Start.Format(time.RFC3339)}}
+	if !i.End.IsZero() {
+		query.Set("until", i.End.Format(time.RFC3339))
+	}
+	return tracePath + "?" + query.Encode()
 }
 
 // incidentTimes formats the start and end of an incident, with each date once.

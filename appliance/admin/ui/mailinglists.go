@@ -172,6 +172,7 @@ func mailingListChange(address string, r *http.Request) apitypes.MailingListChan
 	change := apitypes.MailingListChange{Address: address, Home: given(r, "home"), Policy: given(r, "policy"),
 		Subscription: given(r, "subscription"), Name: ifPresent(r, "title"), SubjectPrefix: ifPresent(r, "prefix"),
 		BaseModerators: baseList(r, "moderators")}
+	change.HasUnsubscribeFooter, _ = onOrOff(r, "unsubscribe_footer")
 	if r.PostForm.Has("moderators") {
 		change.Moderators = new(append([]string{}, names(r.PostFormValue("moderators"))...))
 	}

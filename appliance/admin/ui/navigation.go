@@ -51,12 +51,12 @@ func siteMap() []navGroup {
 
 func meshSections() []navSection {
 	return []navSection{
-		{Title: "Overview", icon: "layout-dashboard", count: func(s apitypes.Status) int { return len(s.Alerts()) }, Places: []place{
+		{Title: "Overview", icon: "layout-dashboard", count: func(s apitypes.Status) int { return len(s.Problems()) }, Places: []place{
 			{Title: "Overview", Path: "/", operation: api.Status},
 		}},
 		{Title: "Offices", icon: "network", Places: []place{
 			{Title: "Offices", Path: "/system", operation: api.MeshHealth, details: []string{"/system/office", removeOfficePath, "/system/stolen"}},
-			{Title: "Add office", Path: addOfficePath, operation: api.CreateToken, details: []string{mergesPath}},
+			{Title: "Add office", Path: addOfficePath, operation: api.CreateToken, details: []string{mergesPath, relayGuidePath}},
 			{Title: "Connections", Path: connectionsPath, operation: api.Connections},
 			{Title: "Disk space", Path: diskPath, operation: api.DiskSpace},
 			{Title: "Recover a lost office", Path: recoveryPath, operation: api.RecoveryStatus},
@@ -155,12 +155,14 @@ func placeKeywords() map[string]string {
 	return map[string]string{
 		"/system":             i18n.Text("mesh, node, master, maintenance, stolen server, decommission"),
 		"/history":            i18n.Text("outage, downtime, last night, timeline, events"),
-		"/people":             i18n.Text("password, offboarding, forwarding, automatic reply, move mailbox"),
+		"/people":             i18n.Text("password, offboarding, forwarding, automatic reply, out of office, move mailbox, delete user"),
+		addOfficePath:         i18n.Text("join, branch, relay server"),
+		groupsPath:            i18n.Text("distribution list, team address"),
 		"/people/directories": i18n.Text("Active Directory, LDAP, Samba"),
 		"/mail":               i18n.Text("delayed mail, late, bounce, retry"),
 		filterPage:            i18n.Text("spam, virus, attachments, rspamd, ClamAV"),
 		sendersPath:           i18n.Text("allowlist, blocklist, whitelist, blacklist"),
-		domainsPath:           i18n.Text("domain alias, catch-all, unknown addresses, footer"),
+		domainsPath:           i18n.Text("domain alias, catch-all, unknown addresses, footer, disclaimer, signature"),
 		"/domain/dns":         i18n.Text("MX, SPF, DKIM, DMARC, MTA-STS, zone file"),
 		replicasPath:          i18n.Text("failover, copy limit, bandwidth"),
 		backupsPath:           i18n.Text("S3 bucket, restore points, backup key"),
@@ -169,11 +171,12 @@ func placeKeywords() map[string]string {
 		administratorsPath:    i18n.Text("roles, auditor, API tokens, networks allowed to open the console"),
 		ssoPath:               i18n.Text("SSO, OpenID Connect, OIDC, Entra ID, Keycloak"),
 		certificatePath:       i18n.Text("TLS, SSL, Let's Encrypt, ACME, certificate authority"),
-		settingsPath:          i18n.Text("logo, language, time zone"),
-		mailSettingsPath:      i18n.Text("smart host, smarthost, relay, message size, quota, recall, footer, disclaimer"),
-		clientSettingsPath:    i18n.Text("POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
-		alertSettingsPath:     i18n.Text("postmaster, abuse, notifications, webhook, test alert"),
-		updatesPath:           i18n.Text("version, upgrade, release notes, restart, reboot"),
+		settingsPath:          i18n.Text("logo, language, time zone, web proxy"),
+		mailSettingsPath: i18n.Text(
+			"smart host, smarthost, relay, message size, max attachment size, quota, mailbox size, recall, footer, disclaimer"),
+		clientSettingsPath: i18n.Text("POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
+		alertSettingsPath:  i18n.Text("postmaster, abuse, notifications, webhook, test alert, heartbeat"),
+		updatesPath:        i18n.Text("version, upgrade, release notes, restart, reboot"),
 	}
 }
 

@@ -3,10 +3,12 @@ package ui
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -83,6 +85,8 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 	if body.Timeline, err = api.Events.Call(ctx, s.node, apitypes.HistoryRequest{Since: body.Period.Since, Office: m.Name}); err != nil {
 		return err
 	}
+	body.Timeline.DropFolded()
+	body.Health.Queues = withCurrentCounts(body.Health.Queues, m)
 	if t := &body.Timeline; len(t.Incidents) > maxOfficeIncidents {
 		t.Incidents, t.Omitted = t.Incidents[:maxOfficeIncidents], t.Omitted+len(t.Incidents)-maxOfficeIncidents
 	}
@@ -100,6 +104,27 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 		body.Maintenance, err = api.MaintenanceStatus.Call(ctx, s.node, m.Name)
 	}
 	return err
+}
+
+// withCurrentCounts gives the mail for an absent office the figures of the status, which the banner and the sidebar show.
+// The health reports have another age.
+func withCurrentCounts(reported []apitypes.QueueSummary, m apitypes.Member) (queues []apitypes.QueueSummary) {
+	if !m.IsAbsent() {
+		return reported
+	}
+	since := map[string]time.Time{}
+	for _, q := range reported {
+		if q.From == m.Name || q.Reason == apitypes.QueueHeld {
+			queues = append(queues, q)
+		} else {
+			since[q.From] = q.Since
+		}
+	}
+	for _, from := range slices.Sorted(maps.Keys(m.QueuedAt)) {
+		queues = append(queues, apitypes.QueueSummary{From: from, To: m.Name, Messages: m.QueuedAt[from], Since: since[from],
+			Reason: apitypes.QueueUnreachable})
+	}
+	return queues
 }
 
 // removeOfficePage shows what decommissioning an office or reporting it stolen affects. It is apart from the office's

@@ -32,7 +32,7 @@ type overviewOffice struct {
 }
 
 // IsDown reports whether the office is unreachable or stopped.
-func (o overviewOffice) IsDown() bool { return o.State == "unreachable" || o.State == "left" }
+func (o overviewOffice) IsDown() bool { return o.IsAbsent() }
 
 // rank orders the offices: those with a problem first.
 func (o overviewOffice) rank() int {
@@ -51,6 +51,7 @@ type overviewBody struct {
 	Period      period
 	Mail, Queue chart
 	Incidents   []apitypes.Incident
+	SampleUntil time.Time // see apitypes.Timeline
 	// OlderIncidents is the number of the period's incidents that only the History page lists.
 	OlderIncidents          int
 	Protection              []protectionLine
@@ -99,6 +100,8 @@ func (s *Server) overviewPage(ctx context.Context, x *frame, r *http.Request) (e
 	slices.SortStableFunc(b.Offices, func(a, b overviewOffice) int { return a.rank() - b.rank() })
 	b.Mail, b.Queue = mailChart(f.statistics), queueChart(f.statistics)
 	b.Queue.IsCompact = true
+	f.timeline.DropFolded()
+	b.SampleUntil = f.timeline.SampleUntil
 	b.Incidents = f.timeline.Incidents[:min(len(f.timeline.Incidents), overviewIncidents)]
 	b.OlderIncidents = len(f.timeline.Incidents) + f.timeline.Omitted - len(b.Incidents)
 	b.Protection, b.HasBackups = protectionLines(i18n.FromContext(ctx), x, f), f.protection.HasBackups
@@ -140,15 +143,10 @@ func (s *Server) overviewFigures(ctx context.Context, x *frame, period apitypes.
 }
 
 func (f *overviewFigures) office(m apitypes.Member) overviewOffice {
-	o := overviewOffice{Member: m}
+	o := overviewOffice{Member: m, Queued: m.QueuedMessages()}
 	for _, h := range f.health.Offices {
 		if h.Name == m.Name {
 			o.Health = h
-		}
-		for _, q := range h.Queues {
-			if q.To == m.Name {
-				o.Queued += q.Messages
-			}
 		}
 	}
 	if i := slices.IndexFunc(f.timeline.Offices, func(t apitypes.OfficeTimeline) bool { return t.Name == m.Name }); i >= 0 {

@@ -84,6 +84,7 @@ func (m *fakeMesh) status() apitypes.Status {
 	if len(outages) == 0 {
 		return s
 	}
+	s.Members[2].QueuedAt = map[string]int{"hq": 14}
 	all := outages[0].WithText("%s has been unreachable since %s. %d messages are queued for its %v.", "brno",
 		s.Members[2].Since.Format("15:04"), 14, "12 users")
 	if len(outages) > 1 {

@@ -129,6 +129,7 @@ func (s *Server) peoplePage(ctx context.Context, x *frame, r *http.Request) erro
 		}
 	}
 	gs = slices.DeleteFunc(gs, func(g apitypes.Group) bool { return g.DynamicScope != "" })
+	others := len(us) - all
 	us = keepMatchingUsers(us, r.FormValue("q"))
 	sortPeople(us, r.FormValue("sort"))
 	us, list := paginate(r, us, all)
@@ -140,11 +141,12 @@ func (s *Server) peoplePage(ctx context.Context, x *frame, r *http.Request) erro
 	x.Body = struct {
 		listing
 		Columns               []column
+		OtherRows             int // offboarded users and shared mailboxes, which Total leaves out
 		WithoutPassword       int // users who cannot sign in because they have no password
 		Users, Deleted        []apitypes.User
 		Groups                []apitypes.Group // those whose members can be changed
 		Moves, CompletedMoves []*apitypes.Move
 		Lists                 []apitypes.UserImport // imports that are running or began in the last 24 hours
-	}{list, peopleColumns, locked, us, gone, gs, moves[:done], moves[done:], lists}
+	}{list, peopleColumns, others, locked, us, gone, gs, moves[:done], moves[done:], lists}
 	return nil
 }

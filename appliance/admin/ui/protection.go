@@ -90,8 +90,8 @@ func describeBackups(x speaker, p apitypes.Protection, now time.Time) (text stri
 		} else if o.BackupAt.Before(oldest) {
 			oldest = o.BackupAt
 		}
-		if o.VerifiedAt.Before(verified) {
-			verified = o.VerifiedAt
+		if o.BackupCheckedAt.Before(verified) {
+			verified = o.BackupCheckedAt
 		}
 	}
 	switch age := x.spoken(now.Sub(oldest)); {
@@ -99,12 +99,31 @@ func describeBackups(x speaker, p apitypes.Protection, now time.Time) (text stri
 		return x.T("Backups are off"), false
 	case lacking > 0:
 		return x.Count(lacking, "None known for %d office|None known for %d offices"), false
+	case p.Bucket != nil:
+		text, isOK = describeBucket(x, p.Bucket, age)
+		return text, isOK && now.Sub(oldest) < backupOverdue
 	case verified.IsZero():
-		text = x.T("Up to %s old", age)
+		return x.T("Up to %s old, not verified", age), false
 	default:
 		text = x.T("Up to %s old, verified %s", age, x.Date(verified.In(now.Location()), "2 Jan"))
 	}
 	return text, now.Sub(oldest) < backupOverdue
+}
+
+// describeBucket describes backups of a given age that count only once they are in the bucket.
+func describeBucket(x speaker, b *apitypes.BucketStatus, age string) (text string, isOK bool) {
+	_, hasProblem := b.Health.Problem()
+	switch {
+	case !b.IsKnown:
+		return x.T("The state of the bucket is unknown"), false
+	case hasProblem:
+		return x.T("The bucket cannot be restored completely"), false
+	case len(b.Pending) > 0 || b.Error != "":
+		return x.T("The bucket is not up to date"), false
+	case b.Health.VerifiedBytes == 0:
+		return x.T("Up to %s old, not verified", age), false
+	}
+	return x.T("Up to %s old, %d%% verified", age, b.Health.VerifiedPercent()), true
 }
 
 // enrollment counts the accounts that have no second factor.

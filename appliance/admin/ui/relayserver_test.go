@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -23,5 +24,24 @@ func TestPagesOfferNoRelayServerAsAHome(t *testing.T) {
 	}
 	if page := officePageText(t, h, addOfficePath, cookie); !strings.Contains(page, "The hosting provider can read all of this.") {
 		t.Errorf("the form does not say what a relay server holds:\n%s", page)
+	}
+}
+
+func TestRelayGuideSwitchesOnlyAfterItsSteps(t *testing.T) {
+	s, ops := newServer(t)
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	ops.status = &apitypes.Status{Node: "hq", Members: []apitypes.Member{{Name: "hq", State: "serving", Candidate: true},
+		{Name: "relay", Host: "relay.company.test", State: "serving", Candidate: true, Relay: true, Outbound: "none"}}}
+	browser(h, "POST", "/act/office-add", "role=relay", cookie)
+	if !ops.offices.request.WaitsForSwitch {
+		t.Error("the relay server of a company that sends mail would send at once")
+	}
+	if page := officePageText(t, h, relayGuideURL("relay"), cookie); !strings.Contains(page, "until you switch") {
+		t.Errorf("the guide:\n%s", page)
+	}
+	refusal, _ := io.ReadAll(browser(h, "POST", "/act/relay-switch", "name=relay", cookie).Body)
+	if !strings.Contains(string(refusal), "run the test before you switch") {
+		t.Errorf("switching without a test:\n%s", refusal)
 	}
 }

@@ -19,10 +19,12 @@ const (
 // settingsBody is the body of the Settings tabs. Each tab loads only the fields that it shows.
 type settingsBody struct {
 	apitypes.Settings
-	Domains []apitypes.Domain
-	Routes  []routeCard
-	Logo    apitypes.Logo
-	Webhook apitypes.Webhook
+	Domains        []apitypes.Domain
+	Routes         []routeCard
+	Logo           apitypes.Logo
+	Webhook        apitypes.Webhook
+	WebhookFormats []string
+	Heartbeat      apitypes.Heartbeat
 	// Reputation is nil for a role that may not see it.
 	Reputation *apitypes.Reputation
 }
@@ -58,7 +60,10 @@ func (s *Server) loadSettings(ctx context.Context, path string) (b settingsBody,
 		}
 	case alertSettingsPath:
 		if api.IsAllowed(apitypes.ActorFromContext(ctx).Role, api.Webhook) {
-			b.Webhook, err = api.Webhook.Call(ctx, s.node)
+			b.WebhookFormats = apitypes.WebhookFormats()
+			if b.Webhook, err = api.Webhook.Call(ctx, s.node); err == nil {
+				b.Heartbeat, err = api.Heartbeat.Call(ctx, s.node)
+			}
 		}
 	}
 	if err == nil {
@@ -76,7 +81,7 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (d done, e
 	dropUnchanged(r)
 	c := apitypes.SettingsChange{Smarthost: ifPresent(r, "smarthost"), ClientName: ifPresent(r, "client_name"), ACME: ifPresent(r, "acme"),
 		Postmaster: ifPresent(r, "postmaster"), TimeZone: ifPresent(r, "time_zone"), Language: ifPresent(r, "language"),
-		AdminsFrom: ifPresent(r, "admins_from"), BaseAdminsFrom: baseList(r, "admins_from")}
+		AdminsFrom: ifPresent(r, "admins_from"), BaseAdminsFrom: baseList(r, "admins_from"), WebProxy: ifPresent(r, "web_proxy")}
 	var isValid bool
 	if c.Recall, isValid = onOrOff(r, "recall"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.recall", "Message recall can only be on or off.")

@@ -15,6 +15,7 @@ func (s *Server) routeOffices(mux router) {
 	mux.HandleFunc("GET /system", s.page(s.systemPage))
 	mux.HandleFunc("GET /system/office", s.page(s.officePage))
 	mux.HandleFunc("GET "+removeOfficePath, s.page(s.removeOfficePage))
+	s.routeRelayGuide(mux)
 	mux.HandleFunc("GET "+addOfficePath, s.page(s.addOfficePage))
 	s.routeExpected(mux)
 	mux.HandleFunc("GET "+branchStatusPath, s.branchStatusPage)

@@ -1,12 +1,14 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -30,6 +32,9 @@ func (s *Server) tracePage(ctx context.Context, x *frame, r *http.Request) error
 		{Value: "rejected", Text: "Rejected§trace"}, {Value: "failed", Text: "Failed"}, {Value: "quarantined", Text: "In quarantine"},
 		{Value: "junk", Text: "In Junk"}}}
 	x.Body = b
+	if start, err := time.Parse(time.RFC3339, r.FormValue("outage")); err == nil {
+		return s.traceOutage(ctx, b, r, start, x.Status.AsOf)
+	}
 	q, query := &b.Request, url.Values{"days": {strconv.Itoa(apitypes.MaxTraceDays)}}
 	field := func(name, flag string) string {
 		value := strings.TrimSpace(r.FormValue(name))
@@ -53,7 +58,33 @@ func (s *Server) tracePage(ctx context.Context, x *frame, r *http.Request) error
 		b.WiderURL = tracePath + "?" + query.Encode()
 	}
 	q.Since = x.Status.AsOf.AddDate(0, 0, -q.Days) // a period alone is a valid search
-	found, err := api.Trace.Call(ctx, s.node, *q)
+	return s.runTrace(ctx, b)
+}
+
+// traceOutage lists the mail that an outage has delayed; see delayedMailURL.
+func (s *Server) traceOutage(ctx context.Context, b *traceBody, r *http.Request, start, now time.Time) error {
+	end, _ := time.Parse(time.RFC3339, r.FormValue("until")) // it is absent while the outage lasts
+	b.Request.Office = r.FormValue("office")
+	b.Request.Since = start.Add(-time.Minute) // mail waits before an outage is noticed
+	b.Request.DelayedUntil = cmp.Or(end, now)
+	return s.runTrace(ctx, b)
+}
+
+// Undelivered returns the number of found messages that have not reached every recipient.
+func (b *traceBody) Undelivered() (count int) {
+	isOpen := func(s apitypes.TraceStep) bool {
+		return s.Status() != apitypes.TraceDelivered && s.Status() != apitypes.TraceJunk
+	}
+	for _, m := range b.Found.Messages {
+		if slices.ContainsFunc(m.Outcome(), isOpen) {
+			count++
+		}
+	}
+	return count
+}
+
+func (s *Server) runTrace(ctx context.Context, b *traceBody) error {
+	found, err := api.Trace.Call(ctx, s.node, b.Request)
 	if len(found.Messages) > apitypes.MaxTraceMatches {
 		found.Messages, found.IsLimited = found.Messages[:apitypes.MaxTraceMatches], true
 	}

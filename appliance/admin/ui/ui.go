@@ -76,6 +76,7 @@ type session struct {
 	typed       typed
 	said        string // see Server.say
 	join        joinCommand
+	relayTest   relayTest
 }
 
 // New returns the Server for the admin console of a node. The caller serves its ControlHandler and

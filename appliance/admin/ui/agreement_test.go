@@ -1,0 +1,48 @@
+package ui
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
+)
+
+func TestSearchKnowsTheUsualTerms(t *testing.T) {
+	for words, path := range map[string]string{"relay": addOfficePath, "signature": domainsPath, "out of office": "/people",
+		"distribution list": groupsPath, "mailbox size": mailSettingsPath, "max attachment size": mailSettingsPath, "delete user": "/people"} {
+		found := findPlaces(navigation{Groups: siteMap()}, i18n.ByCode("en"), words)
+		if !slices.ContainsFunc(found, func(m match) bool { return m.URL == path }) {
+			t.Errorf("%q finds %v, want %s", words, found, path)
+		}
+	}
+}
+
+func TestOnlyAVerifiedBackupIsGreen(t *testing.T) {
+	now := time.Now()
+	verified := apitypes.BucketHealth{TotalBytes: 10, VerifiedBytes: 4}
+	for want, bucket := range map[string]*apitypes.BucketStatus{
+		"old, not verified":  nil,
+		"unknown":            {},
+		"not verified":       {IsKnown: true},
+		"not up to date":     {IsKnown: true, Health: verified, Pending: []string{"hq"}},
+		"cannot be restored": {IsKnown: true, Health: apitypes.BucketHealth{VerifiedBytes: 1, ArchivedBytes: 9}},
+		"40% verified":       {IsKnown: true, Health: verified},
+	} {
+		p := apitypes.Protection{HasBackups: true, Bucket: bucket, Offices: []apitypes.OfficeProtection{{BackupAt: now, VerifiedAt: now}}}
+		text, isOK := describeBackups(speaker{Language: i18n.ByCode("en")}, p, now)
+		if !strings.Contains(text, want) || isOK != (want == "40% verified") {
+			t.Errorf("%q (green: %v), want %q", text, isOK, want)
+		}
+	}
+}
+
+func TestOfficePageCountsAsTheBannerDoes(t *testing.T) {
+	reported := []apitypes.QueueSummary{{From: "hq", To: "plzen", Messages: 3}, {From: "brno", To: "plzen", Messages: 1}}
+	got := withCurrentCounts(reported, apitypes.Member{Name: "plzen", State: "unreachable", QueuedAt: map[string]int{"hq": 2, "praha": 5}})
+	if len(got) != 2 || got[0].Messages != 2 || got[1].Messages != 5 {
+		t.Errorf("rows: %+v", got)
+	}
+}
