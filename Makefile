@@ -82,7 +82,7 @@ APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
 # Groups that cost much and rarely find a fault, so that CI leaves them to make check-all.
 PACKAGE = ^TestPart(PackageInstallsAndUpgrades|InstallerAtBranches|AnnouncedBranches|AnnouncementExpires)$$
 MOZILLA = ^TestPart.*(Thunderbird|Firefox)
-ROUTERS = ^TestPart(OfficesBehindRouters|RelayServerForOfficesWithoutOpenPorts|OfficeWithoutUDP)$$
+ROUTERS = ^TestPart(OfficesBehindRouters|RelayServerForOfficesWithoutOpenPorts|RelayCompanyRecoversFromFires|OfficeWithoutUDP)$$
 TWINS = ^TestPartConsoleChoosesATwin$$
 FROZEN = ^TestPartFrozenMasterIsReplacedAndResumes$$
 HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)|$(ROUTERS)|$(FROZEN)|$(TWINS)

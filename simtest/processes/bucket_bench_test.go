@@ -1,18 +1,10 @@
 package processes
 
 import (
-	"crypto/rand"
-	"encoding/base64"
-	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -20,9 +12,10 @@ import (
 )
 
 // BenchmarkBucket backs up BUCKET_MEGABYTES of mail (default 2000) to an S3 server twice, and restores it onto an empty
-// machine. It fails at 300 MB of memory, or if the second backup sends 1% of the first. Run it with -benchtime 1x.
+// machine while the connection drops every 100 MB. It fails at 300 MB of memory, if the second backup sends 1% of the first,
+// or if the restore downloads more than 1.2 times the backup. Run it with -benchtime 1x.
 func BenchmarkBucket(b *testing.B) {
-	const messageBytes, location = 250_000, "s3://" + s3test.Bucket + "/mail"
+	const messageBytes = 250_000
 	megabytes, err := strconv.Atoi(os.Getenv("BUCKET_MEGABYTES"))
 	if err != nil {
 		megabytes = 2000
@@ -30,29 +23,8 @@ func BenchmarkBucket(b *testing.B) {
 	endpoint, objects := s3test.Start(b)
 	m := Up(b, "hq")
 	user, count := m.User("hq", 0), megabytes*1_000_000/messageBytes
-	c, _, err := m.folder(user, "INBOX")
-	if err != nil {
-		b.Fatal(err)
-	}
-	random := make([]byte, messageBytes/78*57)
-	for i := range count {
-		rand.Read(random)
-		var text strings.Builder
-		fmt.Fprintf(&text, "Subject: scan %d\r\nContent-Type: application/pdf\r\nContent-Transfer-Encoding: base64\r\n\r\n", i)
-		for line := range slices.Chunk(random, 57) {
-			text.WriteString(base64.StdEncoding.EncodeToString(line) + "\r\n")
-		}
-		a := c.Append("INBOX", int64(text.Len()), nil)
-		_, err := io.WriteString(a, text.String())
-		err = errors.Join(err, a.Close())
-		if _, errReply := a.Wait(); err != nil || errReply != nil {
-			b.Fatal(err, errReply)
-		}
-	}
-	c.Close()
-
-	credentials := s3test.AccessKey + "\n" + s3test.SecretKey + "\n"
-	key := regexp.MustCompile(`AGE-SECRET-KEY\S+`).FindString(m.typed("hq", credentials, "backup", "on", location, "--endpoint", endpoint))
+	m.appendScans("hq", count, messageBytes)
+	key := m.turnOnBucket(endpoint)
 	backUp := func() (sentBytes, peakBytes int64) {
 		began := time.Now()
 		peakBytes = m.measure("hq", func() { m.typed("hq", "", "backup", "now") }).peak
@@ -71,17 +43,17 @@ func BenchmarkBucket(b *testing.B) {
 	second, secondPeak := backUp()
 	backupPeak = max(backupPeak, secondPeak)
 
-	m.Kill("hq")
-	if err := os.RemoveAll(m.Node("hq").DataDir); err != nil {
-		b.Fatal(err)
-	}
-	empty := &Proc{m: m, Office: "hq"}
-	b.Cleanup(empty.Kill)
-	empty.Exec()
-	empty.Ready(5 * time.Second)
+	empty := m.replaceWithEmpty("hq")
+	line := s3test.NewLine(b, endpoint)
+	line.DropEveryBytes.Store(100e6)
 	began := time.Now()
-	m.typed("hq", credentials+key+"\n", "restore", "--from", location, "--endpoint", endpoint)
-	b.Logf("restore: %v", time.Since(began))
+	m.typed("hq", bucketCredentials+key, "restore", "--from", bucketLocation, "--endpoint", line.Endpoint)
+	b.Logf("restore: %v, with %d dropped connections", time.Since(began), line.Drops.Load())
+	downloaded := float64(line.DownloadedBytes.Load()) / float64(first)
+	b.ReportMetric(downloaded, "downloaded/size")
+	if downloaded > 1.2 {
+		b.Errorf("downloaded %.2f times the backup", downloaded)
+	}
 	restorePeak := peakMemory(b, empty.Pid())
 	c, inbox, err := m.folder(user, "INBOX")
 	if err != nil || int(inbox.NumMessages) < count {

@@ -49,6 +49,9 @@ queue_run_delay = 2s
 minimal_backoff_time = 2s
 maximal_backoff_time = 2s
 in_flow_delay = 0
+smtpd_relay_restrictions = permit_mynetworks, reject_unauth_destination
+smtpd_soft_error_limit = 100
+smtpd_hard_error_limit = 100
 `
 
 const postfixMaster = `smtp inet n - n - - smtpd
@@ -77,6 +80,23 @@ func postfixRoot(t *testing.T) string {
 		t.Skip("needs Debian's Postfix; make parts unpacks it")
 	}
 	return root
+}
+
+// internetWithPostfix returns nil outside the test's namespace, after the test has run in it.
+func internetWithPostfix(t *testing.T) *internet {
+	t.Helper()
+	for _, tool := range []string{"ip", "nft", "unshare"} {
+		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
+			t.Skip("needs root and nftables; make parts installs it")
+		}
+	}
+	root := postfixRoot(t)
+	if !namespaced(t) {
+		return nil
+	}
+	in := newInternet(t)
+	in.startPostfix(root)
+	return in
 }
 
 // startPostfix starts the mail server of example.net. The caller publishes postfixRecords.

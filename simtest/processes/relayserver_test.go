@@ -3,7 +3,6 @@ package processes
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -24,17 +23,11 @@ type relayCompany struct {
 // server. Each machine then fails in turn.
 func TestPartRelayServerForOfficesWithoutOpenPorts(t *testing.T) {
 	t.Parallel()
-	for _, tool := range []string{"ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
-			t.Skip("needs root and nftables; make parts installs it")
-		}
-	}
-	postfix := postfixRoot(t)
-	if !namespaced(t) {
+	in := internetWithPostfix(t)
+	if in == nil {
 		return
 	}
-	c := relayCompany{newInternet(t), NewLedger()}
-	c.startPostfix(postfix)
+	c := relayCompany{in, NewLedger()}
 	c.install()
 	c.setUp()
 	c.everyoneWrites("hq", "plzen")
@@ -146,6 +139,11 @@ func (c relayCompany) setUp() {
 	c.setZone(zone)
 	c.person("anna", "hq")
 	c.person("boris", "plzen")
+	c.awaitCertificates()
+}
+
+func (c relayCompany) awaitCertificates() {
+	c.t.Helper()
 	for _, o := range []string{"hq", "plzen"} {
 		c.WaitFor("the company has signed the certificate of "+o, 30*time.Second, func() bool {
 			_, err := c.Inbox(c.User(o, 0))
