@@ -152,6 +152,7 @@ func companySections() []navSection {
 
 // placeKeywords returns, by path, what the search finds a place by besides its title. The results show the words.
 func placeKeywords() map[string]string {
+	delivery := i18n.Text("smart host, smarthost, relay, message size, max attachment size, quota, mailbox size, recall, footer, disclaimer")
 	return map[string]string{
 		"/system":             i18n.Text("mesh, node, master, maintenance, stolen server, decommission"),
 		"/history":            i18n.Text("outage, downtime, last night, timeline, events"),
@@ -172,11 +173,10 @@ func placeKeywords() map[string]string {
 		ssoPath:               i18n.Text("SSO, OpenID Connect, OIDC, Entra ID, Keycloak"),
 		certificatePath:       i18n.Text("TLS, SSL, Let's Encrypt, ACME, certificate authority"),
 		settingsPath:          i18n.Text("logo, language, time zone, web proxy"),
-		mailSettingsPath: i18n.Text(
-			"smart host, smarthost, relay, message size, max attachment size, quota, mailbox size, recall, footer, disclaimer"),
-		clientSettingsPath: i18n.Text("POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
-		alertSettingsPath:  i18n.Text("postmaster, abuse, notifications, webhook, test alert, heartbeat"),
-		updatesPath:        i18n.Text("version, upgrade, release notes, restart, reboot"),
+		mailSettingsPath:      delivery,
+		clientSettingsPath:    i18n.Text("POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
+		alertSettingsPath:     i18n.Text("postmaster, abuse, notifications, webhook, test alert, heartbeat"),
+		updatesPath:           i18n.Text("version, upgrade, release notes, restart, reboot"),
 	}
 }
 
