@@ -193,10 +193,17 @@ func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr net.Ad
 		if key == e.deps.Identity.Hash() {
 			return errors.New("the address belongs to this node")
 		}
-		return e.checkKey(key)
+		if e.checkKey(key) != nil {
+			return errWrongNode
+		}
+		return nil
 	}, alpnMesh)
 	began := time.Now()
 	conn, err := e.transportTo(addr).Dial(attempt, addr, tlsc, e.quicConfig())
+	if alert, ok := errors.AsType[*quic.TransportError](err); ok && !alert.Remote {
+		// This node has refused the other end, which says nothing about its own admission.
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
 	if err != nil {
 		return nil, wireError(err)
 	}

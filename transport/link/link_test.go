@@ -243,6 +243,22 @@ func TestWrongAddressDoesNotDisturbOtherPeers(t *testing.T) {
 	})
 }
 
+// An empty machine often has the address of the lost one that it will replace.
+func TestStrangerAtAPeersAddressIsNoRefusal(t *testing.T) {
+	run(t, 3, func(t *testing.T, w *world) {
+		a, lost, stranger := w.nodes[0], w.nodes[1], w.nodes[2]
+		peers := w.peers(stranger.id)
+		peers[1].Addrs = []netip.AddrPort{stranger.addr}
+		a.SetPeers(a.id, peers)
+		a.start()
+		stranger.start()
+		time.Sleep(time.Minute)
+		if info := a.info(lost); info.Refused || !strings.Contains(info.Err, errWrongNode.Error()) {
+			t.Errorf("%+v", info)
+		}
+	})
+}
+
 func TestMeetCanRefusePeer(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
