@@ -52,7 +52,10 @@ func TestPartRelayCompanyRecoversFromFires(t *testing.T) {
 
 	t.Log("--- everything burns")
 	c.burn("hq", "plzen", "relay")
-	t.Log(c.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint))
+	report := c.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint)
+	if strings.Contains(report, "revoked") {
+		t.Errorf("hq takes the empty machines for its company:\n%s", report)
+	}
 	t.Log(c.typed("hq", "", "mesh", "promote", "--yes"))
 	c.recoverRelay()
 	c.recoverOffice("hq", "plzen", key)
@@ -88,6 +91,8 @@ func (c relayCompany) recoverRelay() {
 	c.t.Log(c.typed("hq", "", "recover", "relay", "--cause", "dead", "--yes"))
 	c.paste("relay", c.fromManual("hq", "token add --relay --connect-to relay.company.com"))
 	c.serves("relay", 3, time.Minute)
+	c.WaitFor("hq reaches the new server", time.Minute, func() bool { return c.path("hq", "relay") == "direct" })
+	c.t.Log(c.typed("hq", "", "recover", "relay", "--cause", "dead", "--yes"))
 }
 
 // recoverOffice runs posthouse recover, and the join command that it shows on the new machine.
