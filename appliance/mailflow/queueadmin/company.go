@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -125,6 +126,9 @@ func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error 
 	return nil
 }
 
+// attemptWait is the time for a delivery in progress to end, for which a change waits. It covers the timeout of a dead link.
+const attemptWait = 15 * time.Second
+
 // elsewhere checks the caller's access, and performs op at another office if the selector names one. done is false if the
 // caller must perform it here.
 func elsewhere[R any](ctx context.Context, m *Manager, op api.Op[apitypes.QueueSelector, R], a apitypes.QueueSelector) (r R, done bool,
@@ -142,7 +146,7 @@ func elsewhere[R any](ctx context.Context, m *Manager, op api.Op[apitypes.QueueS
 	if err != nil {
 		return r, true, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout+attemptWait)
 	defer cancel()
 	r, err = op.Call(ctx, m.h.Offices.APIClient(ctx, x), a)
 	return r, true, err
