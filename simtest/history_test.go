@@ -130,8 +130,8 @@ func TestHistoryTellsACutLineFromAPowerFailure(t *testing.T) {
 		w.Send(3).By("hq").To("praha")
 		w.Send(2).By("praha").To("plzen")
 		time.Sleep(2 * time.Minute)
-		if got := hq.incidents(t, apitypes.IncidentOutage); len(got) != 1 ||
-			got[0].Text != "praha is unreachable. 1 user is affected. 3 messages are delayed." {
+		if got := hq.incidents(t, apitypes.IncidentOutage); len(got) != 1 || got[0].DelayedMessages != 3 ||
+			got[0].Text != "praha is unreachable. 1 user is affected." {
 			t.Errorf("during the cut: %+v", got)
 		}
 		w.HealAll()

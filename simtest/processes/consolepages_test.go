@@ -116,6 +116,20 @@ func (c *consoleTour) auditDetails() {
 	}
 }
 
+// auditRelayGuide adds a relay server through the console.
+func (c *consoleTour) auditRelayGuide(f *pageFixture) {
+	f.Spare("relay", 21)
+	c.b.Open(f.origin + "/system/add")
+	c.b.Click("#relay button")
+	c.b.WaitVisible("#join-command")
+	f.typed("relay", "", strings.Fields(c.b.Text("#join-command"))[1:]...)
+	f.WaitFor("the guide shows the relay server", slack, func() bool {
+		c.b.Open(f.origin + "/system/relay?name=relay")
+		return strings.Contains(c.b.Text("main"), "relay has joined")
+	})
+	c.audit()
+}
+
 // fillConsole creates one object of each kind, and returns the URLs of the pages that only actions and alerts lead to.
 func fillConsole(f *pageFixture) []string {
 	const list = "news@company.test"
@@ -188,6 +202,7 @@ func TestPartEveryConsolePageIsUsable(t *testing.T) {
 	f.check(api.ReportStolen.Do(t.Context(), f.API("hq"), "praha"))
 	b.Open(f.origin + "/system/stolen?name=praha")
 	c.audit()
+	c.auditRelayGuide(f)
 
 	for _, path := range c.pages {
 		if !c.visited[path] && !c.visited[path+"?id"] {
