@@ -78,7 +78,7 @@ type Summary struct {
 
 	KeepsArchive bool `json:"keeps_archive,omitempty"` // the destination keeps the files of mail archives; see archive.go
 
-	// DamagedManifest is set if this backup stands in for a newer one in a bucket, and names that one's list of files.
+	// DamagedManifest is set if this backup is used instead of a newer one in a bucket, and names that one's list of files.
 	DamagedManifest string `json:"damaged_manifest,omitempty"`
 }
 
