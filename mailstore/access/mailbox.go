@@ -39,7 +39,12 @@ func (m *Mailbox) opened(f *mailstore.Folder, err error) (*folder, error) {
 }
 
 // folderOf opens the folder that contains a message.
-func (m *Mailbox) folderOf(id ID) (*folder, error) { return m.opened(m.Box.FolderOf(id.Folder)) }
+func (m *Mailbox) folderOf(id ID) (*folder, error) {
+	if id.SharedNumber != 0 { // the same numbers may name another message here
+		return nil, mailstore.ErrNoFolder
+	}
+	return m.opened(m.Box.FolderOf(id.Folder))
+}
 
 func (f *folder) id(uid mailstore.UID) ID { return ID{Folder: f.validity, UID: uid} }
 
@@ -153,11 +158,14 @@ func (m *Mailbox) DeleteFolder(ctx context.Context, name string) error {
 	return m.Box.Subscribe(ctx, name, false)
 }
 
-// eachFolder calls do with the messages of each folder. It skips folders that no longer exist.
+// eachFolder calls do with the messages of each folder. It skips folders that no longer exist, and those of other mailboxes.
 func (m *Mailbox) eachFolder(ids []ID, do func(f *folder, uids []mailstore.UID) error) error {
 	var order []uint32
 	uids := map[uint32][]mailstore.UID{}
 	for _, id := range ids {
+		if id.SharedNumber != 0 {
+			continue
+		}
 		if uids[id.Folder] == nil {
 			order = append(order, id.Folder)
 		}
