@@ -19,7 +19,9 @@ type Meeting struct {
 	// Interval is the time of the event, or of the next occurrence of a series. Whole days are in the owner's zone.
 	freebusy.Interval
 	AllDay bool
-	// Zones are those in which the message may state the time: the company's, and the event's unless that is UTC.
+	// Date is the recurrence ID of that occurrence, or zero for an event that does not recur.
+	Date time.Time
+	// Zones are those in which the message may state the time: the owner's, and the event's unless that is UTC.
 	Zones []*time.Location
 	Rule  string // of a series (RFC 5545 section 3.3.10), or ""
 	// Last is the last date of a series that ends, or zero.
@@ -53,6 +55,8 @@ type Meeting struct {
 	OtherEvents     int
 	// CanDelete, also set by the store, is true if the user can take the event out of the calendar without notifying anybody.
 	CanDelete bool
+	// Collection and Name, set by the store, locate the object if Kept is true.
+	Collection, Name string
 	// Event is the component that Title and Place come from. It must not be changed.
 	Event *ical.Component
 }
@@ -157,6 +161,7 @@ func (c *Calendar) describeEvent(meeting *Meeting, object, event *ical.Component
 	meeting.Place = c.Place(event)
 	meeting.Rule = ruleOf(event)
 	meeting.Interval, meeting.AllDay = c.Next(object, event)
+	meeting.Date = c.recurrenceID(object, event, meeting.Interval)
 	meeting.Zones = []*time.Location{c.Zone}
 	if start, ok := object.Stamp(event.Get("DTSTART"), c.Zone); ok && start.Zone.String() != "UTC" {
 		meeting.Zones = append(meeting.Zones, start.Zone)
@@ -164,6 +169,21 @@ func (c *Calendar) describeEvent(meeting *Meeting, object, event *ical.Component
 	if last, ok := c.Last(object, event); ok {
 		meeting.Last = last.Time
 	}
+}
+
+// recurrenceID returns Meeting.Date, given Meeting.Interval.
+func (c *Calendar) recurrenceID(object, event *ical.Component, next freebusy.Interval) time.Time {
+	if id, isOverride := object.RecurrenceID(event, c.Zone); isOverride {
+		return id.In(c.Zone)
+	}
+	if !isRecurring(event) {
+		return time.Time{}
+	}
+	occurrences, _ := object.Occurrences(next.Start, next.End.Add(time.Second), c.Zone)
+	if len(occurrences) == 0 {
+		return time.Time{}
+	}
+	return occurrences[0].ID.In(c.Zone)
 }
 
 // describeParticipants sets the organizer, the guests and the owner's response. isStored is true if the event is the calendar's.

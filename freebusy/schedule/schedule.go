@@ -29,7 +29,7 @@ import (
 // Message notifies one participant of a change.
 type Message struct {
 	To     string // mail address, in lower case
-	Method string // REQUEST, REPLY or CANCEL (RFC 5546 section 1.4)
+	Method string // REQUEST, REPLY, CANCEL or COUNTER (RFC 5546 section 1.4)
 	// Data is shared by identical messages and must not be modified.
 	Data *ical.Component
 	// Quiet messages update a colleague's copy without a notification.

@@ -41,7 +41,11 @@ func (s *Store) Arrived(
 	if isAttachment { // not a scheduling message (RFC 6047 section 2.4), but the user may open it in an app
 		return false, s.recordInvitation(ctx, m, data)
 	}
-	if method(data) != "REPLY" && !known {
+	impliedReply := schedule.ReplyInProposal(data)
+	if impliedReply != nil && from.IsCalendar { // our own proposals change no response
+		return false, nil
+	}
+	if method(data) != "REPLY" && impliedReply == nil && !known {
 		if applied, err := s.inviteFromOutside(ctx, m, data, from, h); applied || err != nil {
 			return false, err
 		}
@@ -51,6 +55,10 @@ func (s *Store) Arrived(
 	if people := st.Envelope.From; !known && len(people) == 1 {
 		returned := from.Is
 		from.Is = func(a string) bool { return returned(a) || strings.EqualFold(a, people[0].Mailbox+"@"+people[0].Host) }
+	}
+	if impliedReply != nil { // the organizer decides on the time by reading the message
+		_, err := s.Invite(ctx, m, impliedReply, from, known, false)
+		return false, err
 	}
 	quiet := false
 	for f := range mime.Fields(h) {

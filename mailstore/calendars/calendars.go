@@ -155,6 +155,8 @@ type Deps struct {
 	Main func(address string) string
 	// Room is schedule.Calendar.Room.
 	Room func(address string) string
+	// RoomZone returns the zone in which rooms read dates and floating times. If it is nil, that is every user's zone.
+	RoomZone func() *time.Location
 	// IsResource reports whether an address is a room or equipment. If it is nil, there are none.
 	IsResource func(address string) bool
 	// BookMigrated calls Store.BookMigrated at the room's home. It is required if IsResource is set.
@@ -568,111 +570,6 @@ func (s *Store) ShowMembers(ctx context.Context, m mesh.MailboxID, id string, me
 		s.d.Changed(m)
 	}
 	return err
-}
-
-// maxBatchChanges is how many objects one transaction removes. A log record has room for that many names.
-const maxBatchChanges = 5000
-
-// Drop removes a collection and its objects. Attendees and organizers are not notified, because deleting a calendar does not
-// decline its meetings. A comparison then releases their rooms.
-// A large collection takes several transactions, so part of it may remain after an error.
-func (s *Store) Drop(ctx context.Context, m mesh.MailboxID, id string) error {
-	if id == DefaultCalendar || id == InboxID {
-		return ErrDefault
-	}
-	defer s.d.Changed(m)
-	defer s.d.ComparisonDue()
-	for left := true; left; {
-		if err := s.update(ctx, m, func(t *rows.Tx) (err error) {
-			t.Removal()
-			left, err = s.dropSome(t, m, id)
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// dropSome removes a batch of a collection's objects, and the collection once it is empty.
-func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, err error) {
-	c, err := s.collection(t, m, id)
-	if err != nil {
-		return false, err
-	}
-	c.Rev++
-	n, namesRoom := 0, false
-	err = scan(t, in(m).object(id, ""), func(name string, o Object) bool {
-		if n++; n > maxBatchChanges {
-			left = true
-			return false
-		}
-		t.Delete(in(m).object(id, name))
-		at, _, _ := get[place](t, in(m).uid("u", o.UID))
-		isMoved := at.Collection != "" && at.Collection != id // a client has written it to another calendar
-		if c.Kind == Calendar && c.Feed == nil && !isMoved {
-			t.Delete(in(m).uid("u", o.UID))
-			t.Delete(in(m).uid("b", o.UID))
-			t.Delete(in(m).uid("w", o.UID))
-			t.Delete(in(m).uid("r", o.UID))
-			t.Delete(in(m).uid("t", o.UID))
-			namesRoom = namesRoom || slices.ContainsFunc(ical.ParticipantAddresses(o.Data), s.d.IsResource)
-		}
-		put(t, in(m).gone(id, name), c.Rev)
-		return true
-	})
-	if err == nil && namesRoom {
-		err = changeHistoryIn(t, m, func(h *History) { h.Requests++ })
-	}
-	if err != nil {
-		return false, err
-	}
-	if left {
-		c.Objects = max(0, c.Objects-maxBatchChanges)
-		put(t, in(m).collection(id), c)
-		if c.Feed != nil { // if the removal stops here, the whole feed is fetched again
-			c.Feed.ETag, c.Feed.Modified = "", ""
-			put(t, in(m).feed(id), c.Feed)
-		}
-		return true, nil
-	}
-	t.Delete(in(m).collection(id))
-	t.Delete(in(m).shared(id))
-	if c.Feed != nil {
-		t.Delete(in(m).feed(id))
-		t.Delete(in(m).feedTimes(id))
-	}
-	if err := scan(t, in(m).link(""), func(key string, l Link) bool {
-		if l.Calendar == id {
-			t.Delete(in(m).link(key))
-		}
-		return true
-	}); err != nil {
-		return false, err
-	}
-	if slices.ContainsFunc(s.defaults(m), func(x Collection) bool { return x.ID == id }) {
-		put(t, in(m).collection(id), Collection{})
-	}
-	return false, nil
-}
-
-// Remove removes all calendars and address books of a mailbox.
-func (s *Store) Remove(ctx context.Context, m mesh.MailboxID) error {
-	var keys []string
-	if err := s.d.Rows.Scan(in(m).box, func(k string, _ []byte) bool { keys = append(keys, k); return true }); err != nil {
-		return err
-	}
-	for some := range slices.Chunk(keys, maxBatchChanges) {
-		if err := s.update(ctx, m, func(t *rows.Tx) error {
-			for _, k := range some {
-				t.Delete(k)
-			}
-			return nil
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Object returns one object, or ErrNoObject.

@@ -164,6 +164,9 @@ func (x *change) compare(d *Difference, q BookingQuery) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if x.d.RoomZone != nil { // or the digests of an all-day meeting would differ
+		who.Zone = x.d.RoomZone()
+	}
 	if q.From.Before(who.Now) {
 		who.Now = q.From
 	}

@@ -17,8 +17,16 @@ var ErrNothingToAnswer = errors.New("there is no invitation to respond to")
 // part is invalid or has no event.
 func (s *Store) Meeting(m mesh.MailboxID, data []byte) (*schedule.Meeting, error) {
 	p, ok := s.d.Person(m)
+	if !ok {
+		return nil, nil
+	}
+	return s.MeetingFor(p, data)
+}
+
+// MeetingFor is like Meeting, but also reads a replica.
+func (s *Store) MeetingFor(p Person, data []byte) (*schedule.Meeting, error) {
 	part, err := ical.Parse(data)
-	if !ok || err != nil || len(part.Events()) == 0 {
+	if err != nil || len(part.Events()) == 0 {
 		return nil, nil
 	}
 	s.localize(part)
@@ -30,7 +38,7 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 	copies := schedule.PersonalCopies(part)
 	first := schedule.FirstEvent(part)
 	uid := uidOf(first)
-	_, _, old, err := existing(r, p.Mailbox, uid)
+	at, _, old, err := existing(r, p.Mailbox, uid)
 	if err != nil {
 		return nil, err
 	}
@@ -45,6 +53,8 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 	case x.Method == "REPLY" || p.Room != nil || who.IsOrganizer(part) && (x.Kept || x.Method == "REQUEST"):
 		return x, nil
 	case x.Kept:
+		x.Collection = at.Collection
+		x.Name = at.Name
 		// An attendee who has accepted must decline first, or the organizer would still count on them.
 		isExpected := !x.Cancelled && (x.Answer == "ACCEPTED" || x.Answer == "TENTATIVE")
 		isSecretarys := x.Answer == "" && s.d.Ours(x.Organiser.Address) // deleting it here would cancel it

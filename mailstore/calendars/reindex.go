@@ -87,6 +87,15 @@ func (s *Store) reindexIfDue(ctx context.Context, m mesh.MailboxID) error {
 	})
 }
 
+// RecomputeBusyTimes brings a local user's busy times in line with a new Person.Zone.
+func (s *Store) RecomputeBusyTimes(ctx context.Context, m mesh.MailboxID) error {
+	p, ok := s.d.Person(m)
+	if !ok {
+		return nil
+	}
+	return s.reindex(ctx, m, p)
+}
+
 // reindexBatchSize is how many events have their busy times written in one transaction.
 const reindexBatchSize = 200
 

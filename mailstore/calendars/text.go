@@ -69,6 +69,8 @@ func (x *change) summarize(m schedule.Message, in Words) (subject, text string) 
 		return in.T("Canceled: %s", what), in.T("This event has been canceled.")
 	case m.Method == "REPLY":
 		return x.answer(e, what, in)
+	case m.Method == "COUNTER":
+		return in.T("New time proposed: %s", what), in.T("%s has proposed a new time for this event.", x.p.Name)
 	case m.Change:
 		return in.T("Updated: %s", what), x.changed(m, in)
 	}
@@ -142,7 +144,7 @@ func formatPeriod(in Words, i freebusy.Interval, zone *time.Location, day bool) 
 	return in.T("%s to %s", date(from)+", "+clock(from), date(to)+", "+clock(to)+to.Format(" (MST)"))
 }
 
-// when formats the time of an event of o, or the next date of a series, in the company's time zone.
+// when formats the time of an event of o, or the next date of a series, in the sender's time zone.
 func (x *change) when(o, e *ical.Component, in Words) string {
 	if _, ok := o.Stamp(e.Get("DTSTART"), x.p.Zone); !ok {
 		return ""
@@ -165,7 +167,7 @@ func (x *change) repeats(o, e *ical.Component, in Words) string {
 	first, size := utf8.DecodeRuneInString(out)
 	out = string(unicode.ToLower(first)) + out[size:] // it continues a sentence
 	if !start.Date && start.In(x.p.Zone).Day() != start.Wall.Day() {
-		out += " (" + start.Zone.String() + ")" // the days are not those of the company's time zone
+		out += " (" + start.Zone.String() + ")" // the days are not those of the sender's time zone
 	}
 	if last, ok := x.owned(x.p, x.now, "").Last(o, e); ok {
 		out = in.T("%s, until %s", out, in.Date(last.In(x.p.Zone), "2 January 2006"))
