@@ -81,6 +81,9 @@ func (s store) Queue() *queue.Queue           { return s.n.queue }
 
 func (m notifier) Language(box mesh.MailboxID) *i18n.Language { return m.n.mailSettings.Language(box) }
 
+// TimeZone implements part.Notifier.
+func (m notifier) TimeZone(box mesh.MailboxID) *time.Location { return m.n.calendars.TimeZone(box) }
+
 func (m notifier) Send(ctx context.Context, address, subject, text string) error {
 	_, err := m.n.mailer.Notify(ctx, address, subject, text)
 	return err

@@ -66,6 +66,7 @@ import (
 	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/mailsettings"
+	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/preferences"
 	"posthouse/appliance/webapp/roombookings"
@@ -140,6 +141,7 @@ type Node struct {
 	mailer        *officemail.Mailer
 	queueAdmin    *queueadmin.Manager
 	recall        *recall.Service
+	outage        *outage.Service
 	relaying      *relaying.Service
 	resend        *resend.Service
 	router        *routing.Router
@@ -241,6 +243,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	if n.webSignIn, err = newWebSignIn(n); err != nil {
 		return nil, err
 	}
+	n.outage = outage.New(n.host("outage"), outage.Deps{Portal: n.webSignIn.Portal(), Replicas: n.replicas, Mailboxes: n.mailAccess})
 	n.folderShares = foldershares.New(n.host("personal"), foldershares.Deps{Accounts: n.accounts, Owners: n.mailSettings})
 	n.sentCopies = sentcopy.New(n.host("personal"), n.mailer)
 	n.roomBookings = roombookings.New(n.host("calendars"), n.mailboxes)

@@ -27,6 +27,7 @@ import (
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/metrics"
 	"posthouse/appliance/core/webproxy"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/outbound"
@@ -82,6 +83,14 @@ func newSettings(n *Node) *companysettings.Service {
 				return nil
 			}
 			return recall.IsOff.Put(c.Values, !*r.Recall)
+		},
+	}, {
+		Read: func(s view) { s.OutageAccess = !replicas.IsReadingOff.Get(n.state) },
+		Change: func(_ context.Context, r request, c command) error {
+			if r.OutageAccess == nil {
+				return nil
+			}
+			return replicas.IsReadingOff.Put(c.Values, !*r.OutageAccess)
 		},
 	}, {
 		Read: func(s view) { s.LDAPAddressBook = listeners.LDAP.Get(n.state) },

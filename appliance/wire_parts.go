@@ -181,6 +181,7 @@ func makeParts(n *Node) (parts, error) {
 		n.reachability.Part(),
 		maintenancePart(n),
 		updatesPart(n, server.Local),
+		n.outage.Part(), // after the webmail and the calendars, whose pages it serves
 		n.setup.Part(),
 	}
 	return all, err

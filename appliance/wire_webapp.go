@@ -47,7 +47,8 @@ func newWebSignIn(n *Node) (*websignin.Service, error) {
 func newCalendars(n *Node) (*calendarserver.Service, error) {
 	return calendarserver.New(n.host("calendars"), calendarserver.Deps{Accounts: n.accounts, Mailboxes: n.mailboxes,
 		Addresses: n.references.Tracker(), Mailer: n.mailer, Settings: n.mailSettings, Networks: n.security.rules, Autoconfig: n.autoconfig,
-		Portal: n.webSignIn.Portal(), Rooms: n.roomBookings, CalendarLog: n.logger("webcalendar"), PlannerLog: n.logger("planner")})
+		Portal: n.webSignIn.Portal(), Rooms: n.roomBookings, Outage: n.outage,
+		CalendarLog: n.logger("webcalendar"), PlannerLog: n.logger("planner")})
 }
 
 func newPreferences(n *Node) (*preferences.Preferences, error) {
@@ -65,7 +66,8 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 	pages, err := webmail.New(h, webmail.Deps{Mail: n.mailAccess, Directory: webmail.NewCompany(h, n.sharing, n.calendars, n.retention),
 		Settings: n.mailSettings, Signatures: n.mailSettings.Signatures(), Calendars: n.calendars, Folders: n.folderShares,
 		SentCopies: n.sentCopies, Deliveries: n.history.Deliveries(historyDeps(n)), Streams: &n.connections, Recall: n.recall,
-		Groups: n.calendars.ContactGroups(), Outbox: n.outbox, Snooze: snoozed, Unsubscribe: unsubscribe.New(n.host("unsubscribe"))})
+		Groups: n.calendars.ContactGroups(), Outbox: n.outbox, Snooze: snoozed, Unsubscribe: unsubscribe.New(n.host("unsubscribe")),
+		Outage: n.outage})
 	if err != nil {
 		return Part{}, err
 	}
@@ -169,6 +171,9 @@ func (movingOutbox) MarkRestored(m mesh.MailboxID, key string, value []byte) ([]
 func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
 	return n.mailAccess.Open(ctx, userID, mailbox)
 }
+
+// LocalMail returns this office's mailboxes and replicas, without permission checks. It is available only while the node is running.
+func (n *Node) LocalMail() *access.Store { return n.mailAccess.Local() }
 
 // Calendars returns the calendar store of the users hosted at this office. It is available only while the node is running.
 func (n *Node) Calendars() *calendars.Store { return n.calendars.Calendars() }

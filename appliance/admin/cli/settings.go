@@ -110,6 +110,7 @@ func (a *app) settings() *cobra.Command {
 		ldapAddressBook                   onOff
 		grace                             graceDays
 		recall                            onOff = true
+		outageAccess                      onOff = true
 		pop3                              onOff
 	)
 	c := &cobra.Command{Use: "settings", Short: "Manage company-wide settings",
@@ -131,6 +132,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 			add("language", dash(s.Language))
 			add("admins-from", dash(s.AdminsFrom))
 			add("recall", (*onOff)(&s.Recall))
+			add("outage-access", (*onOff)(&s.OutageAccess))
 			add("ldap-address-book", (*onOff)(&s.LDAPAddressBook))
 			add("pop3", (*onOff)(&s.POP3))
 			add("external-forwarding", dash(s.ExternalForwarding))
@@ -161,6 +163,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 				Language:           ifSet(c, "language", language),
 				AdminsFrom:         ifSet(c, "admins-from", from),
 				Recall:             ifSet(c, "recall", bool(recall)),
+				OutageAccess:       ifSet(c, "outage-access", bool(outageAccess)),
 				LDAPAddressBook:    ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
 				POP3:               ifSet(c, "pop3", bool(pop3)),
 				ExternalForwarding: ifSet(c, "external-forwarding", forwarding),
@@ -212,6 +215,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 	set.Flags().StringVar(&language, "language", "", "language of alerts and other system messages: en, cs or de")
 	set.Flags().StringVar(&from, "admins-from", "", "IP addresses and networks that may access the admin console in addition to the "+
 		"offices' own networks, such as 203.0.113.7,198.51.100.0/24; \"anywhere\" allows all addresses")
+	set.Flags().Var(&outageAccess, "outage-access", "on or off; when on, users read their replicas in the webmail while their office is down")
 	set.Flags().Var(&recall, "recall", "message recall: on or off; when on, users can withdraw unread mail from colleagues for an hour")
 	set.Flags().Var(&ldapAddressBook, "ldap-address-book",
 		"read-only LDAP address book for classic Outlook and scanners: on or off; SSL/TLS on port 636, search base o=addressbook")

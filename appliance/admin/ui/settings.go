@@ -86,6 +86,9 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (d done, e
 	if c.Recall, isValid = onOrOff(r, "recall"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.recall", "Message recall can only be on or off.")
 	}
+	if c.OutageAccess, isValid = onOrOff(r, "outage_access"); !isValid {
+		return d, apitypes.Errorf(apitypes.Usage, "settings.outage-access", "Outage access can only be on or off.")
+	}
 	if c.LDAPAddressBook, isValid = onOrOff(r, "ldap_address_book"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.ldap", "The LDAP address book can only be on or off.")
 	}

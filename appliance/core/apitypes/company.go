@@ -43,6 +43,8 @@ type Settings struct {
 	// Recall is true if users can recall a message from colleagues who have not read it, within an
 	// hour of sending. It is true by default.
 	Recall bool `json:"recall"`
+	// OutageAccess is true if users can read their replicas in the webmail while their office is unreachable.
+	OutageAccess bool `json:"outage_access"`
 	// LDAPAddressBook is true if every office serves the company address list over LDAP.
 	LDAPAddressBook bool `json:"ldap_address_book"`
 	// WebProxy is the proxy for the backup bucket, the webhook and the heartbeat, without its user name and password.
@@ -122,6 +124,8 @@ type SettingsChange struct {
 	BaseAdminsFrom []string `json:"seen_admins_from,omitzero"`
 	// Recall turns message recall on or off. Messages that were already recalled stay recalled.
 	Recall *bool `json:"recall,omitempty"`
+	// OutageAccess allows or forbids reading replicas in the webmail. It has an effect only while replicas are on.
+	OutageAccess *bool `json:"outage_access,omitempty"`
 	// LDAPAddressBook turns the LDAP address book on or off. Turning it off ends all LDAP sessions.
 	LDAPAddressBook *bool `json:"ldap_address_book,omitempty"`
 	// WebProxy is the URL of the proxy for the backup bucket, the webhook and the heartbeat. An empty string removes it.

@@ -226,6 +226,8 @@ type Invitation struct {
 	NeedsAppPassword bool `json:"needs_app_password,omitempty"`
 	// WebmailURL is the URL where the user signs in.
 	WebmailURL string `json:"pages"`
+	// OutageURL is where the user reads mail while the home office is down. It is absent without replicas or outage access.
+	OutageURL string `json:"outage_url,omitempty"`
 	// PrivateAddress is the external address to which the welcome letter can be sent.
 	PrivateAddress string `json:"private_address,omitempty"`
 	// Sent is when the welcome letter was sent. It is omitted if it has not been sent.

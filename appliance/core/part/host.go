@@ -52,6 +52,9 @@ type Host struct {
 // Now returns the wall-clock time in UTC. Use Company.Now for times that users read.
 func (h Host) Now() time.Time { return h.Env.Now().UTC() }
 
+// UserNow returns the wall-clock time in the time zone of a mailbox's user.
+func (h Host) UserNow(m mesh.MailboxID) time.Time { return h.Now().In(h.Notify.TimeZone(m)) }
+
 // TrustedNow returns the time by which old data is deleted. It does not follow a wall clock that jumps ahead.
 func (h Host) TrustedNow() time.Time {
 	if h.Clock == nil {
@@ -150,4 +153,6 @@ type Notifier interface {
 	Send(ctx context.Context, address, subject, text string) error
 	// Language returns the language that a local user has chosen, or else the company's.
 	Language(mesh.MailboxID) *i18n.Language
+	// TimeZone returns the time zone that a user has chosen, or else the company's. It decides when the user's days begin.
+	TimeZone(mesh.MailboxID) *time.Location
 }

@@ -32,6 +32,14 @@ func (v *Mover) Replicas() map[mesh.MailboxID]Arrival {
 	return all
 }
 
+// Replica returns the record of one replica, or false if this office stores none.
+func (v *Mover) Replica(m mesh.MailboxID) (Arrival, bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	a := v.came[m]
+	return a, a.Replica != nil
+}
+
 // SaveReplicas stores the records of replicas in one write, and makes new replicas read-only. The
 // caller must have locked each mailbox with BeginCopy.
 func (v *Mover) SaveReplicas(ctx context.Context, records map[mesh.MailboxID]Arrival) error {

@@ -25,7 +25,7 @@ var (
 )
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(EnabledKey, placements, lostOffices)
+var Declared = setting.Declare(EnabledKey, IsReadingOff, placements, lostOffices)
 
 // IsEnabled reports whether replicas are on.
 func IsEnabled(state *domain.Machine) bool { return EnabledKey.Get(state) == "on" }

@@ -21,12 +21,8 @@ func AddToFolder(
 		return id, err
 	}
 	defer stored.close()
-	if len(stored.missing) > 0 {
-		missing := &MissingFilesError{}
-		for _, f := range stored.missing {
-			missing.Names = append(missing.Names, f.Name)
-		}
-		return id, missing
+	if err := missingFilesError(stored.missing); err != nil {
+		return id, err
 	}
 	e := &encoder{draft: d, date: date, uploads: stored.next, mayAttach: len(d.Attachments()) > 0, maxBytes: maxBytes}
 	err = pipe(log, e.encode, func(message io.Reader) (err error) {

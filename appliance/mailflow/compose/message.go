@@ -38,7 +38,7 @@ func openSources(ctx context.Context, mail access.Mail, files []File) (*sources,
 	images := slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !f.IsInline() })
 	for _, f := range append(images, slices.DeleteFunc(slices.Clone(files), File.IsInline)...) {
 		c, ok := s.messages[f.Message]
-		if !ok && f.Message.ID.UID != 0 {
+		if !ok && mail != nil && f.Message.ID.UID != 0 {
 			m, err := loadMessage(ctx, mail, f.Message)
 			if err == nil {
 				c, err = content.LoadIndex(ctx, mail, m)

@@ -37,12 +37,8 @@ func (s *Store) Submit(ctx context.Context, a *Account, r *Saved, accept func(Ou
 		return err
 	}
 	defer stored.close()
-	if len(stored.missing) > 0 {
-		missing := &MissingFilesError{}
-		for _, f := range stored.missing {
-			missing.Names = append(missing.Names, f.Name)
-		}
-		return missing
+	if err := missingFilesError(stored.missing); err != nil {
+		return err
 	}
 	out := Outgoing{Forwards: r.Draft.forwardedMessages()}
 	if out.Answers, err = a.findAnswered(ctx, r); err != nil {

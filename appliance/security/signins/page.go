@@ -3,7 +3,6 @@ package signins
 import (
 	"embed"
 	"errors"
-	"html/template"
 	"net/http"
 	"sync"
 	"time"
@@ -39,11 +38,12 @@ type pageBody struct {
 	IsIncomplete       bool // an office did not respond
 	IsConfirming       bool // the user has asked to sign out everywhere
 	RetentionDays      int
+	Zone               *time.Location
 	Notice, Error      string
 }
 
 func (s *Service) pageHandlers(requireSession func(portal.Page) http.Handler) (map[string]http.Handler, error) {
-	templates, err := layout.New(pageFiles, template.FuncMap{"local": func(t time.Time) time.Time { return t.In(s.h.Company.TimeZone()) }})
+	templates, err := layout.New(pageFiles, nil)
 	p, guard := page{s, templates}, http.NewCrossOriginProtection()
 	return map[string]http.Handler{
 		"GET " + pagePath:                  requireSession(p.show),
@@ -82,6 +82,7 @@ func (p page) render(w http.ResponseWriter, r *http.Request, who portal.User, st
 		b.IsIncomplete = len(list.Unreachable)+len(sessions.Unreachable) > 0
 	}
 	b.CurrentSession, b.RetentionDays = portal.SessionName(r.Context()), apitypes.SignInRetentionDays
+	b.Zone = layout.TimeZone(r, p.h.Notify.TimeZone(who.Mailbox))
 	data := layout.Page{Title: l.T("Sign-ins"), Section: "settings", User: who, Body: b}
 	p.templates.Respond(p.h.Log, w, r, status, "signins.html", data)
 }

@@ -53,6 +53,8 @@ type Servers struct {
 	Certificate *tls.Certificate
 	// NeedsAppPassword reports that two-factor authentication applies, so clients cannot rely on the main password.
 	NeedsAppPassword bool
+	// OutageURL is the address of the webmail while the user's home office is down, or "".
+	OutageURL string
 	// SenderName is the user's display name. Only Service.OwnServers sets it, because anyone can request the other settings.
 	SenderName string
 }

@@ -75,6 +75,7 @@ func (s Service) Servers(addressOrDomain string) (Servers, bool) {
 	mode := signin.PolicyOf(state).Mode
 	out.NeedsAppPassword = mode == signin.External || mode == signin.Required
 	if u, ok := state.Login(addressOrDomain); ok && name != addressOrDomain {
+		out.OutageURL = outageURL(s.h, u.Home, false)
 		if home, ok := state.Node(u.Home); ok && home.ClientName != "" {
 			out.Host = home.ClientName
 		}

@@ -107,7 +107,7 @@ func (p *Portal) failSignIn(w http.ResponseWriter, r *http.Request, err error, n
 	case errors.Is(err, ErrBadCredentials):
 		p.d.RenderLogin(w, r, http.StatusUnauthorized, i18n.FromRequest(r).T("The user name or password is incorrect."), name, next)
 	case home != 0 && home != p.d.Self():
-		p.serveUnavailable(w, r, p.unreachable(r, home))
+		p.ServeHomeUnreachable(w, r, home)
 	default:
 		p.d.RenderLogin(w, r, http.StatusUnauthorized, err.Error(), name, next)
 	}

@@ -251,12 +251,7 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 		if p.d.OnAuthenticated != nil {
 			p.d.OnAuthenticated(r)
 		}
-		if p.d.Display != nil {
-			var formats i18n.Formats
-			formats, who.Theme = p.d.Display(who)
-			r = i18n.WithUserFormats(r, formats)
-		}
-		serve(w, p.withLanguage(r, who), p.withCompany(who))
+		p.ServeWithPreferences(w, r, who, serve)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if who, ok := r.Context().Value(userKey{}).(User); ok {
@@ -326,6 +321,16 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 			h(w, p.withGrant(r, grant{user: who, attempt: attemptOf(r, who, protocol)}), who)
 		}
 	})
+}
+
+// ServeWithPreferences serves a page with the user's language, formats and theme, as this office stores them.
+func (p *Portal) ServeWithPreferences(w http.ResponseWriter, r *http.Request, who User, serve Page) {
+	if p.d.Display != nil {
+		var formats i18n.Formats
+		formats, who.Theme = p.d.Display(who)
+		r = i18n.WithUserFormats(r, formats)
+	}
+	serve(w, p.withLanguage(r, who), p.withCompany(who))
 }
 
 // refuse tells an authenticated client why it may not proceed.
@@ -417,13 +422,7 @@ func (p *Portal) forward(w http.ResponseWriter, r *http.Request, to mesh.NodeID,
 	case p.d.IsUnreachable(to):
 		here(w, r)
 	default:
-		again := &rereader{body: r.Body}
-		r.Body = again
-		p.proxy(w, r, to, p.d.Transport(to), func(w http.ResponseWriter, r *http.Request) {
-			body, whole := again.stop()
-			r.Body = body
-			here(w, r.WithContext(context.WithValue(r.Context(), brokenKey{}, whole && r.Method == http.MethodPost)))
-		})
+		p.proxyWithFallback(w, r, to, p.d.Transport(to), here)
 	}
 }
 
@@ -437,6 +436,7 @@ func (p *Portal) proxy(w http.ResponseWriter, r *http.Request, to mesh.NodeID, b
 			q.Out.Host = q.In.Host
 			q.Out.Header.Set(clientField, ClientAddr(r).String())
 			page = p.filterRequest(q.Out, to) || r.Method == http.MethodPost && r.Header.Get("Authorization") == ""
+			page = page || r.Context().Value(vouchedPageKey{}) != nil
 		},
 		ModifyResponse: func(a *http.Response) error {
 			// The user's home may run a version that lacks the page.
@@ -459,7 +459,7 @@ func (p *Portal) proxy(w http.ResponseWriter, r *http.Request, to mesh.NodeID, b
 					here(w, r)
 					return
 				}
-				p.serveUnavailable(w, r, p.unreachable(r, to))
+				p.ServeHomeUnreachable(w, r, to)
 			}
 		}}
 	x.ServeHTTP(w, forwardable(r))
@@ -472,10 +472,6 @@ func forwardable(r *http.Request) *http.Request {
 	out.Header.Del("Upgrade")
 	out.Trailer = nil
 	return out
-}
-
-func (p *Portal) unreachable(r *http.Request, home mesh.NodeID) string {
-	return i18n.FromRequest(r).T("Your mailbox is hosted at the office %s, which is currently unreachable.", p.d.NodeName(home))
 }
 
 // serveUnavailable explains why the request cannot be served now, with a status that makes clients retry.

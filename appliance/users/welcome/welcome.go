@@ -127,5 +127,8 @@ func Mail(l *i18n.Language, company string, zone *time.Location, i apitypes.Invi
 	lines = append(lines,
 		"2. "+l.T("On your phone")+": "+l.T("Open %s, sign in, and go to “Settings” > “Devices”.", i.WebmailURL), "",
 		"3. "+l.T("On your computer")+": "+l.T("Open the same web address to read your email.")+" "+clientSetup(l, i), "")
+	if i.OutageURL != "" {
+		lines = append(lines, l.T("If your office’s server is down, read your mail at this address:")+" "+i.OutageURL, "")
+	}
 	return l.T("Your email address at %s", company), strings.Join(lines, "\n")
 }

@@ -88,6 +88,18 @@ func TestPartAvailabilityGrid(t *testing.T) {
 		})
 	}
 
+	t.Run("wide screen", func(t *testing.T) {
+		b := browser.For(t)
+		b.Desktop()
+		b.Open(address + "&guest=ann@x&guest=kim@example.net")
+		b.Wait(`document.querySelector(".availability-legend").getBoundingClientRect().bottom < innerHeight - 60`)
+		b.WaitText("#guests details", "available")
+		b.Fill("[name=from][type=text]", "8:15 pm\t") // the browser's own field would show a 12-hour clock
+		waitForTime(b, "Monday, 11 January 2027, 20:15 – 21:15")
+		b.Click("[value=save]")
+		b.WaitVisible(".days .did")
+	})
+
 	t.Run("without JavaScript", func(t *testing.T) {
 		b := browser.For(t)
 		b.Desktop()

@@ -27,6 +27,7 @@ import (
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/freebusy"
+	"posthouse/freebusy/ical"
 )
 
 //go:embed pages
@@ -83,6 +84,9 @@ type Somebody struct {
 	Room          bool
 	// IsTeam is true for a group, a mailing list or a shared mailbox, which can be invited but is not a colleague.
 	IsTeam bool
+	// Office and Seats describe a room. Seats is 0 if it is unknown.
+	Office string
+	Seats  int
 }
 
 // Times holds the busy times of a room or a colleague.
@@ -103,6 +107,9 @@ type Deps struct {
 	Program func(http.ResponseWriter, *http.Request, portal.User)
 	// Calendars returns the calendars that a user may read, the user's own first.
 	Calendars func(portal.User) ([]Calendar, error)
+	// StoredEvents reads a period of one of the user's own calendars from this office's store, which may hold a replica.
+	// It may return other events too.
+	StoredEvents func(who portal.User, calendar string, within freebusy.Interval) ([]*ical.Component, error)
 	// Lists returns the calendars that accept tasks, including those that accept nothing else.
 	Lists func(portal.User) ([]Calendar, error)
 	// Everybody returns the users, groups and rooms that can be invited, sorted by name.
@@ -118,6 +125,8 @@ type Deps struct {
 	// room, the most similar first.
 	Booking func(room, who string) Booking
 	Alike   func(room string) []Somebody
+	// Propose asks the organizer to move an event in the user's own calendar; see calendars.Store.Propose.
+	Propose func(ctx context.Context, who portal.User, event *ical.Component, to freebusy.Interval, comment string) error
 	// Share sets a colleague's access to one of the user's calendars. Its error may be ErrNobody.
 	Share func(ctx context.Context, who portal.User, calendar, address string, may Access) error
 	// SetDelegate starts or stops the copies of the user's invitations to a colleague. Its error may be ErrNobody.

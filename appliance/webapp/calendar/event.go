@@ -57,6 +57,7 @@ type eventPage struct {
 	AtReminders bool   // the user has just added or removed a reminder without JavaScript
 	Lost        string // the message about an unknown guest
 	Ask         bool   // the page asks for confirmation before notifying guests of a cancellation
+	IsProposing bool   // the page is the form for proposing another time
 	Back        string
 	Comment     string              // for the organizer, as the user has entered it
 	Unbooked    map[string][]string // by address, the dates that a room has declined although it has accepted the series
@@ -95,6 +96,9 @@ func (p *eventPage) Call() *eventtext.Call {
 
 // LineCount returns the number of rows that a field needs for text, up to 12.
 func (p *eventPage) LineCount(text string) int { return min(strings.Count(text, "\n")+1, 12) }
+
+// Hour12 reports whether the user has a 12-hour clock.
+func (p *eventPage) Hour12() bool { return p.lang.Formats().Hour12 }
 
 // On returns the date of the opened occurrence.
 func (p *eventPage) On() string { return p.lang.Date(p.was.Start, "Monday, 2 January") }
@@ -316,6 +320,9 @@ func (s *Pages) event(v *visit) error {
 	p, err := s.open(v)
 	if err != nil {
 		return err
+	}
+	if v.Form.Has(proposeParam) {
+		return s.showProposalForm(v, http.StatusOK, p)
 	}
 	if p.Name != "" && v.Form.Has("day") { // the event was dragged, and the move needs confirmation
 		p.Day, p.Last, p.From, p.To = v.Form.Get("day"), v.Form.Get("last"), v.Form.Get("from"), v.Form.Get("to")

@@ -149,6 +149,9 @@ func TestFormNamesFreeRoomsBesidesTheSimilarOnes(t *testing.T) {
 	o.deps.Everybody = func() []Somebody {
 		return []Somebody{{Name: "Big room", Address: "big@x", Room: true}, {Name: "Small room", Address: "small@x", Room: true}}
 	}
-	wantTexts(t, o.get(Path+"/event?day=2027-01-11&from=09:00&guest=big@x"), []string{`Small room <small class="good">available`},
-		`Big room <small class="good">`)
+	const formURL = Path + "/event?day=2027-01-11&from=09:00&guest=big@x"
+	wantTexts(t, o.get(formURL), []string{`Small room <small>availability unknown`}, `class="good">available`)
+
+	o.deps.Times = func(_ string, span freebusy.Interval) Times { return Times{Until: span.End} }
+	wantTexts(t, o.get(formURL), []string{`Small room <small class="good">available`}, `Big room <small class="good">`)
 }

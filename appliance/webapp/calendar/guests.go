@@ -25,14 +25,16 @@ const optionalRole = "OPT-PARTICIPANT"
 // invited is a guest or room with its response, or one that may be invited.
 type invited struct {
 	Somebody
-	Says     string
-	Good     bool
-	On       bool // its checkbox is selected
-	Told     bool // the user has been warned of Busy
-	Declined bool
-	Busy     string // why a guest is busy or a room will decline, or ""
-	Taken    string // the dates that a room will decline while it accepts the rest of the series, or ""
-	isRule   bool   // Busy names a booking rule of the room, not another booking
+	Says      string
+	Good      bool
+	On        bool // its checkbox is selected
+	Told      bool // the user has been warned of Busy
+	Declined  bool
+	Busy      string // why a guest is busy or a room will decline, or ""
+	Taken     string // the dates that a room will decline while it accepts the rest of the series, or ""
+	IsFree    bool   // a room is known to be free on all dates
+	IsUnknown bool   // a room has no known conflict, but its bookings are outdated or do not reach that far
+	isRule    bool   // Busy names a booking rule of the room, not another booking
 }
 
 // The responses of guests and of rooms. A room also declines when it is free but its rules forbid the booking.
@@ -86,6 +88,9 @@ func (s *Pages) readGuests(v *visit, p *eventPage, organiser string) {
 		if status := a.Param("SCHEDULE-STATUS"); text == "" && (strings.HasPrefix(status, "3.") || strings.HasPrefix(status, "5.")) {
 			text = i18n.Text("invitation not delivered")
 		}
+		if text == "" && !x.Room && s.isInvitationQueued(p, a, x.Somebody) {
+			text = i18n.Text("not delivered yet")
+		}
 		if x.Says = v.Lang.T(cmp.Or(text, i18n.Text("no response yet"))); x.Room && text == "" && p.May {
 			x.Says = s.asked(v, who)
 		}
@@ -100,6 +105,15 @@ func (s *Pages) readGuests(v *visit, p *eventPage, organiser string) {
 			p.Optional = append(p.Optional, x.Address)
 		}
 	}
+}
+
+// isInvitationQueued reports whether a guest's invitation is still pending (RFC 6638 section 3.2.9). That status lags by some
+// seconds, so for a colleague it counts only while the colleague's office is unreachable.
+func (s *Pages) isInvitationQueued(p *eventPage, attendee *ical.Property, guest Somebody) bool {
+	if attendee.Param("SCHEDULE-STATUS") != "1.0" {
+		return false
+	}
+	return !slices.Contains(p.Everybody, guest) || s.d.Times(guest.Address, freebusy.Interval{}).Away
 }
 
 // guests returns the guests in the form: those that remain and the new ones.
@@ -189,6 +203,7 @@ func (s *Pages) chosen(v *visit, p *eventPage) (all []Somebody) {
 			p.Rooms = append(p.Rooms, invited{Somebody: x, On: slices.Contains(all, x)})
 		}
 	}
+	slices.SortStableFunc(p.Rooms, func(a, b invited) int { return strings.Compare(a.Office, b.Office) })
 	return all
 }
 
@@ -225,6 +240,11 @@ func (s *Pages) look(v *visit, p *eventPage) {
 			case g.Room && (!x.know || g.Declined || !p.stored.sameRecurrence(&p.details)):
 				f := s.forecast(v, p, *g)
 				g.Busy, g.Taken, g.isRule = f.refusal, f.taken, f.isRule
+				if f.acceptsAll() && p.End.After(p.Start) {
+					times := s.d.Times(g.Address, p.Interval)
+					g.IsUnknown = times.Away || times.Until.Before(p.End)
+					g.IsFree = !g.IsUnknown
+				}
 			case !x.know:
 				g.Busy = s.busy(v, p, *g)
 			}

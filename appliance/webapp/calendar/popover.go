@@ -43,6 +43,7 @@ type popover struct {
 	Scope                           scope      // that a response has by default
 	Response                        string     // the user's PARTSTAT; "" if the user cannot respond
 	PageURL                         string     // of the event's page; "" if that has nothing more to show
+	ProposalURL                     string     // see eventPage
 	Fields                          url.Values // identify the event in a form
 }
 
@@ -94,6 +95,7 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 		out.Call = eventtext.FindCall(event)
 		if out.CanDelete && !out.CanEdit {
 			out.Response = p.Answer
+			out.ProposalURL = p.ProposalURL()
 		}
 	}
 	if organizer := event.Get("ORGANIZER"); ical.Address(organizer) != "" {

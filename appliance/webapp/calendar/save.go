@@ -27,6 +27,10 @@ func (s *Pages) save(v *visit) error {
 	// A guest's reminders do not depend on what the organizer has changed, so they apply to the current version.
 	isPersonal := p.CanRemind && (action == "reminders" || p.AtReminders)
 	switch suit(v, action, value); {
+	case v.Form.Has(proposeParam):
+		return s.submitProposal(v, p, action)
+	case action == acceptAction:
+		return s.acceptProposal(v, p)
 	case p.Name != "" && v.Form.Get("tag") != p.Tag && !isPersonal:
 		return s.reportConflict(v, p, action)
 	case action == "yes" || action == "maybe" || action == "no":
@@ -296,14 +300,13 @@ func (s *Pages) move(v *visit) error {
 		http.Redirect(v.ResponseWriter, v.Request, Path+"/event?"+q.Encode(), http.StatusSeeOther)
 		return nil
 	}
-	is := p.details
-	p.Day, p.Last, p.From, p.To = v.Form.Get("day"), v.Form.Get("last"), v.Form.Get("from"), v.Form.Get("to")
-	if wrong := within(v, p, &is); wrong != "" {
+	was := p.details
+	if problem := p.readTime(v); problem != "" {
 		return &refusal{http.StatusBadRequest, i18n.Text("This page is out of date. Reload it and try again.")}
 	}
-	d, err := s.write(v, p, p.details, is)
+	d, err := s.write(v, p, was, p.details)
 	if err == nil {
-		s.did(v, d, is.Start)
+		s.did(v, d, p.Start)
 	}
 	return err
 }

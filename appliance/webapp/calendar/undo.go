@@ -13,7 +13,8 @@ const maxUndos = 1000
 
 // done records the changes of one action and the previous data.
 type done struct {
-	Text string
+	IsFinal bool // it cannot be undone
+	Text    string
 
 	program program
 	before  []written

@@ -49,12 +49,13 @@ type entry struct {
 	Link          string // to the event's page; "" for busy times
 	Calendar      string // its name
 	IsDraggable   bool
-	IsContinued   bool          // started on the previous day
-	key           string        // of the calendar
-	own           bool          // in one of the user's calendars
-	uid           string        // the same in all participants' calendars; "" for busy times and colleagues' private events
-	who           []string      // addresses of the attendees, or of the busy room or colleague
-	copies        []meetingCopy // one for each calendar that has it
+	Details       *agendaDetails // set only in the agenda of a replica
+	IsContinued   bool           // started on the previous day
+	key           string         // of the calendar
+	own           bool           // in one of the user's calendars
+	uid           string         // the same in all participants' calendars; "" for busy times and colleagues' private events
+	who           []string       // addresses of the attendees, or of the busy room or colleague
+	copies        []meetingCopy  // one for each calendar that has it
 	lang          *i18n.Language
 }
 
@@ -316,7 +317,7 @@ func (s *Pages) show(v *visit) error {
 		}
 		p.Weeks = slices.Collect(slices.Chunk(p.Columns, 7))
 	case listed:
-		p.Columns = slices.DeleteFunc(p.Columns, func(c *column) bool { return len(c.Whole)+len(c.Entries) == 0 && !c.Chosen })
+		p.dropEmptyDays()
 	default:
 		p.layOutGrid(v.Now)
 		s.shadeOffHours(v, p)
@@ -465,6 +466,11 @@ func (p *shown) fillColumns(es []*entry) {
 			}
 		}
 	}
+}
+
+// dropEmptyDays removes the columns without entries, except for the chosen day.
+func (p *shown) dropEmptyDays() {
+	p.Columns = slices.DeleteFunc(p.Columns, func(c *column) bool { return len(c.Whole)+len(c.Entries) == 0 && !c.Chosen })
 }
 
 // The grid always includes these hours.

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/freebusy"
+	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
 	"posthouse/mesh"
@@ -27,7 +29,8 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 		},
 		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
-		Zone: p.h.Company.TimeZone, Now: p.h.Now, Log: p.d.CalendarLog, SetDelegate: p.setDelegate})
+		Zone: p.h.Company.TimeZone, Now: p.h.Now, Log: p.d.CalendarLog, SetDelegate: p.setDelegate, StoredEvents: p.storedEvents,
+		Propose: p.propose})
 }
 
 // readableCalendars implements calendar.Deps.Calendars, and taskLists Deps.Lists.
@@ -125,6 +128,26 @@ func (p *Service) deletedEvents(who portal.User) (out []calendar.Deleted, err er
 	return out, err
 }
 
+// storedEvents implements calendar.Deps.StoredEvents.
+func (p *Service) storedEvents(who portal.User, collection string, within freebusy.Interval) (events []*ical.Component, err error) {
+	err = p.calendars.Objects(who.Mailbox, collection, func(o *calendars.Object) bool {
+		if ical.IsOutside(o.Data, within) {
+			return true
+		}
+		data, err := ical.Parse(o.Data)
+		if err == nil && len(data.Events()) > 0 && data.Events()[0].Name == "VEVENT" {
+			events = append(events, data)
+		}
+		return true
+	})
+	return events, err
+}
+
+// propose implements calendar.Deps.Propose.
+func (p *Service) propose(ctx context.Context, who portal.User, event *ical.Component, to freebusy.Interval, comment string) error {
+	return p.calendars.Propose(ctx, who.Mailbox, event, to, comment)
+}
+
 // isSameUser implements calendar.Deps.Same.
 func (p *Service) isSameUser(a, b string) bool {
 	return a != "" && (strings.EqualFold(a, b) || p.mainAddress(a) == p.mainAddress(b))
@@ -134,8 +157,14 @@ func (p *Service) isSameUser(a, b string) bool {
 func (p *Service) guests() (out []calendar.Somebody) {
 	for _, x := range p.AddressList() {
 		u, hasMailbox := p.state.UserByMailbox(x.Mailbox)
-		out = append(out, calendar.Somebody{Name: x.Name, Address: x.Address, Room: x.Type == "ROOM" || x.Type == "RESOURCE",
-			IsTeam: !hasMailbox || isTeam(u)})
+		guest := calendar.Somebody{Name: x.Name, Address: x.Address, Room: x.Type == "ROOM" || x.Type == "RESOURCE",
+			IsTeam: !hasMailbox || isTeam(u)}
+		if guest.Room && hasMailbox {
+			room, _ := accounts.RoomOf(u)
+			guest.Office = x.Office
+			guest.Seats = room.Capacity
+		}
+		out = append(out, guest)
 	}
 	slices.SortStableFunc(out, func(a, b calendar.Somebody) int { return strings.Compare(a.Name, b.Name) })
 	return out

@@ -82,11 +82,12 @@ func (p *Service) Part() part.Part {
 			{Name: "calendars of shared mailboxes", Wake: &p.members.changed, Step: task.Every(task.UntilWoken, p.members.update)},
 		},
 	}
-	fallbacks := map[string]portal.Page{ // for users whose home office is unreachable
+	withoutReplica := map[string]portal.Page{
 		"GET " + calendar.Path: func(w http.ResponseWriter, r *http.Request, _ portal.User) {
 			http.Redirect(w, r, "/plan", http.StatusSeeOther)
 		},
 	}
+	fallbacks := p.d.Outage.Fallbacks(p.calendarPages.ReplicaPages(), withoutReplica)
 	maps.Copy(out.PublicHandlers, p.d.Portal.RequireSessionsWithFallbacks(p.files.AddTo(p.calendarPages.Pages()), fallbacks))
 	out.PublicHandlers["GET "+calendar.Path+"/static/"] = p.calendarPages.Static()
 	return out
@@ -95,7 +96,7 @@ func (p *Service) Part() part.Part {
 // openCalendars creates the calendar store and its DAV server.
 func (p *Service) openCalendars() {
 	p.calendars = calendars.New(calendars.Deps{
-		Now: p.h.Now, TrustedNow: p.h.TrustedNow,
+		Now: p.h.Now, TrustedNow: p.h.TrustedNow, RoomZone: p.h.Company.TimeZone,
 		Rows: p.h.Store.Rows(), Log: p.h.Log, Person: p.person, Ours: p.isCompanyAddress, Send: p.send,
 		Waits: p.explainDelay, Words: func(address string) calendars.Words { return p.languageOf(address) }, Main: p.mainAddress,
 		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.d.Addresses.Update,
@@ -136,14 +137,19 @@ func (p *Service) isCompanyAddress(address string) bool {
 	return err == nil && p.state.IsLocalDomain(a.Domain)
 }
 
+// personOf describes a user of any office, without the settings that only the home needs.
+func (p *Service) personOf(u *domain.User) calendars.Person {
+	return calendars.Person{Mailbox: u.Mailbox, Address: strings.ToLower(u.Address), Name: accounts.DisplayName(u),
+		Zone: p.TimeZone(u.Mailbox), Mine: binding.IsAddressOf(p.state, u)}
+}
+
 // person implements calendars.Deps.Person.
 func (p *Service) person(m mesh.MailboxID) (calendars.Person, bool) {
 	u, ok := p.state.UserByMailbox(m)
 	if !ok || u.Deleted != 0 || u.Home != p.h.Offices.Self() {
 		return calendars.Person{}, false
 	}
-	x := calendars.Person{Mailbox: m, Address: strings.ToLower(u.Address), Name: accounts.DisplayName(u), Zone: p.h.Company.TimeZone(),
-		Mine: binding.IsAddressOf(p.state, u)}
+	x := p.personOf(u)
 	var err error
 	if x.Silent, err = p.d.Settings.Rules().CalendarOnly(m); err != nil {
 		p.h.Log.Warn("cannot read user's invitation preference", "user", x.Address, "err", err)

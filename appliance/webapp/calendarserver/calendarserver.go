@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/calendarfiles"
 	"posthouse/appliance/webapp/contacts/groups"
+	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/roombookings"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/mailstore/calendars"
@@ -93,6 +94,7 @@ type Deps struct {
 	Autoconfig Autoconfig
 	Portal     *portal.Portal
 	Rooms      *roombookings.Service
+	Outage     *outage.Service
 	// CalendarLog and PlannerLog are the loggers of the calendar pages and the scheduling pages.
 	CalendarLog, PlannerLog *slog.Logger
 }

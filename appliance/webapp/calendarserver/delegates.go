@@ -11,7 +11,6 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
-	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/roombookings"
@@ -114,9 +113,7 @@ func (p *Service) CopiedInvitation(ctx context.Context, who portal.User, owner m
 		return nil, "", nil, nil
 	}
 	state, err := copyStateCall.As(who.Address).Local(p.serveCopyState).Do(ctx, p.h.Offices, u.Home, copyRequest{Owner: owner, Data: data})
-	person := calendars.Person{Mailbox: owner, Address: strings.ToLower(u.Address), Zone: p.h.Company.TimeZone(),
-		Mine: binding.IsAddressOf(p.state, u)}
-	return p.calendars.CopiedMeeting(person, state, data), accounts.DisplayName(u), state.Busy, err
+	return p.calendars.CopiedMeeting(p.personOf(u), state, data), accounts.DisplayName(u), state.Busy, err
 }
 
 // ReplyToCopy responds to the invitation in a copy for its owner; see calendars.Store.ReplyAs.

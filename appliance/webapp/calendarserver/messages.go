@@ -6,6 +6,7 @@ import (
 	"posthouse/appliance/users/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
+	"posthouse/mailstore/calendars"
 )
 
 // The webmail uses these methods for the calendar part of a local user's message. The methods of calendars.Store with the
@@ -13,7 +14,20 @@ import (
 
 // Meeting describes a calendar part and its state in the user's calendar, or returns nil.
 func (p *Service) Meeting(who portal.User, data []byte) (*schedule.Meeting, error) {
-	return p.calendars.Meeting(who.Mailbox, data)
+	u, ok := p.state.User(who.ID)
+	if !ok {
+		return nil, nil
+	}
+	return p.calendars.MeetingFor(p.personOf(u), data)
+}
+
+// Proposal describes a calendar part in which sender proposes a new time, or returns nil.
+func (p *Service) Proposal(who portal.User, data []byte, sender string) (*calendars.Proposal, error) {
+	u, ok := p.state.User(who.ID)
+	if !ok {
+		return nil, nil
+	}
+	return p.calendars.ProposalFor(p.personOf(u), data, sender)
 }
 
 // Reply answers an invitation, and returns the previous answer.

@@ -3,6 +3,7 @@ package calendarserver
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -30,6 +31,16 @@ func (p *Service) StoredHours(m mesh.MailboxID) (h scheduling.WorkingHours, err 
 	return h, err
 }
 
+// TimeZone returns the time zone that a user has chosen with the working hours, or else the company's.
+func (p *Service) TimeZone(m mesh.MailboxID) *time.Location {
+	if u, ok := p.state.UserByMailbox(m); ok {
+		if hours, isOwn := p.workingHours(u); isOwn {
+			return hours.Zone
+		}
+	}
+	return p.h.Company.TimeZone()
+}
+
 // SetWorkingHours stores a local user's working hours and publishes them to the other offices.
 func (p *Service) SetWorkingHours(ctx context.Context, who portal.User, h scheduling.WorkingHours) error {
 	data, err := cbor.Marshal(h)
@@ -37,10 +48,14 @@ func (p *Service) SetWorkingHours(ctx context.Context, who portal.User, h schedu
 		return err
 	}
 	defer p.busyChanged(who.Mailbox) // watchHours runs before the row is readable
-	return p.h.Store.Rows().Update(ctx, part.SettingsRows(who.Mailbox), func(t *rows.Tx) error {
+	err = p.h.Store.Rows().Update(ctx, part.SettingsRows(who.Mailbox), func(t *rows.Tx) error {
 		t.Put(hoursKey(who.Mailbox), data)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return p.calendars.RecomputeBusyTimes(context.WithoutCancel(ctx), who.Mailbox)
 }
 
 // watchHours publishes working hours that arrive with a restore or from a former home.

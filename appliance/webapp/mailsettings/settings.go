@@ -83,7 +83,7 @@ func (p *Service) register() {
 			if !ok {
 				return rules.Person{}, false
 			}
-			return ruleOwner(u, p.h.Company.TimeZone()), true
+			return ruleOwner(u, p.h.Notify.TimeZone(u.Mailbox)), true
 		}})
 }
 
@@ -244,7 +244,7 @@ func (p *Service) change(ctx context.Context, c apitypes.MailRulesChange) (apity
 			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "An end date can be set only for an automatic reply.")
 		case wrong != nil:
 			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "%s is not a valid date in the format 2027-01-15.", r.Until)
-		case r.Until < p.h.Company.Now().Format(time.DateOnly):
+		case r.Until < p.h.UserNow(u.Mailbox).Format(time.DateOnly):
 			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "%s is in the past.", r.Until)
 		}
 	}

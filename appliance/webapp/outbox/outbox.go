@@ -330,6 +330,15 @@ func (o *Outbox) Status(mailbox mesh.MailboxID, draftID string) (Status, error) 
 	return e.status(), nil
 }
 
+// Recipients returns the addresses of the latest attempt to send a draft, as long as the outbox has them.
+func (o *Outbox) Recipients(mailbox mesh.MailboxID, draftID string) ([]string, error) {
+	e, err := o.load(newEntryID(mailbox, draftID))
+	if e == nil {
+		return nil, err
+	}
+	return e.Message.To, nil
+}
+
 // lock waits until no other goroutine works on an entry.
 func (o *Outbox) lock(ctx context.Context, id entryID) (unlock func(), err error) {
 	for {

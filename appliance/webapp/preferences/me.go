@@ -98,6 +98,7 @@ type mineBody struct {
 	// OwnSignatures replace the default signature, by address.
 	OwnSignatures map[string]compose.Signature
 	Hours         hoursForm
+	OutageURL     string // see autoconfig.Servers
 	usage
 }
 
@@ -135,13 +136,14 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 	if done := confirmations[word]; done != "" && !(word == "forward" && rules.ForwardingBlocked) {
 		b.Notice = l.T(done)
 	}
-	today := p.h.Company.Now().Format(time.DateOnly)
+	today := p.h.UserNow(who.Mailbox).Format(time.DateOnly)
 	if day, err := time.Parse(time.DateOnly, rules.From); err == nil && b.HasAutoReply && rules.From > today {
 		if b.AutoReplyStartNotice = l.T("Your automatic reply starts on %s.", l.Date(day, "Monday, 2 January")); word == "vacation" {
 			b.Notice = b.AutoReplyStartNotice
 		}
 	}
 	b.Numbers = p.phoneNumbers(who)
+	b.OutageURL = p.d.Autoconfig.OwnServers(who.Address).OutageURL
 	b.Hours = p.workingHoursForm(r, who)
 	for name, to := range map[string]*string{"text": &b.AutoReply, "from": &b.From, "until": &b.Until, "colleagues": &b.InternalAutoReply,
 		"to": &b.ForwardTo, "signature": &b.Signature, "phone": &b.Numbers.Phone, "mobile": &b.Numbers.Mobile} {

@@ -82,7 +82,7 @@ func (p *Push) render(w http.ResponseWriter, r *http.Request, who portal.User, c
 	}
 	b := body{PublicKey: p.publicKey(), Preferences: choiceOf(u), Error: wrong}
 	for _, d := range devicesOf(u) {
-		b.Devices = append(b.Devices, deviceRow{d, d.id(), time.Unix(d.Since, 0).In(p.h.Company.TimeZone()), d.isActive(u)})
+		b.Devices = append(b.Devices, deviceRow{d, d.id(), time.Unix(d.Since, 0).In(p.h.Notify.TimeZone(u.Mailbox)), d.isActive(u)})
 	}
 	q := r.URL.Query()
 	if text := done[q.Get("done")]; text != "" {

@@ -64,7 +64,7 @@ func (p *Push) remindUser(u *domain.User, pl *plan, now time.Time) {
 		for _, d := range devicesOf(u) {
 			if d.isActive(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
 				p.enqueue(&notification{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
-					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, r, show) }}, expiry(r).Sub(p.h.Now()))
+					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, u.Mailbox, r, show) }}, expiry(r).Sub(p.h.Now()))
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	revision += p.h.Company.TimeZone().String()
+	revision += p.h.Notify.TimeZone(m).String()
 	if now.Before(pl.checked) { // the clock was set back
 		*pl = plan{}
 	}
@@ -147,7 +147,7 @@ func topicOf(r calendars.Reminder) string {
 }
 
 // reminderNote words a reminder. It never says "tomorrow", because a device that is off gets the text later.
-func (p *Push) reminderNote(l *i18n.Language, r calendars.Reminder, showsTitle bool) note {
+func (p *Push) reminderNote(l *i18n.Language, m mesh.MailboxID, r calendars.Reminder, showsTitle bool) note {
 	n := note{Title: l.T("Reminder"), Open: p.d.MeetingPath(r.Start)}
 	if showsTitle && r.IsDefault {
 		n.Title = cmp.Or(r.Title, l.T("Meeting"))
@@ -164,7 +164,7 @@ func (p *Push) reminderNote(l *i18n.Language, r calendars.Reminder, showsTitle b
 		return n
 	}
 	isAboutStart, hasEnded := !r.At.After(r.Start), r.At.After(r.End)
-	t := r.End.In(p.h.Company.TimeZone())
+	t := r.End.In(p.h.Notify.TimeZone(m))
 	if isAboutStart {
 		t = r.Start.In(t.Location())
 	}

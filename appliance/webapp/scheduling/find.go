@@ -186,7 +186,14 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User) (out ans
 	}
 	slices.SortStableFunc(rooms, func(a, b Invitee) int { return cmp.Compare(a.Capacity, b.Capacity) })
 	zone, now := q.From.Location(), p.d.Now()
-	until := now.Add(60 * 24 * time.Hour)
+	from := q.From
+	if from.Before(now) {
+		from = now
+	}
+	if from.Before(q.After) {
+		from = q.After
+	}
+	until := from.Add(60 * 24 * time.Hour)
 	since := q.From // the bars show the whole day
 	if now.Before(since) {
 		since = now
@@ -200,19 +207,16 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User) (out ans
 			out.Notes = append(out.Notes, l.T("There is no availability information for %s.", names[a]))
 			continue
 		}
+		if t.Until.Before(until) {
+			last := l.Date(t.Until.In(zone), "2 January 2006")
+			out.Notes = append(out.Notes, l.T("The availability of %s is known only until %s.", names[a], last))
+		}
 		if t.Unreachable {
 			as := l.Date(t.AsOf.In(zone), "Monday, 2 January 15:04")
 			out.Notes = append(out.Notes, l.T("The office that hosts %s is unreachable. Showing availability as of %s.", names[a], as))
 		}
 	}
 	known[0] = known[0].ForViewer(zone)
-	from := q.From
-	if from.Before(now) {
-		from = now
-	}
-	if from.Before(q.After) {
-		from = q.After
-	}
 	length := time.Duration(q.Minutes) * time.Minute
 	taken := make([]Availability, len(rooms))
 	for i, r := range rooms {

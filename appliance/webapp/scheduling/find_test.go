@@ -82,3 +82,14 @@ func TestPeopleAreChosenByAPartOfTheirName(t *testing.T) {
 		}
 	}
 }
+
+func TestSearchPeriodBeginsAtTheEarliestDate(t *testing.T) {
+	start := monday.AddDate(0, 0, 77)
+	for _, query := range []string{"from=" + start.Format(time.DateOnly), fmt.Sprint("after=", start.Unix())} {
+		w := httptest.NewRecorder()
+		company(t).ServeFindTime(w, httptest.NewRequest("GET", "/plan?who=ida@x&minutes=60&"+query, nil), portal.User{Address: "me@x"})
+		if !strings.Contains(w.Body.String(), "Monday, 17 May</strong> 08:00 – 09:00") {
+			t.Errorf("%s: the first day is not suggested:\n%s", query, w.Body)
+		}
+	}
+}

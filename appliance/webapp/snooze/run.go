@@ -65,7 +65,7 @@ func (s *Service) check(ctx context.Context, m mesh.MailboxID, previous folderSt
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	err = s.withMailbox(ctx, m, func(b *mailbox) error {
-		now, f := s.h.Company.Now(), b.named(Folder)
+		now, f := s.h.UserNow(m), b.named(Folder)
 		if err := b.returnDue(ctx, now); err != nil {
 			return err
 		}

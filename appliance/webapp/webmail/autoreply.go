@@ -6,22 +6,27 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/mailsettings"
 	"posthouse/mailstore/access"
 )
 
-func (s *Webmail) companyDate() string {
-	return s.h.Now().In(s.h.Company.TimeZone()).Format(time.DateOnly)
+// userDate returns the date by which the automatic reply is on or off.
+func (s *Webmail) userDate(who portal.User) string {
+	return s.h.UserNow(who.Mailbox).Format(time.DateOnly)
 }
 
 // autoReplyNotice returns the text of the banner, or "" if senders get no reply today.
 func (s *Webmail) autoReplyNotice(v *request) string {
+	if v.Replica != nil { // only the home replies
+		return ""
+	}
 	reply, err := s.d.Settings.AutoReply(v.User)
 	if err != nil { // the page is useful without the banner
 		s.h.Log.Warn("cannot read the automatic reply", "user", v.User.Address, "err", err)
 		return ""
 	}
-	if !reply.IsOn(s.companyDate()) {
+	if !reply.IsOn(s.userDate(v.User)) {
 		return ""
 	}
 	until, err := time.Parse(time.DateOnly, reply.Until)
@@ -42,7 +47,7 @@ func (s *Webmail) turnOffAutoReply(v *request, back string) error {
 	if err != nil {
 		return err
 	}
-	if !reply.IsOn(s.companyDate()) { // an outdated page must not delete a reply that starts later
+	if !reply.IsOn(s.userDate(who)) { // an outdated page must not delete a reply that starts later
 		return s.redirect(v, back, "")
 	}
 	if err := s.d.Settings.SetAutoReply(v.Context(), who, mailsettings.AutoReply{}); err != nil {
@@ -54,7 +59,7 @@ func (s *Webmail) turnOffAutoReply(v *request, back string) error {
 		if err != nil {
 			return err
 		}
-		if current.Text != "" || !reply.IsOn(s.companyDate()) {
+		if current.Text != "" || !reply.IsOn(s.userDate(who)) {
 			return &userError{http.StatusGone, i18n.Text("This action can no longer be undone.")}
 		}
 		return s.d.Settings.SetAutoReply(ctx, who, reply)

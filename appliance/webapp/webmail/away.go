@@ -11,25 +11,30 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/portal"
+	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/outbox"
+	"posthouse/mailstore/access"
 )
 
 // awayNotice describes a user's home office while it is unreachable. Another office then lets the
-// user send messages, but has neither their mail nor their drafts.
+// user send messages, but stores no drafts.
 type awayNotice struct {
 	Office string
 	Since  string
 	Sent   bool // a message has just been sent
 	// IsUnsaved is set if the form shows what was posted, which no office has stored.
 	IsUnsaved bool
+	// HasReplica is set if the user can read mail here. Otherwise ReferralURL, unless it is "", leads to an office where she can.
+	HasReplica  bool
+	ReferralURL string
 }
 
-// Away returns the pages that an office serves while the user's home office is unreachable, by their patterns in Pages.
+// Away returns the pages that an office serves while the user's home office is unreachable and no replica can be read, by
+// their patterns in Pages.
 func (s *Webmail) Away() map[string]Page {
 	return map[string]Page{
 		"GET /webmail":        s.serve(s.showComposeAway),
@@ -51,12 +56,8 @@ func (s *Webmail) showComposeAway(v *request) error {
 
 func (s *Webmail) renderAway(v *request, code int, form *composeForm) error {
 	office, since := s.d.Directory.HomeOutage(v.User)
-	layout := "15:04"
-	if since = since.In(v.Now.Location()); since.Format(time.DateOnly) != v.Now.Format(time.DateOnly) {
-		layout = "Monday, 2 January 15:04"
-	}
-	form.Away = &awayNotice{Office: office, Since: v.Lang.Date(since, layout), Sent: v.URL.Query().Has("sent"),
-		IsUnsaved: v.Method == http.MethodPost}
+	form.Away = &awayNotice{Office: office, Since: outage.FormatTime(v.Lang, since, v.Now), Sent: v.URL.Query().Has("sent"),
+		IsUnsaved: v.Method == http.MethodPost, HasReplica: v.Replica != nil, ReferralURL: s.d.Directory.ReferralURL(v.User)}
 	return s.renderCompose(v, code, form)
 }
 
@@ -69,8 +70,8 @@ func (s *Webmail) postComposeAway(v *request) error {
 	// The form returns as it was posted, so that it still names its draft and files when the home office is back.
 	form := s.draftForm(v, &f.edit.Draft)
 	form.Draft, form.Revision, form.Tab, form.Back, form.Has = f.Get("draft"), f.edit.Base, f.Get("tab"), f.Get("back"), f.Values["has"]
-	for i := range form.Files {
-		form.Files[i].Name, form.Files[i].Unavailable = cmp.Or(form.Files[i].Name, v.Lang.T("Attachment")), true
+	if err := markUnavailableFiles(v, f, form); err != nil {
+		return err
 	}
 	code := http.StatusServiceUnavailable
 	form.Later = newLaterMenu(v, f.Values)
@@ -79,7 +80,7 @@ func (s *Webmail) postComposeAway(v *request) error {
 		office, _ := s.d.Directory.HomeOutage(v.User)
 		form.Error = refuseSchedulingAway(v, office, portal.MayHaveBeenProcessed(v.Context()))
 	case do == "discard":
-		return s.redirect(v, "", "")
+		return s.redirect(v, form.Back, "")
 	case do == "plain" || do == "rich":
 		code = http.StatusOK
 	case do == "send" || do == "sure":
@@ -95,6 +96,32 @@ func (s *Webmail) postComposeAway(v *request) error {
 	return s.renderAway(v, code, form)
 }
 
+// replicaMail returns the mail that can be read while the home office is unreachable, or nil.
+func (v *request) replicaMail() access.Mail {
+	if v.Replica == nil {
+		return nil
+	}
+	return v.Replica.Mail
+}
+
+// markUnavailableFiles marks the form's attachments that the replica lacks. Without one, that is all of them.
+func markUnavailableFiles(v *request, f *postedForm, form *composeForm) error {
+	stored, err := f.edit.StoredFiles(v.Context(), v.replicaMail())
+	if err != nil {
+		return err
+	}
+	for i := range form.Files {
+		file := &form.Files[i]
+		file.Name = cmp.Or(file.Name, v.Lang.T("Attachment"))
+		at := slices.IndexFunc(stored, func(other compose.File) bool { return other.Key == file.Ref })
+		file.Unavailable = at < 0
+		if at >= 0 {
+			file.Size = stored[at].Size
+		}
+	}
+	return nil
+}
+
 // sendAway sends a message at once, and a copy to the user's mailbox. It either responds or sets form.Error.
 func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 	d := &f.edit.Draft
@@ -104,17 +131,19 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 			"Send it again only if no one received it.", office)
 		return nil
 	}
-	if len(form.Files) > 0 {
-		var names []string
-		for _, file := range form.Files {
+	var names []string
+	for _, file := range form.Files {
+		if file.Unavailable {
 			names = append(names, file.Name)
 		}
+	}
+	if len(names) > 0 {
 		form.ErrorCauses = "files"
 		form.Error = strings.Join(names, ", ") + ": " +
 			v.Lang.T("The attachments are stored at the office %s, which is unreachable. Attach the files again, or send the message later.", office)
 		return nil
 	}
-	to, err := s.checkDraft(v, f, d, f.edit.Uploads != nil, form)
+	to, err := s.checkDraft(v, f, d, f.edit.Uploads != nil || len(form.Files) > 0, form)
 	if err != nil || form.Error != "" {
 		return err
 	}
@@ -124,7 +153,7 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 		m := outbox.Message{DraftID: d.ID, Revision: revision, MessageID: d.ID, Subject: d.Subject, From: d.From, To: to}
 		isRepeat, err = s.d.Outbox.SendNow(v.Context(), v.User, m, bytes.NewReader(message))
 	}
-	if errors.Is(err, errImageUnavailable) {
+	if _, isMissing := errors.AsType[*compose.MissingFilesError](err); isMissing { // the attachments were checked above
 		form.Error, form.ErrorCauses = missingImageMessage(v), "body"
 		return nil
 	} else if err != nil {
@@ -139,35 +168,37 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 			return &userError{http.StatusOK, i18n.Text("Your message was sent, but a copy could not be saved.")}
 		}
 	}
+	if v.Replica != nil {
+		notice := v.Lang.T("Message sent. A copy will appear in your mailbox when the office %s is reachable again.", office)
+		return s.redirectWithNotice(v, form.Back, strings.TrimSpace(notice+" "+s.queuedSentence(v, to...)))
+	}
 	http.Redirect(v.ResponseWriter, v.Request, "/webmail?sent=yes", http.StatusSeeOther)
 	return nil
 }
-
-var errImageUnavailable = errors.New("inline image is not in the request")
 
 // encodeAway returns the posted message. Its revision is a hash of the content, so that a repeated
 // request sends nothing, while a changed one does.
 func (s *Webmail) encodeAway(v *request, f *postedForm) (message []byte, revision uint64, err error) {
 	d, hash := &f.edit.Draft, sha256.New()
 	fmt.Fprintf(hash, "%q", []string{d.From, d.To, d.Cc, d.Bcc, d.Subject, d.Text, d.HTML})
-	images := slices.Clone(d.Files)
-	uploads := func() (*compose.Upload, error) {
+	for _, file := range d.Attachments() {
+		fmt.Fprintf(hash, "%q", file.Key)
+	}
+	edit := f.edit
+	edit.Uploads = func() (*compose.Upload, error) {
 		if f.edit.Uploads == nil {
 			return nil, nil
 		}
 		u, err := f.edit.Uploads()
 		if u != nil {
-			images = slices.DeleteFunc(images, func(image compose.File) bool { return image.ContentID == u.ContentID })
 			fmt.Fprintf(hash, "%q", u.Name)
 			u.Content = io.TeeReader(u.Content, hash)
 		}
 		return u, err
 	}
 	var b bytes.Buffer
-	if err := compose.Encode(&b, d, v.Now, uploads, s.h.Company.MaxMessageBytes()); err != nil {
+	if err := edit.Encode(v.Context(), &b, v.replicaMail(), v.Now, s.h.Company.MaxMessageBytes()); err != nil {
 		return nil, 0, err
-	} else if len(images) > 0 {
-		return nil, 0, errImageUnavailable
 	}
 	return b.Bytes(), binary.BigEndian.Uint64(hash.Sum(nil)), nil
 }

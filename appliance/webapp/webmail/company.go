@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/namesearch"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
@@ -86,6 +87,54 @@ func (c *Company) HomeOutage(who portal.User) (office string, since time.Time) {
 		return c.state.OfficeName(who.Home), m.Since
 	}
 	return c.state.OfficeName(who.Home), c.h.Now() // the outage has not been detected yet
+}
+
+// ReferralURL implements Directory.
+func (c *Company) ReferralURL(who portal.User) string { return autoconfig.ReferralURL(c.h, who.Home) }
+
+// IsCutOff implements Directory.
+func (c *Company) IsCutOff() bool {
+	offices := c.state.Members()
+	isConnected := func(x *domain.Node) bool { return x.ID != c.h.Offices.Self() && c.h.Offices.IsOnline(x.ID) }
+	return len(offices) > 1 && !slices.ContainsFunc(offices, isConnected)
+}
+
+// HasGateway implements Directory.
+func (c *Company) HasGateway() bool {
+	return slices.ContainsFunc(c.h.Offices.View().Members, func(m mesh.Member) bool {
+		return m.Gateway && !m.Offline && c.h.Offices.IsOnline(m.ID)
+	})
+}
+
+// OutageFingerprint implements Directory.
+func (c *Company) OutageFingerprint() (sum uint64) {
+	for _, office := range c.state.Members() {
+		if !c.h.Offices.IsOnline(office.ID) {
+			sum += uint64(office.ID)
+		}
+	}
+	return sum
+}
+
+// UnreachableOffices implements Directory.
+func (c *Company) UnreachableOffices(addresses []string) (names []string) {
+	homes := map[mesh.NodeID]bool{}
+	for _, text := range addresses {
+		address, err := mesh.ParseAddress(text)
+		if err != nil {
+			continue
+		}
+		for _, recipient := range c.state.Resolve(address).Recipients {
+			homes[recipient.Home] = true
+		}
+	}
+	for home := range homes {
+		if home != 0 && !c.h.Offices.IsOnline(home) {
+			names = append(names, c.state.OfficeName(home))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Aliases implements Directory.

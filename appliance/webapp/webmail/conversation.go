@@ -79,11 +79,13 @@ type message struct {
 	OtherFolder      string // title of its folder, if that is not the conversation's
 	Preview          string
 	UnsubscribeURL   string
+	LockReason       string // see readPage
 	RecallURL        string // set if the menu offers to recall it
 
 	Scheduled  *scheduledBar
 	Recall     *recallReport
 	Invitation *invitation
+	Proposal   *proposalCard
 	Delivery   []deliveryLine
 	Drafts     []draftCard
 }
@@ -277,12 +279,18 @@ func (s *Webmail) loadMessage(v *request, p *readPage, m *access.Message, isExpa
 	}
 	x.Link, x.Time = p.URL(), formatDateTime(v, writtenAt(m))
 	x.Summary, x.Details = s.headerLines(v, p.user, m)
-	x.UnsubscribeURL = s.unsubscribeURL(v, p, m)
+	x.LockReason = p.LockReason
+	if v.Replica == nil {
+		x.UnsubscribeURL = s.unsubscribeURL(v, p, m)
+	}
 	var err error
 	if x.Parts, err = loadBody(v, m); err != nil {
 		return x, err
 	}
 	x.Invitation = s.invitation(v, m, &x)
+	if x.Invitation == nil {
+		x.Proposal = s.proposal(v, &x)
+	}
 	return x, s.applyImageSettings(v, &x)
 }
 
@@ -298,6 +306,9 @@ func (s *Webmail) addDrafts(v *request, p *readPage, all []access.Message) {
 		}
 		card := draftCard{URL: p.composeURL(url.Values{"draft": {m.Ref().String()}}), To: s.recipientNames(v, p.user, m.Envelope.To),
 			Time: v.Lang.ShortDate(m.Received, v.Now)}
+		if v.Replica != nil {
+			card.URL = p.openURL(m.Ref().String())
+		}
 		if full, err := v.Mail.Message(v.Context(), m.ID); err == nil { // a newer save may have replaced it
 			card.Preview = s.preview(v, p, full, nil)
 		}

@@ -35,7 +35,7 @@ func (s *Webmail) addDeliveryStatus(v *request, user identity, messages []messag
 			sent, query = append(sent, m), append(query, apitypes.SentMessage{ID: m.Envelope.MessageID, At: m.Received})
 		}
 	}
-	if len(sent) == 0 {
+	if len(sent) == 0 || v.Replica != nil { // the status is at the home
 		return
 	}
 	ctx, cancel := context.WithTimeout(v.Context(), deliveryTimeout)

@@ -10,12 +10,14 @@ import (
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/mailsettings"
+	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 )
@@ -33,6 +35,8 @@ type Deps struct {
 	Streams    Streams
 	// Recall withdraws sent messages. If it is nil, none can be recalled.
 	Recall Recaller
+	// Outage serves replicas and reads the queue. Only Part requires it.
+	Outage *outage.Service
 	// Groups holds the users' contact groups. It may be nil.
 	Groups *groups.Service
 	// Only tests that do not compose, snooze or unsubscribe may leave these nil.
@@ -61,6 +65,16 @@ type Directory interface {
 	SharedMailboxes(portal.User) []SharedMailbox
 	// HomeOutage returns the name of a user's unreachable home office, and since when it is unreachable.
 	HomeOutage(portal.User) (office string, since time.Time)
+	// ReferralURL returns the address of an office that can show the user's replica if this one is branch-only, or "".
+	ReferralURL(portal.User) string
+	// IsCutOff reports whether the company has other offices and this one reaches none of them.
+	IsCutOff() bool
+	// HasGateway reports whether this office, or one that it reaches, can send mail to the Internet.
+	HasGateway() bool
+	// OutageFingerprint identifies the set of unreachable offices. It is 0 if there are none.
+	OutageFingerprint() uint64
+	// UnreachableOffices returns the names of the unreachable offices that host recipients of the addresses.
+	UnreachableOffices(addresses []string) []string
 	// RetentionDays returns after how many days the messages in a mailbox's Trash and Junk are deleted, or 0 if they are kept.
 	RetentionDays(address string) (trashDays, junkDays int)
 	// People finds possible recipients by a part of their name or address: up to limit in the
@@ -101,6 +115,8 @@ type Signatures interface {
 type Calendars interface {
 	// Meeting describes the part and its state in the calendar, or returns nil.
 	Meeting(who portal.User, part []byte) (*schedule.Meeting, error)
+	// Proposal describes a part in which sender proposes a new time, or returns nil.
+	Proposal(who portal.User, part []byte, sender string) (*calendars.Proposal, error)
 	// Reply answers it with a PARTSTAT and an optional comment, and returns the previous answer.
 	Reply(ctx context.Context, who portal.User, part []byte, answer, comment string) (before string, err error)
 	// ApplyMessage adds or removes its events, and DeleteMessageEvents deletes them.

@@ -14,13 +14,19 @@ import (
 // live.js takes a much longer silence for a lost connection.
 const keepAliveInterval = 30 * time.Second
 
-// events streams the mailbox state as server-sent events: at once, after every change, and as a
-// keep-alive. The stream ends with the user's session.
-func (s *Webmail) events(v *request) error {
+// beginEventStream sets the response's header, and reports whether the request wants events. With HEAD, live.js only
+// checks whether the user is still signed in.
+func beginEventStream(v *request) bool {
 	h := v.ResponseWriter.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
-	if v.Method == http.MethodHead { // live.js checks whether the user is still signed in
+	return v.Method != http.MethodHead
+}
+
+// events streams the mailbox state as server-sent events: at once, after every change, and as a
+// keep-alive. The stream ends with the user's session.
+func (s *Webmail) events(v *request) error {
+	if !beginEventStream(v) {
 		return nil
 	}
 	out := http.NewResponseController(v.ResponseWriter)
@@ -51,7 +57,7 @@ func (s *Webmail) events(v *request) error {
 		}
 	})
 	for portal.IsSignedIn(ctx) {
-		if _, err := fmt.Fprintf(v.ResponseWriter, "event: mail\ndata: %d\n\n", state); err != nil {
+		if _, err := fmt.Fprintf(v.ResponseWriter, "event: mail\ndata: %d\n\n", s.withConnectivity(state)); err != nil {
 			return nil // the page was closed
 		}
 		if err := out.Flush(); err != nil {

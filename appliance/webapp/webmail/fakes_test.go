@@ -19,6 +19,7 @@ import (
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
@@ -74,7 +75,7 @@ func newWithFakes(f fakes) (*Webmail, error) { return New(f.host(), f.deps()) }
 func (f fakes) withoutPages() *Webmail { return &Webmail{h: f.host(), d: f.deps()} }
 
 func (f fakes) host() part.Host {
-	return part.Host{Company: fakeCompany{f: f, state: domain.NewMachine()}, Store: fakeStore{f: f},
+	return part.Host{Company: fakeCompany{f: f, state: domain.NewMachine()}, Store: fakeStore{f: f}, Notify: fakeNotifier{f: f},
 		Env: &environment.Environment{Now: f.Now}, Log: f.Log}
 }
 
@@ -94,6 +95,13 @@ func (c fakeCompany) State() *domain.Machine   { return c.state }
 func (c fakeCompany) TimeZone() *time.Location { return c.f.Zone() }
 func (c fakeCompany) MaxMessageBytes() int64   { return c.f.MaxMessage() }
 
+type fakeNotifier struct {
+	part.Notifier
+	f fakes
+}
+
+func (n fakeNotifier) TimeZone(mesh.MailboxID) *time.Location { return n.f.Zone() }
+
 type fakeStore struct {
 	part.Store
 	f fakes
@@ -107,6 +115,11 @@ type fakeServices struct {
 	f fakes
 }
 
+func (fakeServices) ReferralURL(portal.User) string                  { return "" }
+func (fakeServices) HasGateway() bool                                { return true }
+func (fakeServices) IsCutOff() bool                                  { return false }
+func (fakeServices) OutageFingerprint() uint64                       { return 0 }
+func (fakeServices) UnreachableOffices([]string) []string            { return nil }
 func (fakeServices) Owners() []compose.Owner                         { return nil }
 func (fakeServices) RetentionDays(string) (int, int)                 { return 0, 0 }
 func (fakeServices) AddWebStream(mesh.ID, netip.Addr, func()) func() { return func() {} }
@@ -212,4 +225,8 @@ func (s fakeServices) SentStatus(ctx context.Context, q apitypes.DeliveryReportR
 		return apitypes.DeliveryReport{}, nil
 	}
 	return s.f.Sent(ctx, q)
+}
+
+func (fakeServices) Proposal(portal.User, []byte, string) (*calendars.Proposal, error) {
+	return nil, nil
 }

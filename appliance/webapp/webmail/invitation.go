@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
@@ -21,15 +22,17 @@ import (
 // invitation is the card above a message that has a calendar part.
 type invitation struct {
 	schedule.Meeting
-	ID       access.Ref // of the message
-	Back     string     // URL of the page with the card
-	When     string
-	Before   string // the previous time, if the message reschedules the event
-	Repeats  string
-	People   string // the guests and their responses
-	Rooms    string // the rooms and equipment, and their responses
-	SameTime string // the user's conflicting events
-	OnBehalf string // a sentence that names the sender and the user whom they act for
+	ID          access.Ref // of the message
+	Back        string     // URL of the page with the card
+	LockReason  string     // see readPage
+	ProposalURL string     // of the form for proposing a new time, or ""
+	When        string
+	Before      string // the previous time, if the message reschedules the event
+	Repeats     string
+	People      string // the guests and their responses
+	Rooms       string // the rooms and equipment, and their responses
+	SameTime    string // the user's conflicting events
+	OnBehalf    string // a sentence that names the sender and the user whom they act for
 	// Owner is the name of the invited colleague if the message is a copy for a delegate. The card then concerns the colleague's calendar,
 	// and Problem explains why that is unavailable.
 	Owner, OrganizerName, Problem string
@@ -93,6 +96,7 @@ func (s *Webmail) invitation(v *request, m *access.Message, x *message) (card *i
 	}
 	if card != nil {
 		card.Back = x.Link
+		card.LockReason = x.LockReason
 	}
 	return card
 }
@@ -103,15 +107,24 @@ func (s *Webmail) ownInvitation(v *request, m *access.Message) *invitation {
 		return nil
 	}
 	card := s.newCard(v, m, event, "")
-	if !event.Open && !event.CanAdd || event.AllDay {
-		return card
-	}
-	if busy, err := s.d.Calendars.Busy(v.User, dayOf(event.Start.In(v.Now.Location()))); err != nil {
-		s.h.Log.Warn("cannot read user's schedule for the day", "user", v.User.Address, "err", err)
-	} else {
-		card.addDay(v, busy)
+	card.ProposalURL = calendar.ProposalURL(event, v.Now.Location())
+	if event.Open || event.CanAdd {
+		s.addOwnDay(v, card)
 	}
 	return card
+}
+
+// addOwnDay adds the user's other events to the card of a meeting that does not last all day.
+func (s *Webmail) addOwnDay(v *request, card *invitation) {
+	if card.AllDay {
+		return
+	}
+	busy, err := s.d.Calendars.Busy(v.User, dayOf(card.Start.In(v.Now.Location())))
+	if err != nil {
+		s.h.Log.Warn("cannot read user's schedule for the day", "user", v.User.Address, "err", err)
+		return
+	}
+	card.addDay(v, busy)
 }
 
 // newCard returns the card for an event, without the day. owner is as in invitation.

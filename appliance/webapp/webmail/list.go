@@ -66,7 +66,7 @@ type row struct {
 	handling
 
 	IsOpen, IsUnread, IsFlagged, IsAnswered, IsForwarded, IsExternal, IsInvitation bool
-	IsDraft, IsTemplate, HasDraft, HasAttachments                                  bool
+	IsDraft, IsTemplate, HasDraft, HasAttachments, IsQueued                        bool
 
 	received    time.Time
 	isScheduled bool
@@ -156,7 +156,7 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 	r := row{ID: lead.ID, Ref: lead.Ref().String(), Count: t.Messages, Subject: lead.Envelope.Subject,
 		Time: rowTime(v, p.Sort, t.shown[0].Received), received: t.shown[0].Received, highlighter: p.highlighter,
 		IsUnread: t.Unread, IsFlagged: t.Flagged, IsAnswered: lead.HasFlag(mailstore.Answered), IsForwarded: lead.HasFlag(outbox.ForwardedFlag),
-		IsDraft: lead.HasFlag(mailstore.Draft), HasDraft: t.HasDraft}
+		IsDraft: lead.HasFlag(mailstore.Draft) && v.Replica == nil, HasDraft: t.HasDraft, IsQueued: p.hasQueuedMessage(t.shown)}
 	if r.URL = p.openURL(r.Ref); r.IsDraft {
 		r.URL = p.composeURL(url.Values{"draft": {r.Ref}})
 	}
@@ -200,7 +200,9 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 		folders = append(folders, v.Lang.T("deleted from %s", origin))
 	}
 	r.Correspondents, r.Folders, r.Refs = strings.Join(names, ", "), strings.Join(folders, ", "), joinRefs(t.Refs)
-	r.showAsTemplate(p, lead)
+	if v.Replica == nil { // a replica shows drafts and templates as messages
+		r.showAsTemplate(p, lead)
+	}
 	r.IsOpen = p.Conversation != nil && slices.ContainsFunc(t.Refs, func(ref access.Ref) bool { return ref.ID == p.Conversation.opened })
 	return r
 }

@@ -33,7 +33,7 @@ type suggestion struct {
 // writes most, and last those who have only written to the user.
 func (s *Webmail) suggestRecipients(v *request) error {
 	if v.URL.Query().Has("parse") {
-		return parseRecipients(v)
+		return s.parseRecipients(v)
 	}
 	find := strings.TrimSpace(v.URL.Query().Get("find"))
 	if find == "" {
@@ -71,7 +71,7 @@ func (s *Webmail) suggestRecipients(v *request) error {
 // suggestRecipientsAway is suggestRecipients without the user's mailbox.
 func (s *Webmail) suggestRecipientsAway(v *request) error {
 	if v.URL.Query().Has("parse") {
-		return parseRecipients(v)
+		return s.parseRecipients(v)
 	}
 	var found []suggestion
 	for _, p := range s.d.Directory.People(v.User, v.URL.Query().Get("find"), maxSuggestions) {
@@ -81,18 +81,20 @@ func (s *Webmail) suggestRecipientsAway(v *request) error {
 }
 
 // parseRecipients splits an address field for the page's chips, with the parser that Send uses.
-func parseRecipients(v *request) error {
+func (s *Webmail) parseRecipients(v *request) error {
 	type chip struct {
 		Text    string `json:"text"`
 		Name    string `json:"name"`
 		Address string `json:"address"`
 		IsValid bool   `json:"valid"`
+		Delay   string `json:"delay,omitempty"` // why the message will be queued
 	}
 	chips := []chip{}
 	for _, r := range compose.ParseRecipients(v.URL.Query().Get("parse")) {
 		c := chip{Text: r.String(), Address: r.Address, IsValid: r.IsValid()}
 		if c.IsValid {
 			c.Name = r.Name
+			c.Delay = s.queuedSentence(v, r.Address)
 		}
 		chips = append(chips, c)
 	}

@@ -150,7 +150,7 @@ func (b *queryBuilder) term(term string) access.Query {
 		return b.all(terms)
 	}
 	name, value, hasColon := strings.Cut(term, ":")
-	name, value = strings.ToLower(name), strings.Trim(value, `"`)
+	name, value = strings.ToLower(name), unquote(value)
 	if q, ok := b.operator(name, value); ok {
 		return q
 	}
@@ -243,7 +243,11 @@ func (d searchParser) participant(value string, fields ...string) access.Query {
 	var alternatives []access.Query
 	for _, name := range fields {
 		for _, value := range values {
-			alternatives = append(alternatives, access.Query{Fields: []access.Field{{Name: name, Value: value}}})
+			var q access.Query
+			for piece := range strings.SplitSeq(value, "*") { // as in j*@example.net
+				q.Fields = append(q.Fields, access.Field{Name: name, Value: piece})
+			}
+			alternatives = append(alternatives, q)
 		}
 	}
 	return anyOf(alternatives...)
@@ -282,7 +286,7 @@ func (d searchParser) text(term string) access.Query {
 	if r, _ := utf8.DecodeRuneInString(term[1:]); term[0] == '+' && unicode.IsLetter(r) { // Gmail's exact word, not a phone number
 		term = term[1:]
 	}
-	plain := strings.Trim(term, `"`)
+	plain := unquote(term)
 	if plain == "" || term == "*" {
 		return access.Query{}
 	}

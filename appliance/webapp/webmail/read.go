@@ -33,6 +33,10 @@ type readPage struct {
 	Storage storageUsage
 	// AutoReplyNotice is the text of the banner, or "" while the automatic reply is off.
 	AutoReplyNotice string
+	// OutageBanner is the text of the banner about an unreachable office, or "".
+	OutageBanner string
+	// LockReason says why nothing can be changed, and SearchNote what was not searched. They are "" except in a replica.
+	LockReason, SearchNote string
 
 	Name         string // title of the list
 	MessageCount int    // messages in the listed folder; 0 for a search in all folders
@@ -58,7 +62,8 @@ type readPage struct {
 	titles  map[string]string        // translated folder titles, by name
 	places  map[folderKey]string     // folder names
 
-	signatures func() []string // the user's, loaded on first use
+	signatures func() []string        // the user's, loaded on first use
+	delayed    func() map[string]bool // see delayedMessages; loaded on first use
 }
 
 // read serves the mail page.
@@ -68,8 +73,14 @@ type readPage struct {
 func (s *Webmail) read(v *request) error {
 	query := v.URL.Query()
 	p := &readPage{location: parseLocation(query), now: v.Now, lang: v.Lang, user: s.identity(v),
-		shared: s.d.Directory.SharedMailboxes(v.User)}
+		shared: s.sharedMailboxes(v)}
 	p.signatures = sync.OnceValue(func() []string { return s.signatureTexts(v) })
+	p.delayed = sync.OnceValue(func() map[string]bool { return s.delayedMessages(v, p.user) })
+	p.OutageBanner = s.outageBanner(v)
+	if v.Replica != nil {
+		p.LockReason = v.lockReason()
+		p.SearchNote = s.replicaSearchNote(v)
+	}
 	if token := query.Get(notifiedParam); token != "" {
 		target, err := s.notifiedURL(v, token)
 		if err != nil {
@@ -105,7 +116,7 @@ func (s *Webmail) read(v *request) error {
 	if isChanged { // the first call may not have foreseen the change
 		s.prefetchPage(v, p, false)
 	}
-	p.State = initialState(v)
+	p.State = s.withConnectivity(initialState(v))
 	if err := s.loadList(v, p); err != nil {
 		return err
 	}
@@ -131,7 +142,7 @@ func isRefresh(v *request) bool { return v.URL.Query().Has("refresh") }
 
 // initialState returns the mailbox state for a page whose event stream is not open yet, or 0.
 func initialState(v *request) uint64 {
-	if isRefresh(v) || v.Request.Header.Get("HX-Request") != "" {
+	if isRefresh(v) || v.Replica != nil || v.Request.Header.Get("HX-Request") != "" {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(v.Context(), stateTimeout)

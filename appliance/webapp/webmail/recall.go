@@ -69,6 +69,9 @@ func recallURL(ref access.Ref, back string) string {
 
 // addRecall gives a message that the user sent the result of its recall, or else the offer to recall it.
 func (s *Webmail) addRecall(v *request, p *readPage, m *message) {
+	if v.Replica != nil {
+		return
+	}
 	if s.d.Recall == nil || !m.IsOutgoing || m.Envelope.MessageID == "" || m.HasFlag(mailstore.Draft) {
 		return
 	}

@@ -27,7 +27,7 @@ var (
 // scheduledTime returns when a message will be sent, or zero if it is not the copy of a scheduled
 // message. The folder can also hold messages that a mail client has put there.
 func (s *Webmail) scheduledTime(v *request, m *access.Message) (time.Time, error) {
-	if m.Folder != outbox.ScheduledFolder {
+	if m.Folder != outbox.ScheduledFolder || v.Replica != nil { // only the home knows what it will send
 		return time.Time{}, nil
 	}
 	status, err := s.d.Outbox.Status(v.User.Mailbox, m.Envelope.MessageID)

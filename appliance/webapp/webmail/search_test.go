@@ -32,6 +32,8 @@ func TestGmailOperators(t *testing.T) {
 		"after:12/24/2026":                   "since:24.12.2026",
 		"after:2026/1/5 after:2025/1/1":      "since:2026-01-05",
 		"larger:5k smaller:1.5MB":            "size:5000 smaller:1500000",
+		"from:*@kolb.example to:anna* ord*":  "from:@kolb.example to:anna ord",
+		"from:j*@kolb.example subject:*47*":  "from:j from:@kolb.example subject:47",
 		"larger:5":                           "larger:5m",
 		"subject:(order 4711)":               "subject:order subject:4711",
 		"subject:(order -47 from:ida":        "subject:order -subject:47 from:ida",

@@ -85,7 +85,7 @@ func (s *Webmail) showSearchForm(v *request) error {
 		isChecked := at.Folder == "" && (scope == at.Scope || scope == at.mailbox())
 		page.Scopes = append(page.Scopes, searchCheckbox{scopeOption + scope, title, isChecked})
 	}
-	for _, box := range s.d.Directory.SharedMailboxes(v.User) {
+	for _, box := range s.sharedMailboxes(v) {
 		addScope(box.Name, v.Lang.T("All folders of %s", box.Title))
 	}
 	addScope(everywhere, v.Lang.T("Everywhere, including Junk and Trash"))

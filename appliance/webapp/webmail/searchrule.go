@@ -86,7 +86,7 @@ func termConditions(term string, d searchParser) (required, alternatives []ruleC
 	term, isNegated := strings.CutPrefix(term, "-")
 	q := d.parse(term)
 	name, value, _ := strings.Cut(term, ":")
-	name, value = strings.ToLower(name), strings.Trim(value, `"`)
+	name, value = strings.ToLower(name), unquote(value)
 	megabytes := func(bytes int64) string { // "" if a rule's whole megabytes cannot express the size
 		if bytes%1_000_000 != 0 {
 			return ""
@@ -96,6 +96,8 @@ func termConditions(term string, d searchParser) (required, alternatives []ruleC
 	var c ruleCondition
 	switch {
 	case strings.HasPrefix(term, "-"), scanTerm(term).open >= 0:
+		return nil, nil
+	case (name == "from" || name == "to") && strings.Contains(value, "*"):
 		return nil, nil
 	case (name == "from" || name == "to") && strings.EqualFold(value, "me"):
 		return addressConditions(name, d.me, isNegated)

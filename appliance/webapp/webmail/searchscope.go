@@ -78,7 +78,7 @@ func (s *Webmail) searchedFolders(v *request, p location) ([]string, error) {
 		return []string{p.searchedFolder()}, nil
 	}
 	names := []string{""}
-	for _, box := range s.d.Directory.SharedMailboxes(v.User) {
+	for _, box := range s.sharedMailboxes(v) {
 		names = append(names, box.AllFolders())
 	}
 	folders, err := v.Mail.Folders(v.Context())

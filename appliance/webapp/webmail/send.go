@@ -176,6 +176,10 @@ func (s *Webmail) sendNotice(v *request, token string) *actionResult {
 		return nil
 	}
 	d := &actionResult{Token: token, Text: i18n.Text("%d message sent|%d messages sent"), N: 1}
+	if status.State != outbox.Failed {
+		to, _ := s.d.Outbox.Recipients(v.User.Mailbox, id) // Status has just read the same entry
+		d.Message = s.queuedSentence(v, to...)
+	}
 	if status.State == outbox.Failed {
 		d.Text = i18n.Text("%d message not sent|%d messages not sent")
 	} else if status.State == outbox.Waiting {

@@ -46,7 +46,7 @@ func (s *Webmail) sharedMailbox(user portal.User, number uint32) *SharedMailbox 
 // the open mailbox, and any Junk folder with unread mail, which nobody else may check. A
 // colleague's shared folders are always listed, below the colleague's name.
 func (s *Webmail) sharedFolders(v *request, all []access.Folder, open string) (out []folder) {
-	for _, x := range s.d.Directory.SharedMailboxes(v.User) {
+	for _, x := range s.sharedMailboxes(v) {
 		var inside []access.Folder
 		if x.IsPartial && slices.ContainsFunc(all, func(f access.Folder) bool { return f.Shared == x.Name }) {
 			out = append(out, folder{Title: x.Title})

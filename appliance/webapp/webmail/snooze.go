@@ -103,7 +103,7 @@ func (t toolbar) SnoozePicker() timePicker {
 // raiseReturned loads the snooze status of the user's messages. In a folder that is listed newest
 // first, it moves up to pageSize messages that have returned to the top of the first page.
 func (s *Webmail) raiseReturned(v *request, p *readPage) (err error) {
-	if s.d.Snooze == nil {
+	if s.d.Snooze == nil || v.Replica != nil {
 		return nil
 	}
 	if p.snoozes, err = s.d.Snooze.Statuses(v.User.Mailbox); err != nil {

@@ -1,6 +1,7 @@
 package webmail
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -96,6 +97,12 @@ func groupTerms(group string) (terms []string, isGroup bool) {
 		}
 	}
 	return terms, true
+}
+
+// unquote returns the text that a word or a quoted phrase stands for. Every search matches parts of words, so asterisks
+// around a word add nothing.
+func unquote(value string) string {
+	return strings.Trim(cmp.Or(strings.Trim(value, "*"), value), `"`)
 }
 
 // isKeyword reports whether a term can join two others. In lowercase, "or" and "and" are words.

@@ -36,10 +36,11 @@ type folderTraits struct {
 
 func (s *Webmail) folderTraits(v *request, p *readPage, name string) folderTraits {
 	t := folderTraits{name: name, IsJunk: p.folders[name].Use == mailstore.Junk, IsReadOnly: p.folders[name].ReadOnly}
+	t.IsReadOnly = t.IsReadOnly || v.Replica != nil // also in a search of all folders
 	for _, f := range p.folders {
 		t.IsTrash = t.IsTrash || f.Use == mailstore.Trash && (name == f.Name || isSubfolder(name, f.Name))
 	}
-	for _, box := range s.d.Directory.SharedMailboxes(v.User) {
+	for _, box := range s.sharedMailboxes(v) {
 		if name != box.Name && !isSubfolder(name, box.Name) {
 			continue
 		}
@@ -78,6 +79,9 @@ func (p *readPage) SelectionActions() toolbar { return toolbar{p.listed, nil, p}
 func (p *readPage) ConversationActions() toolbar {
 	return toolbar{p.Conversation.folder, p.Conversation, p}
 }
+
+// LockReason is as in readPage.
+func (t toolbar) LockReason() string { return t.page.LockReason }
 
 // Destinations returns the folders that the Move menu offers.
 func (t toolbar) Destinations() []folder {

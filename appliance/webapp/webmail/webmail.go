@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
+	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
@@ -70,7 +71,7 @@ func (s *Webmail) Part(sessions *portal.Portal) part.Part {
 	p.Run = append(p.Run, s.Run)
 	p.Calls = s.d.Unsubscribe.Calls()
 	p.MailboxRows = func(m mesh.MailboxID) []string { return append(MailboxRows(m), outboxRows(m)...) }
-	p.PublicHandlers = sessions.RequireSessionsWithFallbacks(s.Pages(), s.Away())
+	p.PublicHandlers = sessions.RequireSessionsWithFallbacks(s.Pages(), s.d.Outage.Fallbacks(s.replicaPages(), s.Away()))
 	p.PublicHandlers["GET "+staticPath] = Static()
 	p.PublicHandlers["GET "+layout.Prefix] = layout.Static()
 	p.PublicHandlers["GET "+layout.ManifestPath] = layout.Manifest(s.h.Company.Name)
@@ -120,6 +121,8 @@ type request struct {
 	Mail access.Mail
 	Lang *i18n.Language
 	Now  time.Time // in the user's time zone
+	// Replica is set if Mail is the user's replica, because the home office is unreachable.
+	Replica *outage.Replica
 }
 
 // serve opens the user's mailbox, calls page, and renders an error page if it fails.
@@ -127,9 +130,8 @@ func (s *Webmail) serve(page func(*request) error) Page {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
 		now := s.h.Now().In(layout.TimeZone(r, s.h.Company.TimeZone()))
 		v := &request{ResponseWriter: w, Request: r, User: who, Lang: i18n.FromRequest(r), Now: now}
-		mail, err := s.d.Mail.OpenCombined(r.Context(), who)
+		err := s.openMail(v)
 		if err == nil {
-			v.Mail = mail
 			err = page(v)
 		}
 		if err == nil || r.Context().Err() != nil {
@@ -144,6 +146,16 @@ func (s *Webmail) serve(page func(*request) error) Page {
 		}
 		s.render(v, code, "error.html", frame{Title: message, User: who, Body: errorPage{message, mailPage(v.PostForm.Get("back")).String()}})
 	}
+}
+
+func (s *Webmail) openMail(v *request) (err error) {
+	v.Replica = outage.FromContext(v.Context())
+	if v.Replica != nil {
+		v.Mail = v.Replica.Mail
+		return nil
+	}
+	v.Mail, err = s.d.Mail.OpenCombined(v.Context(), v.User)
+	return err
 }
 
 // errorPage is the data of error.html: the message, and the URL of the Back link.

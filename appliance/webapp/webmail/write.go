@@ -52,6 +52,7 @@ type composeForm struct {
 	Ask                   string // label of the button that sends despite Error
 	Saved                 string // time of day of the last save
 	Away                  *awayNotice
+	OutageBanner          string // see readPage
 
 	Later laterMenu
 	// AskLater is the sending time, in pickedLayout, if the Ask button schedules the message.
@@ -68,7 +69,7 @@ type formFile struct {
 	Ref  string // compose.File.Key
 	Name string
 	Size int64
-	// Unavailable is set if the file is stored at an office that is unreachable.
+	// Unavailable is set if the file is stored only at an office that is unreachable.
 	Unavailable bool
 }
 
@@ -297,6 +298,9 @@ func missingFilesMessage(v *request, names []string) string {
 // renderCompose renders the whole compose page.
 func (s *Webmail) renderCompose(v *request, code int, form *composeForm) error {
 	if form.Away == nil {
+		form.OutageBanner = s.outageBanner(v)
+	}
+	if form.Away == nil || v.Replica != nil {
 		own, err := s.d.Signatures.Own(v.User)
 		if err != nil {
 			return err

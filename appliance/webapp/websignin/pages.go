@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 )
@@ -22,7 +23,10 @@ func (p *Service) renderLogin(w http.ResponseWriter, r *http.Request, code int, 
 
 // RenderUnavailable renders a page that explains why a request cannot be served now and links to retryURL.
 func (p *Service) RenderUnavailable(w http.ResponseWriter, r *http.Request, reason, retryURL string) {
-	page := layout.Page{Title: i18n.FromRequest(r).T("Temporarily unavailable"), User: portal.User{Company: p.h.Company.Name()},
-		Body: map[string]string{"Text": reason, "Again": retryURL}}
+	body := map[string]string{"Text": reason, "Again": retryURL}
+	if home := portal.UnreachableHome(r.Context()); home != 0 {
+		body["Referral"] = autoconfig.ReferralURL(p.h, home)
+	}
+	page := layout.Page{Title: i18n.FromRequest(r).T("Temporarily unavailable"), User: portal.User{Company: p.h.Company.Name()}, Body: body}
 	p.pages.Respond(p.h.Log, w, r, http.StatusServiceUnavailable, "away.html", page)
 }

@@ -212,6 +212,8 @@ func (s store) Publisher() *publish.Publisher { return s.o.Publisher }
 
 func (n notifier) Language(mesh.MailboxID) *i18n.Language { return n.o.Host().Company.Language() }
 
+func (n notifier) TimeZone(mesh.MailboxID) *time.Location { return n.o.Host().Company.TimeZone() }
+
 func (n notifier) Send(_ context.Context, address, subject, text string) error {
 	n.o.mu.Lock()
 	defer n.o.mu.Unlock()

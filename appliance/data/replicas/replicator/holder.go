@@ -193,6 +193,17 @@ func (r *Replicator) Stored() (all []replicas.Stored) {
 	return all
 }
 
+// ReadableAge returns the age of a replica that its user may read: one that is complete, has not diverged, and is not
+// becoming the live mailbox. It returns false if this office has none.
+func (r *Replicator) ReadableAge(m mesh.MailboxID) (time.Duration, bool) {
+	a, ok := r.Moves.Replica(m)
+	isIntact := ok && a.Ready && !a.Replica.IsDiverged
+	if !isIntact || a.TakingOver != 0 {
+		return 0, false
+	}
+	return r.Now().Sub(time.Unix(r.asOf(m, a), 0)), true
+}
+
 // PrepareFailover readies a replica at this office to become the live mailbox. Call it just before
 // the mailbox is assigned to this office; homeVersion is the user's domain.User.HomeVersion before
 // that change. It returns mailboxmove.ErrNoReplica if there is no complete replica. It is idempotent.

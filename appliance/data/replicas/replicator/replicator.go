@@ -30,6 +30,8 @@ type Copies interface {
 	IsIncomingCopy(mesh.MailboxID) bool
 	// Replicas returns the record of each replica that this office stores.
 	Replicas() map[mesh.MailboxID]arrival.Record
+	// Replica returns the record of one replica, or false if this office stores none.
+	Replica(mesh.MailboxID) (arrival.Record, bool)
 	// BeginCopy locks the local copy of a mailbox and returns the copy's record. Calling end unlocks
 	// it. peer must be the mailbox's home office, and version its domain.User.HomeVersion. interrupt is
 	// called when a failover needs the lock.

@@ -3,7 +3,24 @@
 "use strict";
 (() => {
   const form = document.querySelector("form#event");
-  if (!form?.querySelector("#guests")) return;
+  if (!form?.querySelector(".times")) return;
+
+  // Who moves the beginning of an event moves its end, by days too.
+  const minutes = (time) => Number(time.value.slice(0, 2)) * 60 + Number(time.value.slice(3, 5));
+  const clock = (minutes) => [minutes / 60, minutes % 60].map((n) => String(Math.floor(n)).padStart(2, "0")).join(":");
+  const { from, to, day, last } = form.elements;
+  let first = day.valueAsNumber;
+  day.addEventListener("change", () => {
+    if (last.value && day.value && first) last.valueAsNumber += day.valueAsNumber - first;
+    first = day.valueAsNumber || first;
+  });
+  let began = from?.value;
+  from?.addEventListener("change", () => {
+    if (began && from.value && to.value) to.value = clock((minutes(to) + minutes(from) - minutes({ value: began }) + 1440) % 1440);
+    began = from.value || began;
+  });
+
+  if (!form.querySelector("#guests")) return;
 
   // There is always a field for one more guest, and Enter leads to it.
   const names = (set = form.querySelector("#guests")) => [...set.querySelectorAll("[name=guest]:not([type=checkbox])")];
@@ -57,21 +74,6 @@
     if (swaps || !/^(guest|keep|optional|in|grid-day|day|last|from|to|allday|zone|repeats|repeat-.*|ends|scope)$/.test(e.target.name)) return;
     if (e.target === document.activeElement && names().includes(e.target)) names().at(-1).focus(); // was chosen from the list
     look();
-  });
-
-  // Who moves the beginning of an event moves its end, by days too.
-  const minutes = (time) => Number(time.value.slice(0, 2)) * 60 + Number(time.value.slice(3, 5));
-  const clock = (minutes) => [minutes / 60, minutes % 60].map((n) => String(Math.floor(n)).padStart(2, "0")).join(":");
-  const { from, to, day, last } = form.elements;
-  let first = day.valueAsNumber;
-  day.addEventListener("change", () => {
-    if (last.value && day.value && first) last.valueAsNumber += day.valueAsNumber - first;
-    first = day.valueAsNumber || first;
-  });
-  let began = from?.value;
-  from?.addEventListener("change", () => {
-    if (began && from.value && to.value) to.value = clock((minutes(to) + minutes(from) - minutes({ value: began }) + 1440) % 1440);
-    began = from.value || began;
   });
 
   // A birthday keeps nobody from a meeting, unless the person says so.

@@ -33,6 +33,8 @@ export class Attachments {
   /** @type {Map<Attachment, HTMLElement>} */
   #chips = new Map();
   #isAway = false;
+  /** @type {(string | null)[]} the refs that can be sent while the home office is unreachable */
+  #inReplica = [];
   #view;
   #onRemove;
 
@@ -56,12 +58,16 @@ export class Attachments {
 
   /** The attachments that cannot be sent at present. */
   get missing() {
-    return this.all.filter(({ ref, file }) => !file && (!ref || this.#isAway));
+    return this.all.filter(({ ref, file }) => !file && (!ref || this.#isAway && !this.#inReplica.includes(ref)));
   }
 
-  /** @param {boolean} isAway whether the home office, which stores the draft, is unreachable */
-  setAway(isAway) {
+  /**
+   * @param {boolean} isAway whether the home office, which stores the draft, is unreachable
+   * @param {ParentNode} page the server's latest form
+   */
+  setAway(isAway, page) {
     this.#isAway = isAway;
+    this.#inReplica = [...page.querySelectorAll("[data-in-replica]")].map((input) => input.getAttribute("value"));
     for (const attachment of this.all) this.render(attachment);
   }
 

@@ -426,7 +426,8 @@ export class Composer {
     const thaw = freeze(this.#form); // later changes would not be a part of the message
     const needsFiles = isAway && !isSchedule; // another office can send the message, but only explains that it cannot schedule it
     const images = needsFiles ? this.#images() : this.#pendingImages();
-    const outcome = await this.#request(action, false, needsFiles ? all : [], images).finally(thaw);
+    const uploads = needsFiles ? all.filter(({ file }) => file) : [];
+    const outcome = await this.#request(action, false, uploads, images).finally(thaw);
     if (outcome.kind === "finished") {
       this.#end();
       if (isSend) this.#host.finish(outcome.location);
@@ -549,7 +550,7 @@ export class Composer {
   #setStatus(status, page) {
     const view = this.#view, wasFailing = this.#status !== "saved";
     this.#status = status;
-    this.#attachments.setAway(status === "away");
+    this.#attachments.setAway(status === "away", page);
     this.#form.toggleAttribute("data-away", status === "away");
     if (status === "away") view.notify("status", "warn", page.querySelector("p.warn[role=status]")?.textContent ?? view.text("lost"));
     if (status === "lost") view.notify("status", "warn", view.text("lost"));

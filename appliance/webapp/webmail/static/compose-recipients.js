@@ -9,6 +9,7 @@ import { find, setLabel } from "./compose-view.js";
  * @property {string} [name]
  * @property {string} [address]
  * @property {boolean} [valid] undefined until the server has parsed the text
+ * @property {string} [delay] says why mail to the recipient will be queued
  */
 
 const chunkLength = 2000; // characters per request, which keeps URLs short
@@ -69,6 +70,7 @@ export class RecipientField {
   #chips;
   #options;
   #domains;
+  #delays = Object.assign(document.createElement("small"), { className: "compose-delay", role: "status", hidden: true });
   #suggestTimer = 0;
   #suggestedAt = 0;
   #isUserSelection = false; // an arrow key selected the option
@@ -88,7 +90,7 @@ export class RecipientField {
     this.#options = view.part("options");
     this.#options.id = `compose-options-${++listCount}`;
     input.before(this.#chips);
-    input.after(this.#options);
+    input.after(this.#options, this.#delays);
     const attributes = { "role": "combobox", "aria-autocomplete": "list", "aria-expanded": "false", "aria-controls": this.#options.id };
     for (const [name, value] of Object.entries(attributes)) input.setAttribute(name, value);
 
@@ -155,9 +157,9 @@ export class RecipientField {
     this.#onInput();
   }
 
-  /** Parses the chips that could not be checked while the server was unreachable. */
+  /** Parses the chips that could not be checked while the server was unreachable, or that were delayed then. */
   recheck() {
-    for (const [chip, recipient] of this.#recipients) if (recipient.valid === undefined) this.#check(chip, recipient);
+    for (const [chip, recipient] of this.#recipients) if (recipient.valid === undefined || recipient.delay) this.#check(chip, recipient);
   }
 
   /** @param {Recipient} recipient */
@@ -181,8 +183,15 @@ export class RecipientField {
     const added = parsed.filter(({ valid, address }) => !valid || !known.has(address) && known.add(address));
     const chips = added.map((recipient) => this.#chip(recipient)), hadFocus = chip.contains(document.activeElement);
     chip.replaceWith(...chips);
+    this.#showDelays();
     if (hadFocus) (chips.at(-1)?.querySelector("button") ?? this.input).focus();
     if (this.input === document.activeElement) this.#view.announce(chips.slice(0, 10).map((c) => find(c, "button").title).join("; "));
+  }
+
+  #showDelays() {
+    const delays = new Set([...this.#recipients.values()].flatMap(({ delay }) => delay ?? []));
+    this.#delays.textContent = [...delays].join(" ");
+    this.#delays.hidden = delays.size === 0;
   }
 
   /** @param {Recipient} recipient */
@@ -198,6 +207,11 @@ export class RecipientField {
     setLabel(find(chip, ".compose-remove"), this.#view.text("remove", label));
     chip.dataset.state = state || (valid ? "internal" : "unchecked");
     if (state) button.prepend(this.#view.part(state));
+    if (recipient.delay) {
+      chip.dataset.state = "delayed";
+      button.prepend(this.#view.part("delayed"));
+      setLabel(button, `${description}. ${recipient.delay}`);
+    }
     this.#recipients.set(chip, recipient);
     return chip;
   }
@@ -212,6 +226,7 @@ export class RecipientField {
     this.input.focus();
     this.#recipients.delete(chip);
     chip.remove();
+    this.#showDelays();
     if (toEdit) {
       this.commit();
       this.input.value = valid === false ? unquote(text) : text.replace(/[\r\n]+/g, "; ");

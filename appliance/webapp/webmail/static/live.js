@@ -164,6 +164,18 @@ const isListInUse = () => document.querySelector("#list :is(input:checked, detai
 /** Set while the list is older than the rest of the page, because it was in use. */
 let isListStale = false;
 
+/** @param {Document} page */
+const isReplica = (page) => page.querySelector("#panes[data-replica]") !== null;
+
+/** Replaces every control of the page through htmx, which leaves an open compose form alone. */
+function reloadInPlace() {
+  const link = Object.assign(document.createElement("a"), { href: location.href, hidden: true });
+  link.setAttribute("hx-replace-url", "true");
+  document.body.append(link);
+  htmx.process(link);
+  link.click();
+}
+
 /** @returns {Promise<boolean>} whether the page is up to date; if not, it should be tried again */
 async function refresh() {
   if (!document.getElementById("list")) return true;
@@ -178,7 +190,11 @@ async function refresh() {
   const list = document.getElementById("list");
   if (started !== startedRequests) return false; // the response is for a page that was left
   if (!list || !page.getElementById("list")) return true;
-  for (const id of ["folders", "auto-reply"]) patchChildren(document.getElementById(id), page.getElementById(id));
+  if (isReplica(page) !== isReplica(document)) {
+    reloadInPlace();
+    return true;
+  }
+  for (const id of ["folders", "auto-reply", "outage"]) patchChildren(document.getElementById(id), page.getElementById(id));
   patchConversation(page);
   dispatchEvent(new CustomEvent("mail:refreshed", { detail: page }));
   isListStale = isListInUse();
