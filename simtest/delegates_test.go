@@ -13,10 +13,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-func (u *webmailUser) submit(path string, form url.Values) webResponse {
-	return u.do(http.MethodPost, path, "application/x-www-form-urlencoded", []byte(form.Encode()))
-}
-
 // The user of praha is the delegate of the user of plzen, whom the user of hq invites.
 func TestDelegateAtAnotherOfficeGetsAndAnswersInvitations(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {

@@ -6,7 +6,7 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-func TestDeletedCalendarReleasesItsRooms(t *testing.T) {
+func TestDeletedCalendarReleasesItsRoomsAndNotifiesItsGuests(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		s := newHallStory(t, w, "hq")
 		store, mailbox := s.plzen.process().node.Calendars(), s.plzen.mailbox(plzenUser)
@@ -17,7 +17,8 @@ func TestDeletedCalendarReleasesItsRooms(t *testing.T) {
 		}
 		s.must(store.Make(Ctx(), mailbox, calendars.Collection{ID: "project", Kind: calendars.Calendar, Name: "Project"}))
 		for day, uid := range []string{"dropped", "saved"} {
-			s.book(s.plzen, uid, day)
+			s.plzen.books(uid, hall, s.day(day), "praha@"+Domain)
+			s.await(s.plzen, uid, "ACCEPTED")
 			copyMeeting(uid, calendars.DefaultCalendar, "project")
 			s.cancel(s.plzen, uid) // completes the move
 		}
@@ -26,8 +27,11 @@ func TestDeletedCalendarReleasesItsRooms(t *testing.T) {
 		s.awaitBusy(0, 1, 2)
 
 		s.must(store.Drop(Ctx(), mailbox, "project"))
-		s.awaitNotice("plzen", "Hall is no longer booked: dropped")
+		s.awaitNotice("praha", "Canceled: dropped")
 		s.awaitBusy(1, 2)
 		s.book(s.praha, "next", 0)
+		if len(bySubject(t, w, "hq", "praha", "INBOX")["Canceled: saved"]) > 0 {
+			t.Error("a meeting that had moved to another calendar was canceled")
+		}
 	})
 }

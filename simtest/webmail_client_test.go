@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"html"
@@ -68,6 +69,44 @@ func (u *webmailUser) do(method, path, contentType string, body []byte) webRespo
 }
 
 func (u *webmailUser) get(path string) webResponse { return u.do(http.MethodGet, path, "", nil) }
+
+func (o *Office) openWebmail(t *testing.T, user string) *webmailUser {
+	return &webmailUser{t: t, office: o, session: o.signIn(user)}
+}
+
+func (u *webmailUser) submit(path string, form url.Values) webResponse {
+	return u.do(http.MethodPost, path, "application/x-www-form-urlencoded", []byte(form.Encode()))
+}
+
+// expect returns a page. It ends the test unless the page has each text, or lacks one that follows "!".
+func (u *webmailUser) expect(path string, texts ...string) string {
+	u.t.Helper()
+	r := u.get(path)
+	for _, text := range texts {
+		text, isUnwanted := strings.CutPrefix(text, "!")
+		if strings.Contains(r.body, text) == isUnwanted {
+			_, content, _ := strings.Cut(r.body, "</header>")
+			u.t.Fatalf("%s at %s, status %d: has %q is %t:\n%s", path, u.office.Name, r.status, text, isUnwanted, cmp.Or(content, r.body))
+		}
+	}
+	return r.body
+}
+
+// capture returns what the first group of a pattern matches in a page.
+func (u *webmailUser) capture(page, pattern string) string {
+	u.t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(page)
+	if match == nil {
+		u.t.Fatalf("no %s in:\n%s", pattern, page)
+	}
+	return html.UnescapeString(match[1])
+}
+
+// firstResult returns the reference of the first message that a search finds.
+func (u *webmailUser) firstResult(search string) string {
+	u.t.Helper()
+	return u.capture(u.get("/webmail?find="+url.QueryEscape(search)).body, `open=([\w-]+)`)
+}
 
 // webDraft is the state of a compose form.
 type webDraft struct {

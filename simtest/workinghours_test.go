@@ -2,9 +2,14 @@ package simtest
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/mailstore/calendars"
 )
 
 func TestWorkingHoursAreKnownDuringACutAndSurviveAFailover(t *testing.T) {
@@ -36,5 +41,36 @@ func TestWorkingHoursAreKnownDuringACutAndSurviveAFailover(t *testing.T) {
 		w.HealAll()
 		h.waitForHandover()
 		waitForGrid(false)
+	})
+}
+
+func TestOwnTimeZoneDecidesTheUsersDay(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		w.Office("plzen").enableWeb()
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
+		s := newHallStory(t, w, "hq")
+		day := s.first.UTC().Truncate(24 * time.Hour)
+		s.write("plzen", calendars.Write{Mailbox: s.plzen.mailbox(plzenUser), Collection: calendars.DefaultCalendar, Name: "off",
+			Data: []byte("BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:off\r\nDTSTART;VALUE=DATE:" + day.Format("20060102") +
+				"\r\nTRANSP:OPAQUE\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n")})
+		owner := s.plzen.openWebmail(t, "plzen")
+		owner.submit("/me/invitations?hours",
+			url.Values{"work-day": {"1"}, "work-from": {"09:00"}, "work-to": {"17:00"}, "work-zone": {"America/Phoenix"}})
+		const behindUTC = 7 * time.Hour
+		w.Until("the day off begins at the user's midnight", time.Minute, func() bool {
+			f, err := api.FreeBusy.Call(Ctx(), s.hq.API(), apitypes.FreeBusyRequest{Address: plzenUser, From: s.day(-2), To: s.day(2)})
+			return err == nil && len(f.Busy) == 1 && f.Busy[0].Start.Equal(day.Add(behindUTC))
+		})
+
+		// In UTC and in Europe, the automatic reply's last day is over.
+		today := time.Now().UTC().Add(-behindUTC).Format(time.DateOnly)
+		if today == time.Now().UTC().Format(time.DateOnly) {
+			t.Fatal("the simulation must begin before 07:00 UTC")
+		}
+		owner.submit("/me/vacation", url.Values{"text": {"Away"}, "until": {today}})
+		owner.expect("/webmail", "Your automatic reply is on")
+		s.hq.enableWeb()
+		s.hq.openWebmail(t, "hq").post(newWebDraft("question", "hq@"+Domain, plzenUser), "send")
+		w.Until("the reply arrives", time.Minute, func() bool { return strings.Contains(w.subjectsIn("hq", "INBOX"), "question") })
 	})
 }
