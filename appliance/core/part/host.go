@@ -53,7 +53,7 @@ type Host struct {
 func (h Host) Now() time.Time { return h.Env.Now().UTC() }
 
 // UserNow returns the wall-clock time in the time zone of a mailbox's user.
-func (h Host) UserNow(m mesh.MailboxID) time.Time { return h.Now().In(h.Notify.TimeZone(m)) }
+func (h Host) UserNow(m mesh.MailboxID) time.Time { return h.Company.Now().In(h.Notify.TimeZone(m)) }
 
 // TrustedNow returns the time by which old data is deleted. It does not follow a wall clock that jumps ahead.
 func (h Host) TrustedNow() time.Time {

@@ -48,6 +48,14 @@ type testCompany struct {
 
 func (c testCompany) Now() time.Time { return cmp.Or(c.f.now, time.Now()) }
 
+// testNotifier gives the user the time zone of that clock.
+type testNotifier struct {
+	part.Notifier
+	f *features
+}
+
+func (n testNotifier) TimeZone(mesh.MailboxID) *time.Location { return n.f.now.Location() }
+
 func (s *site) Show(context.Context, string) (apitypes.MailRules, error) { return s.settings, nil }
 func (s *site) Rules() *rules.Store                                      { return s.kept }
 func (s *site) RuleJobs() *rulejob.Service                               { return s.jobs }

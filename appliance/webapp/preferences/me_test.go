@@ -67,7 +67,7 @@ func TestPeopleSayTheirTelephoneNumbers(t *testing.T) {
 	}
 }
 
-func TestAVacationReplySaysWhenItBeginsInTheCompanysTimeZone(t *testing.T) {
+func TestAVacationReplySaysWhenItBeginsInTheUsersTimeZone(t *testing.T) {
 	s := openSite(t)
 	s.settings = apitypes.MailRules{AutoReply: "Away", From: "2027-01-04"}
 	s.now = time.Date(2027, 1, 3, 23, 30, 0, 0, time.UTC)

@@ -68,6 +68,7 @@ func openSite(t *testing.T) *site {
 	s.features = &features{office: office}
 	h := office.Host()
 	h.Company = testCompany{h.Company, s.features}
+	h.Notify = testNotifier{h.Notify, s.features}
 	p, err := New(h, Deps{Settings: s, Signatures: s, Calendars: s, Accounts: s, Logins: s, Mail: s, Quarantine: s, Forwarding: s,
 		Autoconfig: s, Errors: s})
 	if err != nil {
