@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 )
 
@@ -152,6 +153,9 @@ func TestFormNamesFreeRoomsBesidesTheSimilarOnes(t *testing.T) {
 	const formURL = Path + "/event?day=2027-01-11&from=09:00&guest=big@x"
 	wantTexts(t, o.get(formURL), []string{`Small room <small>availability unknown`}, `class="good">available`)
 
-	o.deps.Times = func(_ string, span freebusy.Interval) Times { return Times{Until: span.End} }
+	withoutHorizon := o.deps.Times
+	o.deps.Times = func(address string, span freebusy.Interval) Times {
+		return Times{Busy: withoutHorizon(address, span).Busy, Until: span.End}
+	}
 	wantTexts(t, o.get(formURL), []string{`Small room <small class="good">available`}, `Big room <small class="good">`)
 }
