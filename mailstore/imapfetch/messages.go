@@ -48,12 +48,17 @@ func (s *session) examineOnce(raw string) (validity, messages uint32, err error)
 }
 
 // examineStatus opens a folder read-only, and records it so that retry can reopen it after a wait.
-func (s *session) examineStatus(raw string) (status folderStatus, err error) {
+func (s *session) examineStatus(raw string) (folderStatus, error) {
+	return s.openFolder("EXAMINE", raw)
+}
+
+// openFolder opens a folder with the verb EXAMINE or SELECT.
+func (s *session) openFolder(verb, raw string) (status folderStatus, err error) {
 	s.selected = nil
 	s.g.allow(0)
-	command, args := "EXAMINE", []string{raw}
+	command, args := verb, []string{raw}
 	if s.w.caps["CONDSTORE"] && quotable(raw) && !strings.ContainsAny(raw, `"\`) { // RFC 7162 section 3.1.8
-		command, args = `EXAMINE "`+raw+`" (CONDSTORE)`, nil
+		command, args = verb+` "`+raw+`" (CONDSTORE)`, nil
 	}
 	err = s.w.do(func(a *answer) error {
 		if a.kind == "EXISTS" {

@@ -37,6 +37,12 @@ func (g *guard) allow(bytes int64) {
 	g.Conn.SetReadDeadline(time.Now().Add(patience + time.Duration(bytes/slowest)*time.Second))
 }
 
+// allowPromptly is allow for a response that is usually far smaller than its limit.
+func (g *guard) allowPromptly(bytes int64) {
+	g.allow(0)
+	g.left += bytes
+}
+
 func (g *guard) Read(p []byte) (int, error) {
 	n, err := g.Conn.Read(p)
 	if g.left -= int64(n); g.left < 0 {

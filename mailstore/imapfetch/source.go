@@ -48,6 +48,7 @@ var (
 type endpoint struct {
 	host, port    string
 	isImplicitTLS bool
+	isPOP3        bool
 }
 
 func (s *Source) endpoint() (endpoint, error) {
@@ -57,9 +58,9 @@ func (s *Source) endpoint() (endpoint, error) {
 		return endpoint{}, fmt.Errorf("%q is not an IMAP server address such as imaps://old.company.com", s.URL)
 	}
 	if u.Scheme == "imaps" {
-		return endpoint{u.Hostname(), cmp.Or(u.Port(), "993"), true}, nil
+		return endpoint{host: u.Hostname(), port: cmp.Or(u.Port(), "993"), isImplicitTLS: true}, nil
 	}
-	return endpoint{u.Hostname(), cmp.Or(u.Port(), "143"), false}, nil
+	return endpoint{host: u.Hostname(), port: cmp.Or(u.Port(), "143")}, nil
 }
 
 // Check validates the URL and the fingerprint.

@@ -112,7 +112,7 @@ func (d *Deps) dial(ctx context.Context, to endpoint, config *tls.Config) (*conn
 		return nil, fmt.Errorf("%s %w: %w", to.host, ErrAway, err)
 	}
 	c := newConnection(ctx, to.host, conn)
-	if err := c.secure(limited, to.isImplicitTLS, config); err != nil {
+	if err := c.secure(limited, to, config); err != nil {
 		c.drop()
 		return nil, err
 	}
@@ -120,9 +120,9 @@ func (d *Deps) dial(ctx context.Context, to endpoint, config *tls.Config) (*conn
 }
 
 // secure performs the TLS handshake and reads the greeting, in the order that the port requires.
-func (c *connection) secure(ctx context.Context, isImplicit bool, config *tls.Config) (err error) {
-	if !isImplicit {
-		if err := c.startTLS(); err != nil {
+func (c *connection) secure(ctx context.Context, to endpoint, config *tls.Config) (err error) {
+	if !to.isImplicitTLS {
+		if err := c.startTLS(to.isPOP3); err != nil {
 			return fmt.Errorf("no secure connection to %s: %w", c.host, err)
 		}
 	}
@@ -131,17 +131,28 @@ func (c *connection) secure(ctx context.Context, isImplicit bool, config *tls.Co
 		return &handshakeError{err}
 	}
 	c.w = newWire(secure)
-	if isImplicit {
+	if to.isImplicitTLS && to.isPOP3 {
+		return c.expectPOP3OK()
+	}
+	if to.isImplicitTLS {
 		c.greeting, err = c.w.greeting()
 	}
 	return err
 }
 
-func (c *connection) startTLS() (err error) {
+func (c *connection) requestSTARTTLS() (err error) {
 	if c.greeting, err = c.w.greeting(); err != nil {
 		return err
 	}
-	if err := c.w.do(nil, "STARTTLS"); err != nil {
+	return c.w.do(nil, "STARTTLS")
+}
+
+func (c *connection) startTLS(isPOP3 bool) error {
+	request := c.requestSTARTTLS
+	if isPOP3 {
+		request = c.requestSTLS
+	}
+	if err := request(); err != nil {
 		return err
 	}
 	if c.w.r.Buffered() > 0 { // an attacker on the path could have injected it

@@ -1,0 +1,154 @@
+package imapfetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// ErrOversized means that a message is larger than Deps.MaxMessage.
+var ErrOversized = errors.New("the message is larger than the maximum message size")
+
+// InboxMessage is a message in an Inbox.
+type InboxMessage struct {
+	// UID identifies the message permanently. For IMAP, it includes the UIDVALIDITY.
+	UID string
+	// SizeBytes is negative if the server does not report it.
+	SizeBytes int64
+
+	number uint32 // by which this session requests it
+}
+
+// Inbox is one session with an inbox on an IMAP or POP3 server. It does not reconnect, and is for one goroutine.
+type Inbox interface {
+	// Host returns the server's name.
+	Host() string
+	// List returns all messages, oldest first. It must precede Fetch and Delete.
+	List() ([]InboxMessage, error)
+	Fetch(InboxMessage) ([]byte, error)
+	// Delete removes messages, which are in the order of List. It may take effect only at Close.
+	Delete([]InboxMessage) error
+	Close() error
+}
+
+// IsInboxURL reports whether OpenInbox understands a Source.URL.
+func IsInboxURL(url string) bool {
+	src := Source{URL: url}
+	_, err := src.endpoint()
+	_, isPOP3 := pop3Endpoint(url)
+	return err == nil || isPOP3
+}
+
+// OpenInbox signs in to a source, whose URL may also have the scheme pop3s or pop3. It needs only Dial, Now, Roots and
+// MaxMessage of the Fetcher's dependencies.
+func (f *Fetcher) OpenInbox(ctx context.Context, src Source) (Inbox, error) {
+	if to, isPOP3 := pop3Endpoint(src.URL); isPOP3 {
+		return f.d.openPOP3(ctx, to, src)
+	}
+	c, err := f.d.connect(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	return &imapInbox{session: session{connection: c, ctx: ctx, d: &f.d, src: src}}, nil
+}
+
+// Host implements Inbox.
+func (c *connection) Host() string { return c.host }
+
+type imapInbox struct {
+	session
+	validity uint32
+}
+
+func (in *imapInbox) List() (all []InboxMessage, _ error) {
+	status, err := in.examineStatus("INBOX")
+	switch {
+	case err != nil:
+		return nil, in.failure(err)
+	case status.Messages == 0:
+		return nil, nil
+	case status.Validity == 0:
+		return nil, fmt.Errorf("%s does not identify messages permanently; use POP3", in.host)
+	}
+	in.validity = status.Validity
+	_, unreadable, err := in.listOnce(status.Messages, uidsFrom(1), func(m listed) error {
+		if len(all) == maxListed {
+			return fmt.Errorf("the inbox has more than %d messages", maxListed)
+		}
+		all = append(all, InboxMessage{fmt.Sprintf("%d/%d", status.Validity, m.uid), m.size, m.uid})
+		return nil
+	})
+	if err != nil {
+		return nil, in.failure(err)
+	}
+	if unreadable > 0 {
+		return nil, fmt.Errorf("%s does not identify every message; use POP3", in.host)
+	}
+	// A change of flags repeats a message without its size.
+	slices.SortFunc(all, func(a, b InboxMessage) int {
+		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(b.SizeBytes, a.SizeBytes))
+	})
+	return slices.CompactFunc(all, func(a, b InboxMessage) bool { return a.number == b.number }), nil
+}
+
+func (in *imapInbox) Fetch(m InboxMessage) ([]byte, error) {
+	maxBytes := in.d.MaxMessage()
+	var last, text []byte
+	read := func(_ int64, r io.Reader) (err error) {
+		last, err = io.ReadAll(io.LimitReader(r, maxBytes+1))
+		return err
+	}
+	request := []remoteMessage{{uid: m.number, stamp: stamp{size: m.SizeBytes}}}
+	err := in.fetchOnce(request, wholeMessage, read, func(uid uint32) {
+		if uid == m.number && last != nil {
+			text = last
+		}
+		last = nil
+	})
+	switch {
+	case err != nil:
+		return nil, in.failure(err)
+	case text == nil, len(text) == 0 && m.SizeBytes != 0:
+		return nil, fmt.Errorf("%s did not return the message with the UID %d", in.host, m.number)
+	case int64(len(text)) > maxBytes:
+		return nil, ErrOversized
+	}
+	return text, nil
+}
+
+func (in *imapInbox) Delete(messages []InboxMessage) error {
+	status, err := in.openFolder("SELECT", "INBOX")
+	if err != nil {
+		return in.failure(err)
+	}
+	if status.Validity != in.validity {
+		in.drop() // the listed UIDs now mean other messages
+		return errRenumbered
+	}
+	var uids []uint32
+	for _, m := range messages {
+		uids = append(uids, m.number)
+	}
+	for _, set := range uidSets(uids) {
+		in.g.allow(0)
+		if err := in.w.do(nil, "UID STORE "+set+` +FLAGS.SILENT (\Deleted)`); err != nil {
+			return in.failure(err)
+		}
+		expunge := "EXPUNGE" // also removes what another client has marked as deleted
+		if in.w.caps["UIDPLUS"] {
+			expunge = "UID EXPUNGE " + set
+		}
+		if err := in.w.do(nil, expunge); err != nil {
+			return in.failure(err)
+		}
+	}
+	return nil
+}
+
+func (in *imapInbox) Close() error {
+	in.close()
+	return nil
+}
