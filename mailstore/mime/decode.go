@@ -49,6 +49,9 @@ func (g *guess) Read(p []byte) (int, error) {
 			return g.rest.Read(p)
 		}
 		whole := g.valid
+		if utf8.Valid(g.buf[whole:g.n]) {
+			whole = g.n
+		}
 		for whole < g.n {
 			if g.buf[whole] < utf8.RuneSelf {
 				whole++

@@ -1,10 +1,13 @@
 package rules
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"posthouse/mailstore/mime"
 	"posthouse/transport"
@@ -20,7 +23,19 @@ const ListIDField = "List-Id"
 // condition matches, negated or not.
 type BodyText struct {
 	folded     string
+	trigrams   *trigrams // of folded
 	isComplete bool
+}
+
+// Contains looks for a folded phrase. isUnknown is set if it may be in the part that was not read.
+func (b *BodyText) Contains(phrase string) (isFound, isUnknown bool) {
+	isFound = phrase != "" && b.trigrams != nil && b.trigrams.mayContain(phrase) && strings.Contains(b.folded, phrase)
+	return isFound, !isFound && !b.isComplete
+}
+
+// NewMatcher returns a Store without rows, which can only read bodies and decide.
+func NewMatcher(fold func(string) string, htmlText func(io.Reader) io.Reader) *Store {
+	return &Store{d: Deps{Fold: fold, HTMLText: htmlText}}
 }
 
 // Uses reports whether one of the rules has a condition of one of the given kinds.
@@ -33,7 +48,7 @@ func Uses(list []Rule, kinds ...What) bool {
 // ReadBody returns the plain and HTML texts of a raw message, up to MaxBodyBytes. It skips attachments
 // and attached messages.
 func (s *Store) ReadBody(st *mime.Structure, message io.ReadSeeker) (BodyText, error) {
-	var b strings.Builder
+	var texts []string
 	left, isComplete := int64(MaxBodyBytes), !st.Cut
 	for _, p := range appendTextParts(nil, st.Root) {
 		size := min(p.End-p.Body, left)
@@ -45,14 +60,14 @@ func (s *Store) ReadBody(st *mime.Structure, message io.ReadSeeker) (BodyText, e
 		if p.Subtype == "html" && s.d.HTMLText != nil {
 			r = s.d.HTMLText(r)
 		}
-		text, err := io.ReadAll(r)
-		if err != nil {
+		text := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+		if _, err := text.ReadFrom(r); err != nil {
 			return BodyText{}, fmt.Errorf("read message body: %w", err)
 		}
-		b.WriteString(s.foldPhrase(string(text)))
-		b.WriteByte('\n') // no phrase spans two parts
+		texts = append(texts, s.foldPhrase(text.String()))
 	}
-	return BodyText{b.String(), isComplete}, nil
+	folded := strings.Join(texts, "\n") // no phrase spans two parts
+	return BodyText{folded, newTrigrams(folded), isComplete}, nil
 }
 
 // appendTextParts appends the parts of the body below p. mime.MaxDepth bounds the recursion.
@@ -70,17 +85,34 @@ func appendTextParts(parts []*mime.Part, p *mime.Part) []*mime.Part {
 }
 
 // foldPhrase folds text and reduces each run of white space to one space, so that a phrase matches across lines.
-func (s *Store) foldPhrase(text string) string {
+func (s *Store) foldPhrase(text string) string { return collapseSpace(s.fold(text)) }
+
+// collapseSpace joins the words of text with single spaces. It copies whole stretches that need no change.
+func collapseSpace(text string) string {
+	text = strings.TrimSpace(text)
 	var b strings.Builder
 	b.Grow(len(text))
-	for word := range strings.FieldsSeq(s.fold(text)) {
-		if b.Len() > 0 {
-			b.WriteByte(' ')
+	start := 0
+	for i := 0; i < len(text); {
+		if isVisibleASCII(text[i]) || text[i] == ' ' && isVisibleASCII(text[i+1]) {
+			i++
+			continue
 		}
-		b.WriteString(word)
+		r, size := utf8.DecodeRuneInString(text[i:])
+		if !unicode.IsSpace(r) {
+			i += size
+			continue
+		}
+		b.WriteString(text[start:i])
+		b.WriteByte(' ')
+		i = len(text) - len(strings.TrimLeftFunc(text[i:], unicode.IsSpace))
+		start = i
 	}
+	b.WriteString(text[start:])
 	return b.String()
 }
+
+func isVisibleASCII(c byte) bool { return c > ' ' && c < utf8.RuneSelf }
 
 // readContent sets the ListID and Body of l, each only if a rule needs it.
 func (s *Store) readContent(l *Message, list []Rule, st *mime.Structure, body transport.Body) error {

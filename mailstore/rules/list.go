@@ -130,9 +130,7 @@ func (s *Store) holds(r *Rule, l *Message) bool {
 		case Outside:
 			is, isUnknown = l.Outside, l.IsOriginUnknown
 		case Body:
-			phrase := s.foldPhrase(c.Text)
-			is = phrase != "" && strings.Contains(l.Body.folded, phrase)
-			isUnknown = !is && !l.Body.isComplete // the phrase may be in the part that was not read
+			is, isUnknown = l.Body.Contains(s.foldPhrase(c.Text))
 		case List:
 			is = l.ListID != "" && s.within(c.Text, l.ListID)
 		case AnyList:

@@ -56,8 +56,8 @@ type Person struct {
 // ErrTooMany means that a user's settings exceed a limit.
 var ErrTooMany = errors.New("too many entries")
 
-// errBlocked means that Deps.IsBlocked prevented a message from being forwarded.
-var errBlocked = errors.New("forwarding to this address is forbidden")
+// ErrBlocked means that the company prevents or holds a forward, so that the user keeps the message. Deps.Send may return it.
+var ErrBlocked = errors.New("forwarding to this address is forbidden")
 
 // ErrNoRecipient means that an address does not currently accept mail.
 var ErrNoRecipient = errors.New("this address does not accept mail")
@@ -354,7 +354,7 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 			}
 			for _, f := range forwards {
 				alone, err := s.forward(ctx, t, m, p, f, env, st, body)
-				if errors.Is(err, errBlocked) {
+				if errors.Is(err, ErrBlocked) {
 					if o.Trash { // the user expected to read the message at the other address
 						o.Trash, o.Read = false, false
 					}
@@ -462,6 +462,16 @@ func (s *Store) sweep(t *rows.Tx, m mesh.MailboxID, now time.Time) error {
 // traceField lists the users who have forwarded a message (RFC 9228).
 const traceField = "Delivered-To"
 
+// Forwarder returns the user who is forwarding a message that Deps.Send has received, or "" for an automatic reply.
+func Forwarder(body transport.Body) (string, error) {
+	header, err := Header(body)
+	firstLine, _, _ := strings.Cut(string(header), "\r\n")
+	if address, ok := strings.CutPrefix(firstLine, traceField+": "); ok {
+		return address, err
+	}
+	return "", err
+}
+
 // loops reports whether forwarding would cause a loop, as when the user or the recipient has forwarded the message
 // before.
 func (s *Store) loops(p Person, to string, st *mime.Structure, h []byte) bool {
@@ -496,7 +506,7 @@ func (s *Store) forward(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Per
 		if s.d.OnBlocked != nil {
 			s.d.OnBlocked(env, st, p, f.to)
 		}
-		return false, errBlocked
+		return false, ErrBlocked
 	}
 	text, err := body.Open()
 	if err != nil {

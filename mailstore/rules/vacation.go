@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
+	"errors"
 	"strings"
 
 	"posthouse/mailstore/mime"
@@ -118,7 +119,7 @@ func (s *Store) answer(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Pers
 	e := &transport.Envelope{ID: id, Origin: transport.OriginSubmission, Login: p.Address, EntryTime: now, Body: transport.Body7Bit,
 		SMTPUTF8: env.SMTPUTF8}
 	to := transport.Recipient{Address: env.From, Notify: transport.NotifyNever}
-	if err := s.d.Send(ctx, e, to, bytes.NewReader(reply.Bytes())); err != nil {
+	if err := s.d.Send(ctx, e, to, bytes.NewReader(reply.Bytes())); err != nil && !errors.Is(err, ErrBlocked) {
 		return err
 	}
 	t.Put(key, stamp(now))
