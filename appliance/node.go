@@ -36,6 +36,7 @@ import (
 	"posthouse/appliance/data/replicas/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/mailflow/archiving"
+	"posthouse/appliance/mailflow/companyrules"
 	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/freespace"
 	"posthouse/appliance/mailflow/localdelivery"
@@ -138,6 +139,7 @@ type Node struct {
 	history       *tracking.History
 	lists         *mailinglists.Service
 	localDelivery *localdelivery.Store
+	companyRules  *companyrules.Service
 	mailer        *officemail.Mailer
 	queueAdmin    *queueadmin.Manager
 	recall        *recall.Service
@@ -207,6 +209,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.backups = newBackups(n)
 
 	n.router = newRouter(n)
+	n.companyRules = newCompanyRules(n)
 	n.mailer = officemail.New(n.host("mail"), n.router)
 	n.localDelivery = newLocalDelivery(n)
 	n.relaying = newRelaying(n)

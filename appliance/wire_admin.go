@@ -85,6 +85,11 @@ func newSettings(n *Node) *companysettings.Service {
 			return recall.IsOff.Put(c.Values, !*r.Recall)
 		},
 	}, {
+		Read: func(s view) { s.GreetingDelaySeconds = listeners.GreetingDelay.Get(n.state) },
+		Change: func(_ context.Context, r request, c command) error {
+			return listeners.ChangeGreetingDelay(n.state, r.GreetingDelaySeconds, c.Values)
+		},
+	}, {
 		Read: func(s view) { s.OutageAccess = !replicas.IsReadingOff.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
 			if r.OutageAccess == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -19,6 +20,8 @@ import (
 	"posthouse/appliance/data/migration"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/callout"
+	"posthouse/appliance/mailflow/collect"
+	"posthouse/appliance/mailflow/companyrules"
 	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/mailflow/filtering"
@@ -60,7 +63,7 @@ func historyDeps(n *Node) tracking.Deps {
 }
 
 func newFilter(n *Node) *filtering.Filter {
-	return filtering.New(n.host("filter"), filtering.Deps{CountExternal: n.router.CountExternal,
+	return filtering.New(n.host("filter"), filtering.Deps{CountExternal: n.router.CountExternal, IsNotSpam: n.companyRules.IsNotSpam,
 		OnReject: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, why *transport.Fault) {
 			n.counters.Filtered(why)
 			n.history.Add(tracking.RejectedMessageStep(env, rcpts, body, why))
@@ -180,7 +183,9 @@ func newRouter(n *Node) *routing.Router {
 		LookupHost: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return n.env.SearchResolver.LookupNetIP(ctx, "ip", host)
 		}}
-	return routing.New(n.host("routing"), routing.Deps{StateAge: n.cluster.Elections.StateAge,
+	return routing.New(n.host("routing"), routing.Deps{
+		ApplyRules:   func(m *routing.Message) error { return n.companyRules.Apply(m) },
+		StateAge:     n.cluster.Elections.StateAge,
 		IsUnreadable: func() bool { return n.cluster.Elections.DataError() != nil },
 		IsRevoked:    n.cluster.Peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.IsMailboxFull,
 		Outbound: func(id mesh.NodeID) mesh.Outbound { return n.sending.Outbound(id) },
@@ -217,9 +222,14 @@ func newLocalDelivery(n *Node) *localdelivery.Store {
 			}
 			return n.mailboxes.AwaitTakeover(ctx, m)
 		},
-		Deferral:   func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Restores.Deferral(m) },
-		OnFiled:    func(a *part.Arrival) { n.history.Add(tracking.FiledStep(a)) },
-		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error { return n.resend.RecordConsumed(ctx, d) }})
+		Deferral: func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Restores.Deferral(m) },
+		OnFiled:  func(a *part.Arrival) { n.history.Add(tracking.FiledStep(a)) },
+		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error {
+			if err := collect.RecordConsumed(ctx, n.store.Rows, d); err != nil {
+				return err
+			}
+			return n.resend.RecordConsumed(ctx, d)
+		}})
 }
 
 func newSpace(n *Node) *freespace.Tracker {
@@ -251,7 +261,7 @@ func newSending(n *Node) *sending {
 	s.reputation = reputation.New(n.host("reputation"), reputation.Deps{IsGateway: func(x *domain.Node) bool { return s.Gateway(x) },
 		SendsDirectly: func() bool { return s.SendsDirectly() }})
 	footer := footers.New(n.host("footers"))
-	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Forward,
+	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Reroute,
 		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe,
 		CheckMachine: func() error { return cmp.Or(n.diskWatch.Err(), n.cluster.CheckSingle()) },
 		MaxSeverity:  func() alerts.Severity { return s.MaxSeverity() },
@@ -286,4 +296,32 @@ func newSending(n *Node) *sending {
 			return n.reachability.Prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
 		}})
 	return s
+}
+
+func newCompanyRules(n *Node) *companyrules.Service {
+	return companyrules.New(n.host("filter"), companyrules.Deps{Routing: n.router.Routing,
+		IsForwardingBlocked: n.forwardingPolicy().Blocks, Trace: func(s tracking.Step) { n.history.Add(s) }})
+}
+
+func collectPart(n *Node) Part {
+	return collect.New(n.host("collect"), collect.Deps{MessageIDs: n.queueAdmin.MessageIDs,
+		Accept: func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) (isQuarantined bool, err error) {
+			onAccept := func(env *transport.Envelope, bundles []transport.Bundle, quarantine string) {
+				isQuarantined = quarantine != ""
+				n.counters.Accepted(env, bundles, quarantine)
+			}
+			in := newIntake(n, routing.Intake{Router: n.router, Queue: n.queue, OnAccept: onAccept})
+			_, err = in.Accept(ctx, env, []transport.Recipient{to}, text)
+			return isQuarantined, err
+		},
+		IsLive: func(ctx context.Context, m mesh.MailboxID) (bool, error) {
+			if isHere, err := n.mailboxes.Prepare(ctx, m); !isHere || err != nil {
+				return false, err
+			}
+			if err := n.mailboxes.AwaitTakeover(ctx, m); err != nil {
+				return false, err
+			}
+			deferral, err := n.mailboxes.Restores.Deferral(m)
+			return deferral == nil && !n.store.Mail.Held(m), err
+		}}).Part()
 }

@@ -24,6 +24,8 @@ import (
 	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/mailflow/archiving"
+	"posthouse/appliance/mailflow/collect"
+	"posthouse/appliance/mailflow/companyrules"
 	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/footers"
 	"posthouse/appliance/mailflow/listeners"
@@ -65,7 +67,7 @@ var Declared = slices.Concat(
 	replicas.Declared, failover.Declared, retention.Declared, archiving.Declared, filtering.Declared, footers.Declared,
 	listeners.Declared, mailinglists.Declared, recall.Declared, routing.Declared, accessrules.Declared, credentials.Declared,
 	factors.Declared, forwarding.Declared, signin.Declared, theft.Declared, accounts.Declared, login.Declared, binding.Declared,
-	sharing.Declared, sizelimit.Declared, logo.Declared, push.Declared,
+	sharing.Declared, sizelimit.Declared, logo.Declared, push.Declared, companyrules.Declared, collect.Declared,
 )
 
 // makeParts lists the node's features. The order matters only for hooks: delivery hooks run from first to last, and
@@ -131,6 +133,8 @@ func makeParts(n *Node) (parts, error) {
 		n.switchover.Part(),
 		reportsPart(n), // before any hook that can consume a message
 		n.filter.Part(),
+		n.companyRules.Part(),
+		collectPart(n),
 		n.lists.Part(),
 		n.mailAccess.Part(),
 		pop3Part(n),

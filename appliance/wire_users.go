@@ -124,7 +124,8 @@ func newLogins(n *Node) (*login.Service, error) {
 func mailListeners(n *Node) *listeners.Service {
 	return listeners.New(n.host("listener"), listeners.Deps{Logins: n.logins, Gate: n.security.gate,
 		TLS: n.devices.Config, ObserveTLS: n.devices.Observer,
-		PrepareMailbox: n.mailboxes.Prepare, HomeError: n.router.ErrHome, Track: n.trackSession, Logger: n.logger})
+		PrepareMailbox: n.mailboxes.Prepare, HomeError: n.router.ErrHome, Track: n.trackSession,
+		TrackIMAP: n.connections.IMAPTracker, Logger: n.logger})
 }
 
 func pop3Part(n *Node) Part {

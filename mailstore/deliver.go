@@ -461,6 +461,11 @@ func (s *Store) Delivered(id transport.MessageID, m mesh.MailboxID) (bool, error
 	return s.wasDelivered(k)
 }
 
+// HasStored is like Delivered, but ignores a delivery that is still in progress and may fail.
+func (s *Store) HasStored(id transport.MessageID, m mesh.MailboxID) (bool, error) {
+	return s.wasDelivered(claimKey{id, m})
+}
+
 func (s *Store) wasDelivered(k claimKey) (bool, error) {
 	_, ok, err := s.j.View().Get(dedupeKey(k))
 	return ok, err

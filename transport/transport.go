@@ -103,6 +103,11 @@ type Envelope struct {
 	Original MessageID `cbor:"19,keyasint,omitzero"`
 	// List is the address of the mailing list that sends this message to its members, or "".
 	List string `cbor:"20,keyasint,omitempty"`
+	// Rules has the ID of each company rule that has acted on this message or on its original, followed by a space.
+	Rules string `cbor:"21,keyasint,omitempty"`
+	// Collected identifies the mailbox at a provider from which the message was fetched, or is "". Its client is unknown,
+	// and there is no one to reject it to.
+	Collected string `cbor:"22,keyasint,omitempty"`
 }
 
 // Notify is the NOTIFY parameter of RCPT TO, RFC 3461 section 4.1, as a set.
@@ -135,6 +140,8 @@ type Recipient struct {
 	Detail string `cbor:"6,keyasint,omitempty"`
 	// Delayed is set if a node that held this recipient earlier has sent the delay report, which is sent only once.
 	Delayed bool `cbor:"7,keyasint,omitempty"`
+	// IsHidden is set for a recipient that a company rule has added. Its fate must never be shown to the sender.
+	IsHidden bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Path splits Address into its local part and domain.

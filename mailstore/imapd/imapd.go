@@ -45,7 +45,8 @@ type Account struct {
 	Still func() bool
 	// Track, if set, is called once the session is authenticated, with a function that ends it at once. The
 	// function that it returns is called when the session has ended.
-	Track func(disconnect func()) (remove func())
+	// folder returns the name under which the open folder was selected, or "", and is safe for concurrent use.
+	Track func(folder func() string, disconnect func()) (remove func())
 	// Elsewhere, if set, takes over the connection, because the mailbox is at another node. It is called once, closes
 	// the connection and returns when the client is gone. The other fields are then ignored.
 	Elsewhere func(Client)

@@ -149,7 +149,7 @@ func (s *session) openAccount(acc Account) error {
 	raw := s.srv.open[s]
 	s.srv.mu.Unlock()
 	if acc.Track != nil {
-		s.untrack = acc.Track(func() {
+		s.untrack = acc.Track(s.selectedName, func() {
 			s.cancel()
 			raw.SetDeadline(time.Unix(1, 0))
 			raw.Close()

@@ -53,6 +53,7 @@ func (s *session) selectFolder(c *command) error {
 		s.unselect()
 		return err
 	}
+	s.folderName.Store(new(sel.name))
 	if c.code = "READ-WRITE"; readOnly {
 		c.code = "READ-ONLY"
 	}
@@ -103,6 +104,14 @@ func (s *session) unselect() {
 		s.shared.close()
 	}
 	s.view, s.shared, s.saved = nil, nil, nil
+	s.folderName.Store(nil)
+}
+
+func (s *session) selectedName() string {
+	if name := s.folderName.Load(); name != nil {
+		return *name
+	}
+	return ""
 }
 
 // closeFolder implements CLOSE and UNSELECT. CLOSE expunges silently, unless the folder is read-only

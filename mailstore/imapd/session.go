@@ -3,6 +3,7 @@ package imapd
 import (
 	"context"
 	"net/netip"
+	"sync/atomic"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -35,6 +36,8 @@ type session struct {
 	answers   mailstore.Flag         // Account.Answers
 	loginName string                 // Account.LoginName
 	untrack   func()                 // from Account.Track, or nil
+
+	folderName atomic.Pointer[string] // of the selected folder, or nil
 
 	enabled extensions
 	view    *view           // of the selected folder, or nil

@@ -59,7 +59,7 @@ const (
 // Level 2 adds replicas, failover and maintenance. Level 3 adds app passwords, two-factor
 // authentication, single sign-on and access rules. Level 4 adds the company's sender lists,
 // footers, retention and mailing lists. Level 5 adds API tokens, and copy limits, which are allowed beside older offices.
-// Level 6 adds restores that keep delivery IDs, and Finalize.
+// Level 6 adds restores that keep delivery IDs, company mail rules, collected mailboxes, and Finalize.
 const Level uint32 = 6
 
 type kindInfo struct {

@@ -381,6 +381,33 @@ func (m *Machine) AddressOwner(address string) (id mesh.ID, tag string) {
 	return id, ""
 }
 
+// AllMembers returns id and everyone that it leads to through groups and aliases. Unlike mail routing, it has no limit on
+// depth or size, beyond which a member would escape a rule.
+func (m *Machine) AllMembers(id mesh.ID) map[mesh.ID]bool {
+	members := map[mesh.ID]bool{}
+	m.addMembers(id, members)
+	return members
+}
+
+func (m *Machine) addMembers(id mesh.ID, members map[mesh.ID]bool) {
+	if id.IsZero() || members[id] {
+		return
+	}
+	members[id] = true
+	var targets []Target
+	if g, ok := m.Group(id); ok {
+		targets = g.Members
+	} else if a, ok := m.Alias(id); ok {
+		targets = a.Targets
+	}
+	for _, t := range targets {
+		if t.Address != "" {
+			t.ID, _ = m.AddressOwner(t.Address)
+		}
+		m.addMembers(t.ID, members)
+	}
+}
+
 // UserOrDeleted is like User, but also returns a deleted user who has not been purged yet.
 func (m *Machine) UserOrDeleted(id mesh.ID) (*User, bool) {
 	return get(m, func(s *state) *User { return s.users[id] })

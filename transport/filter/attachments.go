@@ -67,3 +67,17 @@ func matchExtension(name string, extensions ...string) string {
 	}
 	return ""
 }
+
+// FileNames returns every name that a mail client might give to a part or to the parts in it.
+func FileNames(p *mime.Part) []string {
+	names := partNames(p)
+	for _, child := range p.Children {
+		names = append(names, FileNames(child)...)
+	}
+	return names
+}
+
+// HasExtension reports whether a file would have one of the lowercase extensions once saved.
+func HasExtension(name string, extensions []string) bool {
+	return matchExtension(name, extensions...) != ""
+}

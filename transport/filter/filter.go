@@ -33,6 +33,8 @@ type Deps struct {
 	// CountExternal returns how many addresses outside the company would get a message, with
 	// groups and aliases expanded.
 	CountExternal func(env *transport.Envelope, rcpts []transport.Recipient) int
+	// IsNotSpam reports whether a rule exempts an external message, as if its From address were allowed. It may be nil.
+	IsNotSpam func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (bool, error)
 	// Answered is called with the outcome of each request to rspamd: nil, ErrScanner, or the reason why it failed.
 	Answered func(error)
 	Logger   *slog.Logger
@@ -66,6 +68,10 @@ var (
 func (f *Filter) Check(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (transport.Verdict,
 	*transport.Fault) {
 	v, fault := f.check(ctx, env, rcpts, body)
+	if env.Collected != "" && fault != nil && !fault.Temporary() {
+		v = withHold(v, collectedPrefix+fault.Text)
+		fault = nil
+	}
 	log := func(what string, more ...any) {
 		f.d.Logger.Info(what, append([]any{"msg_id", env.ID.String(), "client", env.ClientAddr}, more...)...)
 	}
@@ -192,11 +198,19 @@ func (f *Filter) applyRules(ctx context.Context, s *Settings, env *transport.Env
 	if isExternal && contains(s.Blocked, client) && !s.allows(env) {
 		return sender, "", errBlocked
 	}
-	if isExternal && len(s.Senders) > 0 {
-		var err error
+	var isExempt bool
+	var err error
+	if isExternal && s.On && f.d.IsNotSpam != nil {
+		if isExempt, err = f.d.IsNotSpam(env, rcpts, body); err != nil {
+			return sender, "", transport.AsFault(err)
+		}
+	}
+	if isExternal && len(s.Senders) > 0 || isExempt {
 		if sender, err = readClaimedSender(env, body); err != nil {
 			return sender, "", transport.AsFault(err)
 		}
+		sender.isExempt = isExempt
+		sender.isCollected = env.Collected != ""
 		if s.Senders.blocks(sender) && !isForPostmaster(rcpts) {
 			return sender, "", errSender
 		}
@@ -207,7 +221,7 @@ func (f *Filter) applyRules(ctx context.Context, s *Settings, env *transport.Env
 
 // act converts rspamd's response to a verdict or a rejection.
 func (f *Filter) act(s *Settings, env *transport.Envelope, a *answer) (v transport.Verdict, fault *transport.Fault) {
-	v.Proven = a.has("R_SPF_ALLOW")
+	v.Proven = a.has("R_SPF_ALLOW") && env.Collected == ""
 	if r := a.results(f.d.Host); r != "" {
 		v.Header = append(v.Header, r)
 	}
@@ -226,7 +240,7 @@ func (f *Filter) act(s *Settings, env *transport.Envelope, a *answer) (v transpo
 		if a.has("DMARC_POLICY_REJECT") {
 			return v, rejectf(Spam, "The message failed authentication for its From domain and was rejected under that domain's DMARC policy")
 		}
-		if !s.Quarantine || env.Origin != transport.OriginOutside {
+		if !s.Quarantine && env.Collected == "" || env.Origin != transport.OriginOutside {
 			return v, errSpam
 		}
 		v.Quarantine = a.reason()

@@ -39,7 +39,9 @@ const (
 	reasonSize        = "archive: too large to inspect"
 	reasonTime        = "archive: inspection took too long"
 
-	reasonPrefix = "archive: "
+	reasonPrefix    = "archive: "
+	rulePrefix      = "mail rule: "
+	collectedPrefix = "collected: "
 )
 
 // withHold adds a reason for quarantine to a verdict. The stored reason starts with unscannedPrefix, so that only
@@ -53,11 +55,22 @@ func withHold(v transport.Verdict, reason string) transport.Verdict {
 
 // DisplayReason returns a stored reason for quarantine in the form that administrators see.
 func DisplayReason(stored string) string {
-	if reason := strings.TrimPrefix(stored, unscannedPrefix); strings.HasPrefix(reason, reasonPrefix) {
-		return reason
+	reason := strings.TrimPrefix(stored, unscannedPrefix)
+	for _, prefix := range []string{reasonPrefix, rulePrefix, collectedPrefix} {
+		if strings.HasPrefix(reason, prefix) {
+			return reason
+		}
 	}
 	return stored
 }
+
+// HoldByRule adds the names of company rules to a stored reason for quarantine, which may be "".
+func HoldByRule(stored, names string) string {
+	return withHold(transport.Verdict{Quarantine: DisplayReason(stored)}, rulePrefix+names).Quarantine
+}
+
+// IsHeldByRule reports whether a stored reason comes from HoldByRule.
+func IsHeldByRule(stored string) bool { return strings.HasPrefix(stored, unscannedPrefix+rulePrefix) }
 
 // checkAttachments applies the rules for attachment types and archives. hold is the reason to quarantine the message, or "".
 func (f *Filter) checkAttachments(ctx context.Context, s *Settings, isExternal bool,

@@ -137,6 +137,9 @@ func (q *request) header(h http.Header) {
 		}
 	}
 	set("Ip", q.env.ClientAddr)
+	if q.env.Collected != "" {
+		set("Ip", unlistedAddress)
+	}
 	set("Helo", q.env.Helo)
 	set("Hostname", q.env.ClientName)
 	set("From", q.env.From)
@@ -153,14 +156,34 @@ func (q *request) header(h http.Header) {
 	if q.virusesOnly {
 		set("Settings", `{"groups_enabled":["antivirus"]}`)
 	} else {
-		set("Settings", q.thresholds())
+		set("Settings", q.settings())
 	}
 	if q.runAllRules {
 		set("Pass", "all")
 	}
 }
 
-// thresholds returns the rspamd settings that apply the company's thresholds, or "" if there are none.
+// unlistedAddress stands for an unknown client (RFC 5737), which rspamd would otherwise guess from the Received fields.
+// A local address would also turn off DKIM.
+const unlistedAddress = "192.0.2.0"
+
+// withoutClientChecks turns off the checks that need the SMTP client or its envelope.
+const withoutClientChecks = `"groups_disabled":["spf","dmarc","hfilter"],` +
+	`"symbols_disabled":["SPF_CHECK","DMARC_CHECK","GREYLIST_CHECK","GREYLIST_SAVE","FORGED_CALLBACK","RDNS_NONE","ONCE_RECEIVED"]`
+
+// settings returns rspamd's settings for a full scan, or "" if there are none.
+func (q *request) settings() string {
+	members := q.thresholds()
+	if q.env.Collected != "" {
+		members = strings.TrimSuffix(withoutClientChecks+","+members, ",")
+	}
+	if members == "" {
+		return ""
+	}
+	return "{" + members + "}"
+}
+
+// thresholds returns the member of the settings that applies the company's thresholds, or "" if there are none.
 // rspamd applies them itself, so actions that a virus or a DMARC policy forces are unaffected.
 func (q *request) thresholds() string {
 	var actions []string
@@ -176,7 +199,7 @@ func (q *request) thresholds() string {
 	if len(actions) == 0 {
 		return ""
 	}
-	return `{"actions":{` + strings.Join(actions, ",") + `}}`
+	return `"actions":{` + strings.Join(actions, ",") + `}`
 }
 
 // printable replaces characters that are invalid in an HTTP header. Otherwise a client could send them in HELO and make

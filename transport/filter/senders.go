@@ -139,6 +139,9 @@ func (s Senders) lookUp(a mesh.Address) (entry string, listing Listing) {
 type claimedSender struct {
 	envelope mesh.Address   // zero for the null sender
 	from     []mesh.Address // from all From fields
+
+	isExempt    bool // see Deps.IsNotSpam
+	isCollected bool // SPF and DMARC are not checked, so only DKIM can prove the sender
 }
 
 func readClaimedSender(env *transport.Envelope, body transport.Body) (c claimedSender, err error) {
@@ -182,7 +185,7 @@ func (s Senders) blocks(c claimedSender) bool {
 
 // claimsAllowed reports whether a message names an allowed sender, truthfully or not.
 func (s Senders) claimsAllowed(c claimedSender) bool {
-	return len(c.from) == 1 && (s.isAllowed(c.from[0]) || s.isAllowed(c.envelope))
+	return len(c.from) == 1 && (c.isExempt || s.isAllowed(c.from[0]) || s.isAllowed(c.envelope))
 }
 
 func (s Senders) isAllowed(a mesh.Address) bool {
@@ -193,7 +196,7 @@ func (s Senders) isAllowed(a mesh.Address) bool {
 // provesAllowed reports whether rspamd's results show that the message comes from an allowed sender.
 func (s Senders) provesAllowed(c claimedSender, a *answer) bool {
 	// DMARC must have been evaluated, and must have passed or found no policy.
-	if !s.claimsAllowed(c) || !a.has("DMARC_POLICY_ALLOW") && !a.has("DMARC_NA") && !a.has("DMARC_BAD_POLICY") {
+	if !s.claimsAllowed(c) || !c.isCollected && !a.has("DMARC_POLICY_ALLOW") && !a.has("DMARC_NA") && !a.has("DMARC_BAD_POLICY") {
 		return false
 	}
 	var authenticated []string // domains
@@ -208,7 +211,8 @@ func (s Senders) provesAllowed(c claimedSender, a *answer) bool {
 		authenticated = append(authenticated, domain)
 	}
 	from := c.from[0]
-	return s.isAllowed(from) && slices.ContainsFunc(authenticated, func(domain string) bool { return isAligned(domain, from.Domain) })
+	isAllowed := c.isExempt || s.isAllowed(from)
+	return isAllowed && slices.ContainsFunc(authenticated, func(domain string) bool { return isAligned(domain, from.Domain) })
 }
 
 // isAligned reports whether two domains have the same organizational domain (RFC 7489 section 3.1, relaxed mode).

@@ -38,7 +38,7 @@ func AcceptedThreat(isJunk bool, quarantine string) Threat {
 		return Virus
 	case strings.HasPrefix(quarantine, unscannedPrefix+reasonPrefix):
 		return Attachment
-	case isJunk || quarantine != "":
+	case isJunk || quarantine != "" && !IsHeldByRule(quarantine):
 		return Spam
 	}
 	return ""

@@ -128,9 +128,10 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 		return "", err
 	}
 	sentHeaderBytes := len(head)
-	if f := in.checkLoop(head); f != nil {
+	loop := in.checkLoop(head)
+	if loop != nil && env.Collected == "" {
 		drain(rest)
-		return "", f
+		return "", loop
 	}
 	if env.Origin == transport.OriginSubmission || env.Origin == transport.OriginDevice {
 		if head, err = in.fixUp(env, head); err != nil {
@@ -169,6 +170,9 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 			}
 			draft = longer
 		}
+	}
+	if loop != nil {
+		v.Quarantine = cmp.Or(v.Quarantine, loop.Text)
 	}
 	plan, fault := in.d.Router.Route(env, rcpts)
 	if fault != nil {

@@ -99,6 +99,8 @@ type RcptRow struct {
 	// Mailbox is zero for an external recipient. NoRoom is set if the last attempt found the mailbox full.
 	Mailbox mesh.MailboxID `json:"-"`
 	NoRoom  bool           `json:"no_room,omitempty"`
+	// IsHidden is transport.Recipient.IsHidden.
+	IsHidden bool `json:"-"`
 }
 
 // LegRow describes a leg for administrators.
@@ -127,7 +129,7 @@ func (q *Queue) legRow(n legID, r *row) LegRow {
 		Accepted: time.Unix(r.Wall, 0).UTC(), Age: now - r.Accepted, OfferedBy: r.OfferedBy}
 	for i := range r.Rcpts {
 		x := &r.Rcpts[i]
-		rr := RcptRow{Address: x.R.Address, State: x.State, Attempts: x.Attempts, Mailbox: x.R.Mailbox}
+		rr := RcptRow{Address: x.R.Address, State: x.State, Attempts: x.Attempts, Mailbox: x.R.Mailbox, IsHidden: x.R.IsHidden}
 		if x.Last.Text != "" {
 			rr.Error = lastReply(&x.Last)
 		}
@@ -250,9 +252,9 @@ func (q *Queue) Release(ctx context.Context, by string, ids ...ID) (int, error) 
 	return q.release(ctx, ids, released(by), func(x *rcpt) bool { return x.State == Quarantined })
 }
 
-// ReleaseTo is like Release, but only for one mailbox.
+// ReleaseTo is like Release, but only for one mailbox and the hidden recipients, who would otherwise miss their copy.
 func (q *Queue) ReleaseTo(ctx context.Context, by string, to mesh.MailboxID, ids ...ID) (int, error) {
-	return q.release(ctx, ids, released(by), func(x *rcpt) bool { return x.State == Quarantined && x.R.Mailbox == to })
+	return q.release(ctx, ids, released(by), func(x *rcpt) bool { return x.State == Quarantined && (x.R.Mailbox == to || x.R.IsHidden) })
 }
 
 func released(by string) Event { return Event{What: "released", Result: transport.Result{By: by}} }

@@ -141,3 +141,22 @@ func TestVerifiedExternalSenderGetsFailureReport(t *testing.T) {
 		w.crash()
 	})
 }
+
+func TestReleaseToIncludesHiddenRecipients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.start()
+		w.carry(local, w.mailstore(nil))
+		hidden := user(carl)
+		hidden.IsHidden = true
+		id := w.filtered(1, one(local, user(bob), hidden))
+		w.crash()
+		w.start()
+		if _, err := w.q.ReleaseTo(t.Context(), bob, user(bob).Mailbox, id); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		want(t, w.boxes(), []string{bob + " 0001", carl + " 0001"})
+		w.crash()
+	})
+}

@@ -263,7 +263,7 @@ func (q *Queue) mailLogEvents(n legID, r *row, now time.Duration, cs []change) (
 		for k := range r.Rcpts {
 			if x := &r.Rcpts[k]; x.N == c.N {
 				e := Event{What: what, ID: r.ID, Queue: ID(n.seq), Dest: n.dest, Recipient: x.R.Address, Waited: now - r.Accepted,
-					Original: r.Original}
+					IsHidden: x.R.IsHidden, Original: r.Original}
 				if c.Last != nil {
 					e.Result = *c.Last
 				}

@@ -98,6 +98,7 @@ type Event struct {
 	Queue     ID
 	Dest      transport.Destination
 	Recipient string // address
+	IsHidden  bool   // see transport.Recipient
 	Result    transport.Result
 	Waited    time.Duration // since acceptance
 	// Original is the message that ID is a forwarded copy of, or zero.

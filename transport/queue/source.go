@@ -173,7 +173,8 @@ func (s *source) Finish(out *transport.Leg, results []transport.Result) {
 	}
 	for i := range as {
 		q.d.Event(Event{What: as[i].Result.Outcome.String(), ID: out.Envelope.ID, Queue: ID(out.Seq), Dest: d.key,
-			Recipient: out.Rcpts[i].Address, Result: as[i].Result, Waited: waited, Original: out.Envelope.Original, Entered: entered})
+			Recipient: out.Rcpts[i].Address, Result: as[i].Result, Waited: waited, Original: out.Envelope.Original, Entered: entered,
+			IsHidden: out.Rcpts[i].IsHidden})
 	}
 }
 

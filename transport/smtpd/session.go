@@ -198,7 +198,7 @@ func (s *session) open() error {
 			return errRefused
 		}
 	}
-	if d := s.srv.cfg.GreetingDelay; d > 0 && s.Port == PortMX && !s.Trusted {
+	if d := s.srv.deps.GreetingDelay(); d > 0 && s.Port == PortMX && !s.Trusted {
 		s.cmdDeadline = time.Now().Add(d)
 		err := s.w.fill()
 		var ne net.Error

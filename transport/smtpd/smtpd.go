@@ -148,6 +148,8 @@ type Deps struct {
 	OnHandshake func(from netip.Addr, err error)
 	// MaxSize returns the maximum message size in bytes, from the domain state.
 	MaxSize func() int64
+	// GreetingDelay returns how long untrusted clients on port 25 wait. Those that send first are refused. It may be nil.
+	GreetingDelay func() time.Duration
 	// CheckSize, if set, may refuse the DATA command because of the size that MAIL has declared. It is called when all
 	// recipients are known, so that a message is never refused for only some of them.
 	CheckSize func(s *Session, rcpts []transport.Recipient, declaredBytes int64) *transport.Fault
@@ -189,7 +191,6 @@ type Config struct {
 	HandshakeTimeout time.Duration // TLS; 1 min
 	SessionTime      time.Duration // then 421 between two transactions; 4 h
 	ReverseTimeout   time.Duration // reverse DNS lookup; 5 s
-	GreetingDelay    time.Duration // for untrusted clients on port 25, which are refused if they send first; 0
 }
 
 // Fixed limits, in bytes.
@@ -259,6 +260,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	if err := cfg.defaults(); err != nil {
 		return nil, err
+	}
+	if deps.GreetingDelay == nil {
+		deps.GreetingDelay = func() time.Duration { return 0 }
 	}
 	if deps.Recipients == nil || deps.Senders == nil || deps.Intake == nil || deps.MaxSize == nil || deps.Logger == nil || deps.Rand == nil {
 		return nil, errors.New("smtpd: Recipients, Senders, Intake, MaxSize, Logger and Rand are required")

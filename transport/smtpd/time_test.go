@@ -90,7 +90,7 @@ func TestTimeLimits(t *testing.T) {
 	})
 	t.Run("a client that sends before the greeting is refused", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
-			delay := func(_ *rig, c *Config, _ *Deps) { c.GreetingDelay = 3 * time.Second }
+			delay := func(_ *rig, _ *Config, d *Deps) { d.GreetingDelay = func() time.Duration { return 3 * time.Second } }
 			g := newRig(t, PortMX, delay)
 			defer g.close()
 			early := g.dial()

@@ -39,7 +39,7 @@ func asks(ts *testscript.TestScript, neg bool, args []string) {
 	terminal, person := openTerminal(ts)
 	defer terminal.Close()
 	defer person.Close()
-	fmt.Fprintln(person, "no")
+	fmt.Fprintln(person, "no\nno") // the first line may be read as a password
 	var said bytes.Buffer
 	code := Main(context.Background(), "1.2.3", append(command, "--socket", ts.Getenv("POSTHOUSE_SOCKET")),
 		Streams{In: terminal, Out: &said, Err: &said})

@@ -92,7 +92,7 @@ func (t resourceKind[T]) find(ctx context.Context, n *api.Client, name string) (
 			return x, row, nil
 		}
 	}
-	noun := strings.Replace(t.noun, "shared", "shared mailbox", 1) // the command's name is only the adjective
+	noun := strings.NewReplacer("shared", "shared mailbox", "collect", "collected mailbox", "mail-rule", "mail rule").Replace(t.noun)
 	return x, nil, apitypes.Errorf(apitypes.NotFound, t.noun+".unknown", "There is no %s %s. For a list, run posthouse %s list.", noun,
 		name, t.noun)
 }

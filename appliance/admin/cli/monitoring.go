@@ -114,12 +114,12 @@ IP address.`,
 		if err != nil {
 			return err
 		}
-		err = a.print(list, "ID USER PROTOCOL FROM OFFICE SINCE", func(add func(...any)) {
+		err = a.print(list, "ID USER PROTOCOL FROM OFFICE SINCE FOLDER", func(add func(...any)) {
 			for _, x := range list.Connections {
 				if x.Via != "" {
 					x.Office += " via " + x.Via
 				}
-				add(x.ID, dash(x.User), x.Protocol, dash(x.From), x.Office, x.Since.Local().Format(time.DateTime))
+				add(x.ID, dash(x.User), x.Protocol, dash(x.From), x.Office, x.Since.Local().Format(time.DateTime), dash(x.Folder))
 			}
 		})
 		if err != nil || a.json {

@@ -110,6 +110,7 @@ func (a *app) settings() *cobra.Command {
 		ldapAddressBook                   onOff
 		grace                             graceDays
 		recall                            onOff = true
+		greetingDelay                     int
 		outageAccess                      onOff = true
 		pop3                              onOff
 	)
@@ -132,6 +133,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 			add("language", dash(s.Language))
 			add("admins-from", dash(s.AdminsFrom))
 			add("recall", (*onOff)(&s.Recall))
+			add("greeting-delay", s.GreetingDelaySeconds)
 			add("outage-access", (*onOff)(&s.OutageAccess))
 			add("ldap-address-book", (*onOff)(&s.LDAPAddressBook))
 			add("pop3", (*onOff)(&s.POP3))
@@ -150,26 +152,27 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
   posthouse settings set --recall off`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			r := apitypes.SettingsChange{
-				MaxMessageBytes:    ifSet(c, "max-message", int64(largest)),
-				Quota:              ifSet(c, "quota", int64(quota)),
-				Smarthost:          ifSet(c, "smarthost", smarthost),
-				MTASTS:             ifSet(c, "mta-sts", sts),
-				SmarthostUser:      ifSet(c, "smarthost-user", user),
-				SmarthostPassword:  ifSet(c, "smarthost-password", password),
-				ClientName:         ifSet(c, "client-name", clientName),
-				Postmaster:         ifSet(c, "postmaster", postmaster),
-				ACME:               ifSet(c, "acme", acme),
-				TimeZone:           ifSet(c, "time-zone", zone),
-				Language:           ifSet(c, "language", language),
-				AdminsFrom:         ifSet(c, "admins-from", from),
-				Recall:             ifSet(c, "recall", bool(recall)),
-				OutageAccess:       ifSet(c, "outage-access", bool(outageAccess)),
-				LDAPAddressBook:    ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
-				POP3:               ifSet(c, "pop3", bool(pop3)),
-				ExternalForwarding: ifSet(c, "external-forwarding", forwarding),
-				WebProxy:           ifSet(c, "web-proxy", proxy),
-				TwoFactor:          ifSet(c, "two-factor", twoFactor),
-				TwoFactorGraceDays: ifSet(c, "two-factor-grace", int(grace)),
+				MaxMessageBytes:      ifSet(c, "max-message", int64(largest)),
+				Quota:                ifSet(c, "quota", int64(quota)),
+				Smarthost:            ifSet(c, "smarthost", smarthost),
+				MTASTS:               ifSet(c, "mta-sts", sts),
+				SmarthostUser:        ifSet(c, "smarthost-user", user),
+				SmarthostPassword:    ifSet(c, "smarthost-password", password),
+				ClientName:           ifSet(c, "client-name", clientName),
+				Postmaster:           ifSet(c, "postmaster", postmaster),
+				ACME:                 ifSet(c, "acme", acme),
+				TimeZone:             ifSet(c, "time-zone", zone),
+				Language:             ifSet(c, "language", language),
+				AdminsFrom:           ifSet(c, "admins-from", from),
+				Recall:               ifSet(c, "recall", bool(recall)),
+				GreetingDelaySeconds: ifSet(c, "greeting-delay", greetingDelay),
+				OutageAccess:         ifSet(c, "outage-access", bool(outageAccess)),
+				LDAPAddressBook:      ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
+				POP3:                 ifSet(c, "pop3", bool(pop3)),
+				ExternalForwarding:   ifSet(c, "external-forwarding", forwarding),
+				WebProxy:             ifSet(c, "web-proxy", proxy),
+				TwoFactor:            ifSet(c, "two-factor", twoFactor),
+				TwoFactorGraceDays:   ifSet(c, "two-factor-grace", int(grace)),
 			}
 			if reflect.ValueOf(r).IsZero() {
 				return &ExitError{exUsage, errors.New("no settings specified; see posthouse settings set --help")}
@@ -215,6 +218,8 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 	set.Flags().StringVar(&language, "language", "", "language of alerts and other system messages: en, cs or de")
 	set.Flags().StringVar(&from, "admins-from", "", "IP addresses and networks that may access the admin console in addition to the "+
 		"offices' own networks, such as 203.0.113.7,198.51.100.0/24; \"anywhere\" allows all addresses")
+	set.Flags().IntVar(&greetingDelay, "greeting-delay", 0,
+		"`seconds` that other mail servers wait for the SMTP greeting, up to 25; those that send first are rejected")
 	set.Flags().Var(&outageAccess, "outage-access", "on or off; when on, users read their replicas in the webmail while their office is down")
 	set.Flags().Var(&recall, "recall", "message recall: on or off; when on, users can withdraw unread mail from colleagues for an hour")
 	set.Flags().Var(&ldapAddressBook, "ldap-address-book",

@@ -111,6 +111,19 @@ func given(r *http.Request, name string) *string {
 	return nil
 }
 
+// wholeNumber returns nil for an empty field, and -1, which operations refuse with their valid range, for other text.
+func wholeNumber(r *http.Request, name string) *int {
+	text := given(r, name)
+	if text == nil {
+		return nil
+	}
+	number, err := strconv.Atoi(*text)
+	if err != nil {
+		number = -1
+	}
+	return &number
+}
+
 // address returns an address field of the form. As on the command line, a bare name gets the company's first domain.
 func (s *Server) address(ctx context.Context, r *http.Request, field string) string {
 	typed := strings.TrimSpace(r.PostFormValue(field))

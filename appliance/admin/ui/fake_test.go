@@ -228,6 +228,10 @@ func (f *fakeOps) Domains(context.Context) ([]apitypes.Domain, error) {
 func (f *fakeOps) served() []api.Route {
 	return append(slices.Concat(f.userPageRoutes(), f.migration.routes(), f.merge.routes(), f.footer.routes(), f.retention.routes(),
 		f.filtering.routes(), f.offices.routes()),
+		api.CompanyRules.Handle(func(context.Context) ([]apitypes.CompanyRule, error) { return nil, nil }),
+		api.CollectedMailboxes.Handle(func(context.Context) ([]apitypes.CollectedMailbox, error) {
+			return []apitypes.CollectedMailbox{{Name: "shop", IntervalMinutes: 5, LastRun: &apitypes.CollectRun{Pending: 1}}}, nil
+		}),
 		api.Status.Handle(f.Status),
 		api.PendingNodes.Handle(f.PendingNodes),
 		api.DiscardedChanges.Handle(f.Forked),

@@ -102,10 +102,12 @@ func mailSections() []navSection {
 			{Title: "Quarantine", Path: "/mail/quarantine", operation: api.CompanyQuarantine},
 			{Title: "Filter", Path: filterPage, operation: api.CompanyFilter},
 			{Title: "Senders", Path: sendersPath, operation: api.Senders},
+			{Title: "Mail rules", Path: companyRulesPath, operation: api.CompanyRules, details: []string{companyRulePath}},
 		}},
 		{Title: "Domains and DNS", icon: "globe", Places: []place{
 			{Title: "Mail domains", Path: domainsPath, operation: api.Domains, details: []string{domainPath, footerPath, mainAddressesPath}},
 			{Title: "DNS", Path: "/domain/dns", operation: api.DomainDNS},
+			{Title: "Collected mailboxes", Path: collectPath, operation: api.CollectedMailboxes},
 		}},
 	}
 }
@@ -162,6 +164,8 @@ func placeKeywords() map[string]string {
 		"/people/directories": i18n.Text("Active Directory, LDAP, Samba"),
 		"/mail":               i18n.Text("delayed mail, late, bounce, retry"),
 		filterPage:            i18n.Text("spam, virus, attachments, rspamd, ClamAV"),
+		companyRulesPath:      i18n.Text("transport rules, message filters, Bcc, copy"),
+		collectPath:           i18n.Text("POP3 download, fetchmail, provider"),
 		sendersPath:           i18n.Text("allowlist, blocklist, whitelist, blacklist"),
 		domainsPath:           i18n.Text("domain alias, catch-all, unknown addresses, footer, disclaimer, signature"),
 		"/domain/dns":         i18n.Text("MX, SPF, DKIM, DMARC, MTA-STS, zone file"),

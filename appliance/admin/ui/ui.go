@@ -154,6 +154,8 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 	s.routeBackups(mux)
 	s.routeUpdates(mux)
 	s.routeFooter(mux)
+	s.routeCompanyRules(mux)
+	s.routeCollect(mux)
 	s.routeMailingLists(mux)
 	mux.HandleFunc("GET /people/groups", s.page(s.groupsPage))
 	mux.HandleFunc("GET "+aliasesPath, s.page(s.aliasesPage))

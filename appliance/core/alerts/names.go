@@ -434,6 +434,18 @@ const (
 	DirectoryRemovalsPending = "directory.gone"
 )
 
+// Company mail rules and collected mailboxes. Packages mailflow/companyrules and mailflow/collect raise these alerts.
+const (
+	// CompanyRulesUnreadable reports that this office cannot read the company's mail rules.
+	CompanyRulesUnreadable = "mail-rule.unreadable"
+	// CompanyRulesBroken reports that mail rules name an address that is gone or may not receive copies.
+	CompanyRulesBroken = "mail-rule.broken"
+	// CollectionFailing reports that several runs in a row have failed for a collected mailbox.
+	CollectionFailing = "collect.failing"
+	// CollectionOversized reports that messages stay at a provider because of their size.
+	CollectionOversized = "collect.oversized"
+)
+
 // Rules that restrict sign-ins. Package security/accessrules raises these alerts.
 const (
 	// AccessRulesUnreadable reports that this office cannot read some access rules and refuses the

@@ -43,6 +43,8 @@ type Settings struct {
 	// Recall is true if users can recall a message from colleagues who have not read it, within an
 	// hour of sending. It is true by default.
 	Recall bool `json:"recall"`
+	// GreetingDelaySeconds is how long other mail servers wait for the SMTP greeting. Those that send first are rejected.
+	GreetingDelaySeconds int `json:"greeting_delay_seconds"`
 	// OutageAccess is true if users can read their replicas in the webmail while their office is unreachable.
 	OutageAccess bool `json:"outage_access"`
 	// LDAPAddressBook is true if every office serves the company address list over LDAP.
@@ -124,6 +126,8 @@ type SettingsChange struct {
 	BaseAdminsFrom []string `json:"seen_admins_from,omitzero"`
 	// Recall turns message recall on or off. Messages that were already recalled stay recalled.
 	Recall *bool `json:"recall,omitempty"`
+	// GreetingDelaySeconds is from 0, the default, to 25.
+	GreetingDelaySeconds *int `json:"greeting_delay_seconds,omitempty"`
 	// OutageAccess allows or forbids reading replicas in the webmail. It has an effect only while replicas are on.
 	OutageAccess *bool `json:"outage_access,omitempty"`
 	// LDAPAddressBook turns the LDAP address book on or off. Turning it off ends all LDAP sessions.

@@ -122,6 +122,8 @@ type Connection struct {
 	// Via is the office that the mail client connected to, if that office proxies the session to
 	// Office.
 	Via string `json:"via,omitempty"`
+	// Folder is the folder that an IMAP session has open, if any.
+	Folder string `json:"folder,omitempty"`
 	// Since is when the connection was opened.
 	Since time.Time `json:"since"`
 }

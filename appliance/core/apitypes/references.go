@@ -39,6 +39,8 @@ const (
 	RefCatchAll         ReferenceKind = "catch-all"         // Target is the catch-all recipient of a domain; Label is the domain
 	RefPostmaster       ReferenceKind = "postmaster"        // Target receives mail to postmaster
 	RefAccessRule       ReferenceKind = "access-rule"       // an access rule mentions Target, an address or pattern; Label names the rule
+	RefCompanyRule      ReferenceKind = "mail-rule"         // a company mail rule mentions Target; Label names the rule
+	RefCollectedMailbox ReferenceKind = "collected-mailbox" // Target receives the mail of a mailbox at a provider; Label names that
 )
 
 // ReferenceKey identifies a Reference: a stored setting that points at a user or address, such as a
@@ -200,6 +202,10 @@ func (r Reference) Describe() string {
 		return fmt.Sprintf("Only members of %s may book %s.", target, holder)
 	case RefCatchAll:
 		return fmt.Sprintf("%s receives mail to unknown addresses in %s.", target, r.Label)
+	case RefCompanyRule:
+		return fmt.Sprintf("The mail rule %s refers to %s.", r.Label, target)
+	case RefCollectedMailbox:
+		return fmt.Sprintf("%s receives the mail of the collected mailbox %s.", target, r.Label)
 	case RefAccessRule:
 		return fmt.Sprintf("Access rule %s refers to %s.", r.Label, target)
 	case RefPostmaster:

@@ -88,6 +88,8 @@ var Declared = setting.Declare(checkOption, whenDownOption, spamOption, allowOpt
 type Deps struct {
 	// CountExternal returns the number of external addresses that would receive a message.
 	CountExternal func(env *transport.Envelope, rcpts []transport.Recipient) int
+	// IsNotSpam is filter.Deps.IsNotSpam.
+	IsNotSpam func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (bool, error)
 	// OnReject is called for each message that the filter rejects.
 	OnReject func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, reason *transport.Fault)
 	// TrainRemote asks another office to train its spam filter with a message. That office passes body to
@@ -123,7 +125,7 @@ func New(h part.Host, d Deps) *Filter {
 	f := &Filter{Host: h, Deps: d, state: h.Company.State(), lessons: make(chan lesson, maxLessons)}
 	f.Filter = filter.New(filter.Deps{Settings: f.settings, Rspamd: h.Config.Rspamd, Dial: h.Env.Dial, Host: h.Config.Host,
 		Ours: func(name string) bool { return routing.IsCompanyHost(f.state, name) }, CountExternal: d.CountExternal,
-		Answered: f.answered, Logger: h.Log})
+		IsNotSpam: d.IsNotSpam, Answered: f.answered, Logger: h.Log})
 	return f
 }
 

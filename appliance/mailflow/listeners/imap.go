@@ -46,7 +46,7 @@ func (s *Service) openIMAP(g *lifecycle.Group, m Mail) (drain func(), err error)
 		}
 		imap.Resume(imapd.Client{Conn: stream, Tag: who.Tag, From: who.From},
 			imapd.Account{User: who.User.ID.String(), LoginName: cmp.Or(who.LoginName, who.User.Address), Mailbox: who.User.Mailbox,
-				Still: who.IsStillAllowed, Track: s.d.Track(signin.IMAP, who.User.ID, who.From, stream.Peer())})
+				Still: who.IsStillAllowed, Track: s.d.TrackIMAP(who.User.ID, who.From, stream.Peer())})
 		return nil
 	})
 	drain = func() {
@@ -88,5 +88,5 @@ func (s *Service) imapLogin(ctx context.Context, name, password string, from net
 		err = s.d.HomeError(u.Home, nil)
 	}
 	return imapd.Account{User: u.ID.String(), LoginName: name, Mailbox: u.Mailbox, Still: l.IsStillAllowed,
-		Track: s.d.Track(signin.IMAP, u.ID, from, 0)}, err
+		Track: s.d.TrackIMAP(u.ID, from, 0)}, err
 }

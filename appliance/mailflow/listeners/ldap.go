@@ -22,7 +22,7 @@ var LDAP = setting.Key[bool]{Name: "ldap-address-book", Codec: setting.Flag("on"
 		"on": "Turned on the LDAP address book", "none": "Turned off the LDAP address book"}}}
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(LDAP, POP3)
+var Declared = setting.Declare(LDAP, POP3, GreetingDelay)
 
 // LDAPPart serves the company address list over LDAP while the setting is on.
 func (s *Service) LDAPPart(addressList func() []davd.Principal) part.Part {

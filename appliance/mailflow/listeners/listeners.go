@@ -46,6 +46,8 @@ type Deps struct {
 	HomeError func(home mesh.NodeID, cause error) error
 	// Track returns the function with which a server registers a user's session. via is the office that proxies it, or 0.
 	Track func(p signin.Protocol, user mesh.ID, client netip.Addr, via mesh.NodeID) func(disconnect func()) (remove func())
+	// TrackIMAP is Track for a session that also reports its open folder.
+	TrackIMAP func(user mesh.ID, client netip.Addr, via mesh.NodeID) func(folder func() string, disconnect func()) (remove func())
 	// Logger returns the logger of one protocol server, such as "imapd".
 	Logger func(name string) *slog.Logger
 }

@@ -8,17 +8,44 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/listener"
+	"posthouse/appliance/core/officelevel"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
 	"posthouse/appliance/users/login"
 	"posthouse/appliance/users/passwords"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/link"
 	"posthouse/transport/smtpd"
 )
+
+// maxGreetingDelaySeconds stays below the 30 s that servers allow for verifying a sender.
+const maxGreetingDelaySeconds = 25
+
+// GreetingDelay holds the seconds that other mail servers wait for the SMTP greeting.
+var GreetingDelay = setting.Key[int]{Name: "greeting-delay", Codec: setting.Int(), Level: 6,
+	Label: setting.Label{Name: "SMTP greeting delay"}}
+
+// ChangeGreetingDelay adds a new delay to changes, unless seconds is nil.
+func ChangeGreetingDelay(state *domain.Machine, seconds *int, changes map[string]string) error {
+	if seconds == nil {
+		return nil
+	}
+	if *seconds < 0 || *seconds > maxGreetingDelaySeconds {
+		return apitypes.Errorf(apitypes.Usage, "settings.greeting-delay", "The greeting delay must be from 0 to %d seconds.",
+			maxGreetingDelaySeconds)
+	}
+	if err := officelevel.Require(state.Members(), GreetingDelay.Level, "settings.older"); err != nil && *seconds > 0 {
+		return err
+	}
+	return GreetingDelay.Put(changes, *seconds)
+}
 
 // openSMTP accepts mail from other servers, mail clients and local programs.
 func (s *Service) openSMTP(g *lifecycle.Group, m Mail) (drain func(), err error) {
@@ -29,6 +56,7 @@ func (s *Service) openSMTP(g *lifecycle.Group, m Mail) (drain func(), err error)
 	d, mailTLS := m.SMTP, s.d.TLS()
 	d.Authenticator, d.Failures, d.TLS = authenticator{s}, &s.d.Logins.Failures, func() *tls.Config { return mailTLS }
 	d.MaxSize, d.Reverse, d.Logger, d.Rand = s.h.Company.MaxMessageBytes, s.reverse, s.d.Logger("smtpd"), s.h.Env.Random
+	d.GreetingDelay = func() time.Duration { return time.Duration(GreetingDelay.Get(s.h.Company.State())) * time.Second }
 	d.OnHandshake = s.d.ObserveTLS("SMTP")
 	smtp, err := smtpd.New(smtpd.Config{Hostname: s.h.Config.Host, Trusted: trusted}, d)
 	if err != nil {

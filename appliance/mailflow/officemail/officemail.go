@@ -79,7 +79,7 @@ func (m *Mailer) Submit(ctx context.Context, env *transport.Envelope, to transpo
 }
 
 func (m *Mailer) intake(once bool) routing.Intake {
-	return routing.Intake{Router: m.router, Queue: m.h.Store.Queue(), Once: once}
+	return routing.Intake{Router: m.router, Queue: m.h.Store.Queue(), Once: once, IsAutomatic: true}
 }
 
 func (m *Mailer) submit(ctx context.Context, in routing.Intake, env *transport.Envelope, to transport.Recipient, text []byte) error {
@@ -97,23 +97,56 @@ func (m *Mailer) submit(ctx context.Context, in routing.Intake, env *transport.E
 	return err
 }
 
-// Forward implements rules.Deps.Send: it queues a received message again, for another recipient.
+// Forward implements rules.Deps.Send: it queues a user's forward or automatic reply, subject to the company's rules.
 func (m *Mailer) Forward(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
+	plan, err := m.planForward(env, to)
+	if err != nil {
+		return err
+	}
+	draft, structure, err := NewDraft(ctx, m.h.Store.Journal(), text)
+	if err != nil {
+		return err
+	}
+	defer draft.Discard()
+	plan.Forwarder, err = rules.Forwarder(draft)
+	if err != nil {
+		return err
+	}
+	env.EntryNode = m.h.Offices.Self()
+	_, err = plan.Take(ctx, env, draft, structure, "")
+	isRejected := err != nil && !transport.AsFault(err).Temporary()
+	if isRejected || err == nil && plan.IsQuarantined {
+		return rules.ErrBlocked
+	}
+	return err
+}
+
+// Reroute queues a message again, for a recipient whose address now leads elsewhere.
+func (m *Mailer) Reroute(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
+	plan, err := m.planForward(env, to)
+	if err != nil {
+		return err
+	}
+	plan.SkipsRules = true
+	return m.enqueue(ctx, plan, env, text)
+}
+
+func (m *Mailer) planForward(env *transport.Envelope, to transport.Recipient) (*routing.Plan, error) {
 	if binding.IsPlaceholder(to.Address) {
-		return rules.ErrNoRecipient
+		return nil, rules.ErrNoRecipient
 	}
 	local := *env // the message may leave the company even if it came from outside
 	local.Origin, local.EntryNode = transport.OriginLocal, m.h.Offices.Self()
 	plan := m.intake(false).Decide(&local, []transport.Recipient{to})
 	if f := plan.Faults[0]; f != nil {
-		return fmt.Errorf("%w: %w", rules.ErrNoRecipient, f)
+		return nil, fmt.Errorf("%w: %w", rules.ErrNoRecipient, f)
 	}
 	for _, b := range plan.Bundles {
 		for i := range b.Rcpts {
 			b.Rcpts[i].Bounces = cmp.Or(b.Rcpts[i].Bounces, to.Bounces)
 		}
 	}
-	return m.enqueue(ctx, plan, env, text)
+	return plan, nil
 }
 
 func (m *Mailer) enqueue(ctx context.Context, plan *routing.Plan, env *transport.Envelope, text io.Reader) error {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -210,10 +211,17 @@ func (qs quarantine) show(ctx context.Context, a apitypes.QueueSelector) ([]byte
 func (qs quarantine) expire(ctx context.Context) error {
 	var old []queue.ID
 	err := qs.each(ctx, func(l queue.LegRow) {
-		if l.Age >= quarantineLife && !slices.Contains(old, l.Queue) {
+		if l.Age >= quarantineLife && !qs.awaitsDecision(l) && !slices.Contains(old, l.Queue) {
 			old = append(old, l.Queue)
 		}
 	})
 	_, deleteErr := qs.h.Store.Queue().Delete(ctx, "posthouse, after 30 days", old...)
 	return errors.Join(err, deleteErr)
+}
+
+// awaitsDecision reports whether a rule holds mail from one of the company's addresses. Unlike spam, that does not expire.
+func (qs quarantine) awaitsDecision(l queue.LegRow) bool {
+	senderDomain := l.From[strings.LastIndexByte(l.From, '@')+1:]
+	return qs.h.Company.State().IsLocalDomain(senderDomain) &&
+		slices.ContainsFunc(l.Recipients, func(r queue.RcptRow) bool { return filter.IsHeldByRule(r.Error) })
 }

@@ -18,6 +18,8 @@ type Intake struct {
 	Queue  *queue.Queue
 	// Once makes the queue ignore a message whose ID it has accepted before.
 	Once bool
+	// IsAutomatic is Message.IsAutomatic.
+	IsAutomatic bool
 	// OnAccept, if set, is called for each message that the queue has accepted.
 	OnAccept func(env *transport.Envelope, bundles []transport.Bundle, quarantine string)
 }
@@ -41,20 +43,39 @@ func (in Intake) Route(env *transport.Envelope, rcpts []transport.Recipient) (in
 // Decide routes a message, and leaves the handling of refused recipients to the caller.
 func (in Intake) Decide(env *transport.Envelope, rcpts []transport.Recipient) *Plan {
 	routes := in.Queue.Routes() // first, so that the queue notices a change during the decision
-	return &Plan{Decision: in.Router.Routing().Decide(env, rcpts), in: in, routes: routes}
+	return &Plan{Decision: in.Router.Routing().Decide(env, rcpts), in: in, rcpts: rcpts, routes: routes}
 }
 
 // Plan implements intake.Plan.
 type Plan struct {
 	route.Decision
+	// Forwarder is Message.Forwarder.
+	Forwarder string
+	// SkipsRules is set for a message that the company's rules have seen with these recipients.
+	SkipsRules bool
+	// IsQuarantined is set by Take.
+	IsQuarantined bool
+
 	in     Intake
+	rcpts  []transport.Recipient
 	routes uint64 // queue.Message.Routes
 }
 
-// Take accepts the message into the queue and returns its queue ID. If quarantine is not empty, the message is held
-// until it is released.
+// Take applies the company's rules, queues the message and returns its queue ID. If quarantine is not empty, the message is
+// held until it is released.
 func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string) (string, error) {
-	m := &queue.Message{Envelope: *env, Body: draft, Structure: s, Routes: p.routes, Quarantine: quarantine, Once: p.in.Once}
+	routed := &Message{Envelope: env, Recipients: p.rcpts, Body: draft, Structure: s, IsAutomatic: p.in.IsAutomatic,
+		Forwarder: p.Forwarder, Bundles: p.Bundles, Quarantine: quarantine}
+	isNotice := env.Origin == transport.OriginLocal && env.Login == "" && env.Original.IsZero()
+	if apply := p.in.Router.d.ApplyRules; apply != nil && !isNotice && !p.SkipsRules {
+		if err := apply(routed); err != nil {
+			return "", err
+		}
+	}
+	p.Bundles = routed.Bundles
+	p.IsQuarantined = routed.Quarantine != ""
+	m := &queue.Message{Envelope: *env, Body: draft, Structure: s, Routes: p.routes, Quarantine: routed.Quarantine, Once: p.in.Once}
+	m.Once = m.Once || p.IsQuarantined && p.Forwarder != "" // the user's rules do not record a forward that is held
 	for _, n := range p.Notices {
 		m.Expanded = append(m.Expanded, queue.Expanded(n))
 	}
@@ -63,7 +84,7 @@ func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Dra
 		return "", err
 	}
 	if p.in.OnAccept != nil {
-		p.in.OnAccept(env, p.Bundles, quarantine)
+		p.in.OnAccept(env, p.Bundles, routed.Quarantine)
 	}
 	return id.String(), nil
 }

@@ -41,6 +41,8 @@ type Deps struct {
 	Outbound func(mesh.NodeID) mesh.Outbound
 	// Verify asks the server at host and port whether it accepts mail for address; see callout.Callout.Verify.
 	Verify func(ctx context.Context, client netip.Addr, host string, port uint16, address string) error
+	// ApplyRules applies the company's rules to a message. A permanent *transport.Fault rejects it. It may be nil.
+	ApplyRules func(*Message) error
 	// OnReject is called for each recipient that is refused in an SMTP session.
 	OnReject func(s *smtpd.Session, from, to string, why *transport.Fault)
 }

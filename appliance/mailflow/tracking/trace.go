@@ -18,13 +18,14 @@ import (
 // Values of Step.Action and Step.Detail, in addition to the outcomes that the queue reports. They
 // are stored and sent to other offices, so they must not change.
 const (
-	ActionRejected     = "refused"       // permanent rejection; the sending server notifies the sender
-	ActionTempRejected = "put off"       // temporary rejection; the sending server retries
-	ActionJunk         = "put into Junk" // filed as spam; the recipient's home office records it in addition to "delivered"
-	ActionFiled        = "filed"         // like ActionJunk, for another folder than the inbox; Detail is its name
-	ActionForwarded    = "sent on"       // forwarded as the recipient has set up; Detail is DetailNoCopy if no copy is stored
-	ActionNotForwarded = "not forwarded" // the company forbids the forwarding that the user has set
-	ActionRecalled     = "recalled"      // the sender withdrew the message; recorded at the recipient's home office
+	ActionRejected     = "refused"             // permanent rejection; the sending server notifies the sender
+	ActionTempRejected = "put off"             // temporary rejection; the sending server retries
+	ActionJunk         = "put into Junk"       // filed as spam; the recipient's home office records it in addition to "delivered"
+	ActionFiled        = "filed"               // like ActionJunk, for another folder than the inbox; Detail is its name
+	ActionForwarded    = "sent on"             // forwarded as the recipient has set up; Detail is DetailNoCopy if no copy is stored
+	ActionNotForwarded = "not forwarded"       // the company forbids the forwarding that the user has set
+	ActionRuleMatched  = "matched a mail rule" // Detail is the name of the company rule
+	ActionRecalled     = "recalled"            // the sender withdrew the message; recorded at the recipient's home office
 	// DetailNoCopy means that a forwarded message was not also stored in the user's mailbox.
 	DetailNoCopy = "no copy is kept"
 	junked       = "delivered into Junk"
@@ -39,7 +40,7 @@ func compareSteps(a, b apitypes.TraceStep) int {
 		switch s.Action {
 		case accepted:
 			return 0
-		case ActionForwarded, ActionNotForwarded:
+		case ActionForwarded, ActionNotForwarded, ActionRuleMatched:
 			return 1
 		}
 		return 2
@@ -160,6 +161,13 @@ func ForwardStep(env *transport.Envelope, st *mime.Structure, userAddress, to st
 func BlockedForwardStep(env *transport.Envelope, st *mime.Structure, userAddress, to string) Step {
 	s := atHome(ActionNotForwarded, env, st, userAddress)
 	s.By, s.Detail = to, "external forwarding is forbidden"
+	return s
+}
+
+// RuleStep returns the step for a company rule that has matched a message, or a forwarded copy of it.
+func RuleStep(env *transport.Envelope, st *mime.Structure, name string) Step {
+	s := Step{MessageID: cmp.Or(env.Original, env.ID).String(), Action: ActionRuleMatched, From: env.From, Detail: name}
+	s.setHeader(&st.Envelope)
 	return s
 }
 

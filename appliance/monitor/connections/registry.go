@@ -26,6 +26,8 @@ type Connection struct {
 	Client netip.Addr
 	// Via is the office that proxies the session, or 0.
 	Via mesh.NodeID
+	// Folder returns the name of the open folder, or "". It is nil for protocols without folders.
+	Folder func() string
 }
 
 // IncomingSMTP is the Protocol of connections to port 25.
@@ -78,6 +80,13 @@ func (r *Registry) entries() []entry {
 // import this package. The function's argument and result are those of Add.
 func (r *Registry) Tracker(c Connection) func(disconnect func()) (remove func()) {
 	return func(disconnect func()) func() { return r.Add(c, disconnect) }
+}
+
+// IMAPTracker is Tracker for an IMAP session.
+func (r *Registry) IMAPTracker(user mesh.ID, client netip.Addr, via mesh.NodeID) func(folder func() string, disconnect func()) func() {
+	return func(folder func() string, disconnect func()) func() {
+		return r.Add(Connection{Protocol: string(signin.IMAP), User: user, Client: client, Via: via, Folder: folder}, disconnect)
+	}
 }
 
 // AddWebStream is Add for an event stream of the webmail.

@@ -20,6 +20,9 @@ import (
 // maxListed is the number of connections that one office lists.
 const maxListed = 2000
 
+// maxFolderBytes is how much of a folder's name is shown.
+const maxFolderBytes = 200
+
 // Service lists and closes the connections of all offices.
 type Service struct {
 	registry *Registry
@@ -122,6 +125,7 @@ var token = regexp.MustCompile(`^[a-z0-9.-]{1,40}$`)
 // validate returns a connection that an office has reported, or false if it is malformed or was not requested.
 // The office may be stolen.
 func (s *Service) validate(office string, c apitypes.Connection, x selection) (apitypes.Connection, bool) {
+	c.Folder = strings.ToValidUTF8(c.Folder[:min(len(c.Folder), maxFolderBytes)], "")
 	state := s.company.State()
 	number, isOwn := strings.CutPrefix(c.ID, office+":")
 	u, _ := state.Login(c.User)
@@ -168,6 +172,9 @@ func (s *Service) listLocal(_ context.Context, f apitypes.OfficeConnectionFilter
 			Since: now.Add(-time.Since(e.opened)).Truncate(time.Second)}
 		if u != nil {
 			c.User = u.Address
+		}
+		if e.Folder != nil {
+			c.Folder = e.Folder()
 		}
 		if e.Via != 0 {
 			c.Via = s.company.State().NodeName(e.Via)

@@ -41,6 +41,7 @@ var seenByAll = map[string]bool{
 	alerts.MailboxFull:          true,
 	alerts.MailboxAbandoned:     true,
 	alerts.OutgoingMailDelayed:  true,
+	alerts.CompanyRulesBroken:   true,
 	alerts.AccessRulesDangling:  true,
 	alerts.DownloadingSettings:  true,
 	alerts.NoMaster:             true,

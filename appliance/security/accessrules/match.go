@@ -66,8 +66,7 @@ func compile(d *document, state *domain.Machine, zone *time.Location) *ruleSet {
 		}
 		for _, id := range c.Groups {
 			if groups[id] == nil {
-				groups[id] = map[mesh.ID]bool{}
-				addMembers(state, id, groups[id])
+				groups[id] = state.AllMembers(id)
 			}
 			m.members = append(m.members, groups[id])
 		}
@@ -90,27 +89,6 @@ func compile(d *document, state *domain.Machine, zone *time.Location) *ruleSet {
 		}
 	}
 	return set
-}
-
-// addMembers adds id and everyone that it leads to through groups and aliases. Unlike mail routing, it has no limit on
-// depth or size, beyond which a member would escape a rule.
-func addMembers(state *domain.Machine, id mesh.ID, members map[mesh.ID]bool) {
-	if id.IsZero() || members[id] {
-		return
-	}
-	members[id] = true
-	var targets []domain.Target
-	if g, ok := state.Group(id); ok {
-		targets = g.Members
-	} else if a, ok := state.Alias(id); ok {
-		targets = a.Targets
-	}
-	for _, t := range targets {
-		if t.Address != "" {
-			t.ID, _ = state.AddressOwner(t.Address)
-		}
-		addMembers(state, t.ID, members)
-	}
 }
 
 func credentialOf(p signin.Proof) (kinds flags) {

@@ -1,6 +1,8 @@
 package sharing
 
 import (
+	"slices"
+
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -31,6 +33,11 @@ func AddSentCopy(state *domain.Machine, env *transport.Envelope, rcpts []transpo
 		return append(rcpts[:len(rcpts):len(rcpts)], SentCopyRecipient(box))
 	}
 	return rcpts
+}
+
+// IsSentCopy reports whether a recipient is the one that AddSentCopy adds. A client can give any recipient the same ORCPT.
+func IsSentCopy(state *domain.Machine, env *transport.Envelope, to transport.Recipient) bool {
+	return to.ORcpt == SentCopyORcpt && slices.Contains(AddSentCopy(state, env, nil), to)
 }
 
 // SendAsMailbox returns the shared mailbox with the given address, provided that the user may send

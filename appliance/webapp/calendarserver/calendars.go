@@ -296,6 +296,7 @@ func isPermanentFault(err error) bool {
 // was delivered, was relayed or has failed. The argument is the mail queue's event for that message.
 func (p *Service) RecordDelivery(e queue.Event) {
 	switch {
+	case e.IsHidden:
 	case e.Result.Outcome == transport.Delivered:
 		p.calendars.Note(e.ID, calendars.Delivered)
 	case e.Result.Outcome == transport.Relayed:

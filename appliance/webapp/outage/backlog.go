@@ -94,7 +94,7 @@ func (b *backlog) add(leg queue.LegRow, isUnreachable bool) {
 		if isOwnCopy || to.State == queue.Done || to.State == queue.Quarantined {
 			continue
 		}
-		isPending = true
+		isPending = isPending || !to.IsHidden
 		b.counts[to.Mailbox]++
 	}
 	if isPending && (isUnreachable || leg.Age >= delayedAfter) {

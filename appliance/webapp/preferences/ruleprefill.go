@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"posthouse/appliance/mailflow/ruleform"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/mailstore/access"
@@ -12,15 +13,15 @@ import (
 
 // prefill returns the conditions of a new rule: those that the URL has in the form's fields, the mailing list
 // of the message that it names, or else the sender that it names.
-func (p *Preferences) prefill(r *http.Request, user portal.User) []choice {
+func (p *Preferences) prefill(r *http.Request, user portal.User) []ruleform.Choice {
 	if form, _, _ := readRule(r.URL.Query()); len(form.If) > 0 {
 		return form.If
 	}
 	if list := p.listOf(r, user); list != "" && len(list) <= rules.MaxText {
-		return []choice{{string(rules.List), list}}
+		return []ruleform.Choice{{Word: string(rules.List), Text: list}}
 	}
 	if from := r.URL.Query().Get("from"); from != "" {
-		return []choice{{string(rules.From), from}}
+		return []ruleform.Choice{{Word: string(rules.From), Text: from}}
 	}
 	return nil
 }

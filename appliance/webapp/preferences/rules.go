@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/mailflow/ruleform"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
-	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/appliance/webapp/snooze"
@@ -30,95 +30,33 @@ const (
 	inbox = "INBOX"
 	// tried is the number of most recently received messages, in any folder, on which a rule is tested.
 	tried = 100
-	mega  = 1_000_000
 )
 
-// conditions lists the form's conditions by form value. "!" marks a negation.
-var conditions = []struct{ Word, Text string }{
-	{"from", i18n.Text("sender contains")}, {"!from", i18n.Text("sender does not contain")},
-	{"to", i18n.Text("recipients contain")}, {"!to", i18n.Text("recipients do not contain")},
-	{"subject", i18n.Text("subject contains")}, {"!subject", i18n.Text("subject does not contain")},
-	{"body", i18n.Text("body contains")}, {"!body", i18n.Text("body does not contain")},
-	{"list", i18n.Text("mailing list contains")}, {"!list", i18n.Text("mailing list does not contain")},
-	{"anylist", i18n.Text("message is from a mailing list")}, {"!anylist", i18n.Text("message is not from a mailing list")},
-	{"larger", i18n.Text("size is greater than (MB)")}, {"!larger", i18n.Text("size is at most (MB)")},
-	{"files", i18n.Text("message has an attachment")}, {"!files", i18n.Text("message has no attachment")},
-	{"outside", i18n.Text("sender is external")}, {"!outside", i18n.Text("sender is internal")},
-}
-
-// needsText reports whether a condition compares with what is typed.
-func needsText(w rules.What) bool {
-	return w != rules.Files && w != rules.Outside && w != rules.AnyList
-}
-
-// isEditable reports whether the form offers all of a rule's conditions. Saving would drop any other.
-func isEditable(r rules.Rule) bool {
-	return !slices.ContainsFunc(r.If, func(c rules.Condition) bool {
-		return !slices.ContainsFunc(conditions, func(k struct{ Word, Text string }) bool { return k.Word == string(c.What) })
-	})
-}
+func isEditable(r rules.Rule) bool { return ruleform.UserConditions.Covers(r.If) }
 
 const newerRule = i18n.Text("This rule was created by a newer version of Posthouse and is ignored.")
 
-// choice is a condition as a form shows it.
-type choice struct{ Word, Text string }
-
-func chosenOf(c rules.Condition) choice {
-	x := choice{string(c.What), c.Text}
-	if c.Not {
-		x.Word = "!" + x.Word
-	}
-	if c.What == rules.Larger {
-		x.Text = strconv.FormatFloat(float64(c.Size)/mega, 'f', -1, 64)
-	}
-	return x
-}
-
 // sentence describes a rule in words.
 func sentence(l *i18n.Language, r rules.Rule, folders []target) (when, then string) {
+	if !isEditable(r) {
+		return l.T(newerRule), ""
+	}
+	when = ruleform.UserConditions.Describe(l, r.If, r.Any)
 	var all []string
-	for _, c := range r.If {
-		x := chosenOf(c)
-		i := slices.IndexFunc(conditions, func(k struct{ Word, Text string }) bool { return k.Word == x.Word })
-		if i < 0 {
-			return l.T(newerRule), ""
-		}
-		text := l.T(conditions[i].Text)
-		if c.What == rules.Larger {
-			x.Text = l.Number(x.Text)
-		}
-		if needsText(c.What) {
-			text += " " + l.T("“%s”", shownAddress(l, x.Text))
-		}
-		all = append(all, text)
-	}
-	and := " " + l.T("and") + " "
-	if r.Any {
-		and = " " + l.T("or") + " "
-	}
-	when = strings.Join(all, and)
-	all = nil
 	for _, a := range []struct {
 		is   bool
 		text string
 	}{
 		{r.Then.Folder != "", l.T("move to %s", titleOf(folders, r.Then.Folder))}, {r.Then.Trash, l.T("delete")},
 		{r.Then.Read, l.T("mark as read")}, {r.Then.Flag, l.T("flag")},
-		{r.Then.Forward != "", l.T("forward a copy to %s", shownAddress(l, r.Then.Forward))}, {r.Then.Stop, l.T("stop processing more rules")},
+		{r.Then.Forward != "", l.T("forward a copy to %s", ruleform.ShownAddress(l, r.Then.Forward))},
+		{r.Then.Stop, l.T("stop processing more rules")},
 	} {
 		if a.is {
 			all = append(all, a.text)
 		}
 	}
 	return when, strings.Join(all, ", ")
-}
-
-// shownAddress returns an address for display, marking the placeholder of a deleted user.
-func shownAddress(l *i18n.Language, address string) string {
-	if binding.IsPlaceholder(address) {
-		return l.T("%s (deleted, no longer has any effect)", binding.Display(address))
-	}
-	return address
 }
 
 // target is a folder that mail can be moved to.
@@ -302,10 +240,10 @@ type editBody struct {
 	Index       int // index of the rule being edited; -1 for a new rule
 	RulesHash   string
 	Any         bool
-	If          []choice
+	If          []ruleform.Choice
 	Omitted     []string // the terms that the rule lacks of the search from which it was created
 	Then        rules.Action
-	Conditions  []struct{ Word, Text string }
+	Conditions  ruleform.Options
 	Folders     []target
 	Error       string
 	Tested      bool
@@ -346,7 +284,7 @@ func (p *Preferences) EditRule(w http.ResponseWriter, r *http.Request, user port
 		}
 		b.Index, b.Any, b.Then = n, list[n].Any, list[n].Then
 		for _, c := range list[n].If {
-			b.If = append(b.If, chosenOf(c))
+			b.If = append(b.If, ruleform.ChoiceOf(c))
 		}
 	} else {
 		b.If, b.Any, b.Omitted = p.prefill(r, user), q.Get("any") == "yes", q["omitted"]
@@ -370,10 +308,10 @@ func (p *Preferences) editPage(w http.ResponseWriter, r *http.Request, who porta
 	if to := b.Then.Folder; to != "" && titleOf(b.Folders, to) == to && !slices.Contains(b.Folders, target{to, to}) {
 		b.Folders = append(b.Folders, target{to, l.T("%s (no longer exists)", to)})
 	}
-	if b.If = append(b.If, choice{}); len(b.If) == 1 {
+	if b.If = append(b.If, ruleform.Choice{}); len(b.If) == 1 {
 		b.If[0].Word = "from"
 	}
-	b.Conditions = conditions
+	b.Conditions = ruleform.UserConditions
 	title := i18n.Text("New rule")
 	if b.Index >= 0 {
 		title = i18n.Text("Edit rule")
@@ -386,33 +324,8 @@ func readRule(form url.Values) (b editBody, rule rules.Rule, wrong string) {
 	b.Index, _ = strconv.Atoi(form.Get("n"))
 	b.RulesHash, b.Any, b.Omitted = form.Get("seen"), form.Get("any") == "yes", form["omitted"]
 	rule.Any = b.Any
-	for i, word := range form["what"][:min(len(form["what"]), rules.MaxConditions+1)] { // one more is enough to refuse the rule
-		x := choice{Word: word}
-		if i < len(form["text"]) {
-			x.Text = strings.TrimSpace(form["text"][i])
-		}
-		what, not := strings.CutPrefix(word, "!")
-		c := rules.Condition{What: rules.What(what), Not: not}
-		if word == "" || needsText(c.What) && x.Text == "" {
-			continue // an empty line
-		}
-		b.If = append(b.If, x)
-		switch {
-		case !slices.ContainsFunc(conditions, func(k struct{ Word, Text string }) bool { return k.Word == word }):
-			wrong = i18n.Text("This page is out of date. Reload it and try again.")
-		case c.What == rules.Larger:
-			mb, err := strconv.ParseFloat(strings.Replace(x.Text, ",", ".", 1), 64)
-			if err != nil || mb < 0 || mb > 1e6 {
-				wrong = i18n.Text("Enter the size in megabytes, such as 5.")
-			}
-			c.Size = int64(mb * mega)
-		case needsText(c.What):
-			if c.Text = x.Text; len(c.Text) > rules.MaxText {
-				wrong = i18n.Text("A condition is too long.")
-			}
-		}
-		rule.If = append(rule.If, c)
-	}
+	b.If = ruleform.ReadChoices(form)
+	rule.If, wrong = ruleform.UserConditions.Parse(b.If)
 	b.Then = rules.Action{Read: form.Has("read"), Flag: form.Has("flag"), Stop: form.Has("stop"),
 		Forward: strings.TrimSpace(form.Get("forward"))}
 	if to := form.Get("folder"); to == string(mailstore.Trash) {
@@ -444,7 +357,7 @@ func (p *Preferences) SaveRule(w http.ResponseWriter, r *http.Request, user port
 		return
 	}
 	if do == "more" {
-		b.If = append(b.If, choice{Word: "from"})
+		b.If = append(b.If, ruleform.Choice{Word: "from"})
 		p.editPage(w, r, user, http.StatusOK, b)
 		return
 	}

@@ -42,7 +42,8 @@ func unreachable(list apitypes.ReferenceList) []string {
 func isSetting(r apitypes.Reference) bool {
 	switch r.Kind {
 	case apitypes.RefForwarding, apitypes.RefSuccessor, apitypes.RefPlannedSuccessor, apitypes.RefRuleForward, apitypes.RefRuleCondition,
-		apitypes.RefAutoReply, apitypes.RefSendAs, apitypes.RefGroupOwner, apitypes.RefRoomGroup, apitypes.RefCatchAll, apitypes.RefAssignment:
+		apitypes.RefAutoReply, apitypes.RefSendAs, apitypes.RefGroupOwner, apitypes.RefRoomGroup, apitypes.RefCatchAll, apitypes.RefAssignment,
+		apitypes.RefCompanyRule, apitypes.RefCollectedMailbox:
 		return !r.Disabled
 	}
 	return false

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+)
+
+var collectedMailboxes = resourceKind[apitypes.CollectedMailbox]{"collect", "collected mailboxes", api.CollectedMailboxes.Call,
+	"NAME SERVER USER TO MINUTES DELETE LAST-RUN", func(m apitypes.CollectedMailbox) []any {
+		return []any{m.Name, m.Server, m.User, dash(m.To), m.IntervalMinutes, new(onOff(m.Delete)), describeCollection(m)}
+	}}
+
+func describeCollection(m apitypes.CollectedMailbox) string {
+	r := m.LastRun
+	switch {
+	case m.Disabled:
+		return "off"
+	case r == nil:
+		return "not checked yet"
+	case r.Error != "":
+		return fmt.Sprintf("%s failed: %s", r.At.Local().Format(time.DateTime), r.Error)
+	}
+	return fmt.Sprintf("%s: %d delivered, %d pending, %d quarantined, %d too large", r.At.Local().Format(time.DateTime),
+		r.Delivered, r.Pending, r.Quarantined, r.Oversized)
+}
+
+func (a *app) collect() *cobra.Command {
+	c := &cobra.Command{Use: "collect", Short: "Fetch mail from mailboxes at providers",
+		Long: `The master fetches the inbox of each collected mailbox by IMAP or POP3, and delivers the mail
+to one user or shared mailbox. The mail passes the filter, the mail rules and the archive.`,
+		Example: "  posthouse collect list"}
+	add := a.saveCollected(api.AddCollectedMailbox, &cobra.Command{Use: "add NAME", Short: "Start collecting a mailbox",
+		Long:    "Tests the sign-in and starts collecting. The password is read from a prompt or standard input.",
+		Example: "  posthouse collect add shop --server imaps://imap.provider.net --user shop --to info"})
+	set := a.saveCollected(api.ChangeCollectedMailbox, &cobra.Command{Use: "set NAME", Short: "Change a collected mailbox",
+		Long: `Changes the specified fields. With --server, --user or --fingerprint, the password is read from
+a prompt or standard input.`,
+		Example: "  posthouse collect set shop --delete on\n  posthouse collect set shop --user shop"})
+	call := func(op api.Op[apitypes.CollectedMailboxRef, api.None]) byName {
+		return func(ctx context.Context, n *api.Client, name string) error {
+			return op.Do(ctx, n, apitypes.CollectedMailboxRef{Name: name})
+		}
+	}
+	run := a.one("run NAME", "Collect a mailbox now", "Collecting %s. For the result, run posthouse collect list.\n", call(api.CollectNow))
+	remove := a.remove("NAME", "Stop collecting a mailbox", "%s is no longer collected.\n", call(api.RemoveCollectedMailbox))
+	show := collectedMailboxes.show(a)
+	show.Short = "Show a collected mailbox"
+	c.AddCommand(add, set,
+		withHelp(collectedMailboxes.list(a), "Lists the collected mailboxes, each with its last run.", "  posthouse collect list"),
+		withHelp(show, "Shows the settings and the last run. The password is never shown.", "  posthouse collect show shop"),
+		withHelp(run, "Starts a run without waiting for the schedule.", "  posthouse collect run shop"),
+		a.asks(withHelp(remove, "Removes the settings and the password. Collected mail is kept.", "  posthouse collect remove shop")))
+	return c
+}
+
+// saveCollected completes a command that adds or changes a collected mailbox.
+func (a *app) saveCollected(op api.Op[apitypes.CollectedMailboxChange, apitypes.CollectedMailbox], c *cobra.Command) *cobra.Command {
+	var m apitypes.CollectedMailbox
+	isOn := onOff(true)
+	f := c.Flags()
+	f.StringVar(&m.Server, "server", "", "imaps://HOST or pop3s://HOST, with an optional port; imap:// and pop3:// use STARTTLS")
+	f.StringVar(&m.User, "user", "", "user name at the provider")
+	f.StringVar(&m.Fingerprint, "fingerprint", "", "SHA-256 hash of the server's certificate, if no known authority has issued it")
+	f.StringVar(&m.To, "to", "", "user or shared mailbox that receives the mail")
+	f.IntVar(&m.IntervalMinutes, "interval", 5, "`minutes` between two runs")
+	f.Var((*onOff)(&m.Delete), "delete", "on or off; when on, delivered messages are deleted at the provider")
+	f.Var(&isOn, "state", "on or off; when off, no mail is collected")
+	c.Args = usage(cobra.ExactArgs(1))
+	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) (err error) {
+		change := apitypes.CollectedMailboxChange{Name: args[0], Server: ifSet(c, "server", m.Server), User: ifSet(c, "user", m.User),
+			Fingerprint: ifSet(c, "fingerprint", m.Fingerprint), To: ifSet(c, "to", m.To), Delete: ifSet(c, "delete", m.Delete),
+			IntervalMinutes: ifSet(c, "interval", m.IntervalMinutes), Disabled: ifSet(c, "state", !bool(isOn))}
+		if op == api.AddCollectedMailbox && (m.Server == "" || m.User == "" || m.To == "") {
+			return usageErrorf("specify --server, --user and --to")
+		}
+		if change.Server != nil || change.User != nil || change.Fingerprint != nil {
+			if change.Password, err = a.secret("Password at the provider: "); err != nil {
+				return err
+			}
+		}
+		saved, err := op.Call(c.Context(), n, change)
+		if err != nil {
+			return err
+		}
+		return a.report(saved, "Saved %s. For its progress, run posthouse collect list.\n", saved.Name)
+	})
+	return a.asksAlways(a.listing(c))
+}

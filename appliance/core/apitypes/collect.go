@@ -1,0 +1,69 @@
+package apitypes
+
+import "time"
+
+// CollectedMailbox is a mailbox at a provider whose mail the master fetches.
+type CollectedMailbox struct {
+	// Name is unique among the collected mailboxes.
+	Name string `json:"name"`
+	// Server is a URL with the scheme imaps or pop3s, or imap or pop3 for STARTTLS.
+	Server string `json:"server"`
+	// User is the user name at the provider.
+	User string `json:"user"`
+	// Fingerprint is the SHA-256 hash of the only certificate that is accepted, if there is one.
+	Fingerprint string `json:"fingerprint,omitempty"`
+	// To is the user or shared mailbox that receives the mail. It is omitted if that no longer exists.
+	To string `json:"to,omitempty"`
+	// IntervalMinutes is the time between two runs.
+	IntervalMinutes int `json:"interval_minutes"`
+	// Delete is true if messages are deleted at the provider once they are in the mailbox.
+	Delete bool `json:"delete"`
+	// Disabled is true if no mail is collected.
+	Disabled bool `json:"disabled,omitempty"`
+	// LastRun is omitted if the current master has not finished a run, or does not respond.
+	LastRun *CollectRun `json:"last_run,omitempty"`
+}
+
+// CollectRun is the result of one run. It counts the messages that were at the provider.
+type CollectRun struct {
+	// At is when the run ended.
+	At time.Time `json:"at"`
+	// Error is why the run failed, with the provider's text.
+	Error string `json:"error,omitempty"`
+	// Delivered counts the messages that the mailbox's office has confirmed.
+	Delivered int `json:"delivered"`
+	// Pending counts the messages that are not fetched or not confirmed yet.
+	Pending int `json:"pending"`
+	// Quarantined counts the messages that were quarantined and not released. They stay at the provider.
+	Quarantined int `json:"quarantined"`
+	// Oversized counts the messages that stay at the provider because they, or their headers, are too large.
+	Oversized int `json:"oversized"`
+}
+
+// CollectedMailboxChange adds or changes a collected mailbox. Omitted fields keep their values.
+type CollectedMailboxChange struct {
+	// Name identifies the collected mailbox.
+	Name string `json:"name"`
+	// Server is a URL such as imaps://imap.provider.net or pop3s://pop.provider.net.
+	Server *string `json:"server,omitempty"`
+	// User is the user name at the provider.
+	User *string `json:"user,omitempty"`
+	// Password is required with a new server, user or fingerprint. It is tested before it is stored.
+	Password string `json:"password,omitempty"`
+	// Fingerprint is the SHA-256 hash of a certificate that no known authority has issued.
+	Fingerprint *string `json:"fingerprint,omitempty"`
+	// To is the address of a user or shared mailbox.
+	To *string `json:"to,omitempty"`
+	// IntervalMinutes is from 1 to 1440. The default is 5.
+	IntervalMinutes *int `json:"interval_minutes,omitempty"`
+	// Delete deletes delivered messages at the provider, including those that were collected earlier.
+	Delete *bool `json:"delete,omitempty"`
+	// Disabled stops or resumes the collection.
+	Disabled *bool `json:"disabled,omitempty"`
+}
+
+// CollectedMailboxRef names a collected mailbox.
+type CollectedMailboxRef struct {
+	// Name is the collected mailbox's name.
+	Name string `json:"name"`
+}

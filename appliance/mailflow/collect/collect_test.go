@@ -1,0 +1,86 @@
+package collect
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/peer"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/transport"
+)
+
+func TestAStoredPasswordNeverGoesToAnotherServer(t *testing.T) {
+	office := parttest.NewOffice(t)
+	s := New(office.Host(), Deps{})
+	old := account{Name: "shop", Server: "imaps://a.example", User: "shop", To: office.AddUser("eva").ID}
+	for _, c := range []apitypes.CollectedMailboxChange{
+		{Server: new("imaps://a.example:1993")}, {User: new("other")}, {Fingerprint: new("00")}, {Password: "x\r\nDELE 1"},
+	} {
+		_, err := s.apply(old, c)
+		if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Code != "collect.login" {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestCollectingRequiresUpdatedOffices(t *testing.T) {
+	office := parttest.NewOffice(t)
+	office.Apply(&domain.ReportVersion{Node: office.ID, Version: "1.3", Level: requiredLevel - 1})
+	s := New(office.Host(), Deps{})
+	_, err := atMaster(s, api.AddCollectedMailbox, s.add)(t.Context(), apitypes.CollectedMailboxChange{})
+	if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Code != "collect.older" {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAReceiptOutlastsItsMessageBy30Days(t *testing.T) {
+	office := parttest.NewOffice(t)
+	office.Start()
+	s := New(office.Host(), Deps{IsLive: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }})
+	m := office.AddUser("eva").Mailbox
+	id := messageID("a", "1")
+	if err := writeReceipts(t.Context(), office.Rows, m, map[string][]byte{accountRows(m, "a") + id.String(): {delivered}}); err != nil {
+		t.Fatal(err)
+	}
+	ask := func(listed ...transport.MessageID) string {
+		states, err := s.serveReceipts(t.Context(), peer.Caller{}, receiptQuery{Mailbox: m, Account: "a", Listed: listed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(states)
+	}
+	for _, days := range []time.Duration{29, 29, 31} {
+		ask()
+		office.ClockOffset.Add(int64(days * 24 * time.Hour))
+		ask()
+		if isKept := ask(id) == "d"; isKept != (days < 30) {
+			t.Errorf("after %d days, the receipt is kept: %v", days, isKept)
+		}
+	}
+}
+
+func FuzzReturnPath(f *testing.F) {
+	for text, want := range map[string]string{
+		"From: A <a@example.net>\r\nReturn-Path: <b@example.net>\r\n\r\n": "b@example.net",
+		"From: A <a@example.net>\r\n\r\nReturn-Path: <b@example.net>\r\n": "a@example.net",
+		"Return-Path: <>\r\nFrom: a@example.net\r\n\r\n":                  "",
+		"Return-Path: <a@example.net>\r\n RCPT TO:<b>\r\n\r\n":            "",
+	} {
+		if got := returnPath([]byte(text)); got != want {
+			f.Errorf("%q: got %q", text, got)
+		}
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if got := returnPath([]byte(text)); strings.ContainsAny(got, "\r\n\x00") {
+			t.Errorf("got %q", got)
+		}
+	})
+}

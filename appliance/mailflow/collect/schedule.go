@@ -1,0 +1,145 @@
+package collect
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
+	"posthouse/mesh/panics"
+)
+
+const (
+	// confirmDelay is the time until the run that confirms, and deletes, what was just fetched.
+	confirmDelay = 10 * time.Second
+	// retryDelay is the time after the first failure. Later ones wait for the account's interval.
+	retryDelay       = time.Minute
+	failuresForAlert = 3
+)
+
+// job is what the master remembers about an account. Losing it only brings the next run forward.
+type job struct {
+	account         account
+	passwordVersion uint64
+	due             time.Time // zero: now
+	isRunning       bool
+	last            *apitypes.CollectRun
+	failedRuns      int
+	failures        map[string]int // see run; only the running worker uses it
+}
+
+func (s *Service) isMaster() bool { return s.h.Offices.Master() == s.h.Offices.Self() }
+
+func (s *Service) wakeWorkers() {
+	for i := range s.wake {
+		s.wake[i].Notify()
+	}
+}
+
+// claim returns the run that has been due longest, or else the time until one is due.
+func (s *Service) claim() (*job, *run, time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var next *job
+	isEnabled := map[string]bool{}
+	for _, a := range accountsKey.Get(s.state) {
+		if a.Disabled {
+			continue
+		}
+		id := a.id()
+		isEnabled[id] = true
+		if s.jobs[id] == nil {
+			s.jobs[id] = &job{failures: map[string]int{}}
+		}
+		j := s.jobs[id]
+		if version := passwords.For(id).Version(s.state); j.account != a || j.passwordVersion != version {
+			j.account = a
+			j.passwordVersion = version
+			j.due = time.Time{}
+		}
+		if !j.isRunning && (next == nil || j.due.Before(next.due)) {
+			next = j
+		}
+	}
+	maps.DeleteFunc(s.jobs, func(id string, j *job) bool { return !isEnabled[id] && !j.isRunning })
+	if next == nil {
+		return nil, nil, task.UntilWoken
+	}
+	if wait := time.Until(next.due); wait > 0 {
+		return nil, nil, wait
+	}
+	next.isRunning = true
+	next.due = time.Now()
+	return next, &run{Service: s, account: next.account, failures: next.failures}, 0
+}
+
+func (s *Service) step(ctx context.Context) (time.Duration, error) {
+	j, r, wait := s.claim()
+	if j == nil {
+		return wait, nil
+	}
+	err := panics.Catch(s.h.Log, "mail collection", func() error { return r.collect(ctx) })
+	if err != nil && ctx.Err() == nil {
+		s.h.Log.Info("cannot collect mail", "mailbox", r.Name, "err", err)
+	}
+	s.finish(j, r, err)
+	s.wakeWorkers() // this one may be busy when the job is due again
+	return 0, nil
+}
+
+func (s *Service) finish(j *job, r *run, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.result.At = s.h.Now()
+	if err == nil {
+		j.failedRuns = 0
+	} else {
+		j.failedRuns++
+		r.result.Error = err.Error()
+	}
+	j.last = new(r.result)
+	j.isRunning = false
+	delay := time.Duration(r.IntervalMinutes) * time.Minute
+	switch {
+	case j.due.IsZero(): // another run was requested meanwhile
+		return
+	case j.failedRuns == 1:
+		delay = retryDelay
+	case r.fetched > 0 && r.hasMore:
+		delay = 0
+	case r.fetched > 0:
+		delay = confirmDelay
+	}
+	j.due = time.Now().Add(delay)
+}
+
+// lastRun returns nil unless this office is the master and has finished a run.
+func (s *Service) lastRun(a account) (_ *apitypes.CollectRun, failedRuns int) {
+	if a.Disabled || !s.isMaster() {
+		return nil, 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	j := s.jobs[a.id()]
+	if j == nil {
+		return nil, 0
+	}
+	return j.last, j.failedRuns
+}
+
+func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
+	for _, a := range accountsKey.Get(s.state) {
+		last, failedRuns := s.lastRun(a)
+		if failedRuns >= failuresForAlert {
+			add(alerts.Warningf(alerts.CollectionFailing, a.Name, "Mail from the mailbox %s cannot be collected: %s", a.Name, last.Error).
+				WithNext("The mail stays at the provider. Check the settings on the page Collected mailboxes."))
+		}
+		if last != nil && last.Oversized > 0 {
+			add(alerts.Warningf(alerts.CollectionOversized, a.Name,
+				"Messages in the mailbox %s are too large to collect and stay at the provider (%d).", a.Name, last.Oversized).
+				WithNext("Read and delete them at the provider, or raise the maximum message size."))
+		}
+	}
+}

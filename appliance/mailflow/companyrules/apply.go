@@ -1,0 +1,132 @@
+package companyrules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/officemail"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/references/binding"
+	"posthouse/mesh"
+	"posthouse/transport"
+	"posthouse/transport/filter"
+	"posthouse/transport/route"
+)
+
+const defaultReply = "The message was rejected by a company rule"
+
+// IsNotSpam implements filter.Deps.IsNotSpam. The filter checks that the sender is authenticated.
+func (s *Service) IsNotSpam(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (bool, error) {
+	m := &routing.Message{Envelope: env, Recipients: rcpts, Body: body}
+	matches, err := s.match(m, func(r *rule) bool { return !r.Disabled && r.Action == apitypes.RuleNotSpam })
+	return len(matches) > 0, err
+}
+
+// Apply implements routing.Deps.ApplyRules.
+func (s *Service) Apply(m *routing.Message) error {
+	env := m.Envelope
+	matches, err := s.match(m, func(r *rule) bool { return !r.Disabled && !strings.Contains(env.Rules, r.ID) })
+	if err != nil {
+		return fmt.Errorf("apply the company's rules: %w", err)
+	}
+	canReject := env.Collected == "" && env.Original.IsZero() || m.Forwarder != "" // otherwise no one would have the message
+	var rejection *transport.Fault
+	var holding []string
+	for _, r := range matches {
+		s.d.Trace(tracking.RuleStep(env, m.Structure, r.Name))
+		switch {
+		case r.Action == apitypes.RuleReject && canReject:
+			rejection = cmp.Or(rejection, transport.Faultf(550, "5.7.1", "%s", cmp.Or(r.Reply, defaultReply)))
+		case r.Action == apitypes.RuleReject, r.Action == apitypes.RuleQuarantine:
+			holding = append(holding, r.Name)
+		case r.Action == apitypes.RuleSpam:
+			env.Junk = true
+		}
+	}
+	if rejection != nil {
+		step := tracking.RejectedMessageStep(env, m.Recipients, m.Body, rejection)
+		step.MessageID = cmp.Or(env.Original, env.ID).String()
+		s.d.Trace(step)
+		return rejection
+	}
+	if len(holding) > 0 {
+		m.Quarantine = filter.HoldByRule(m.Quarantine, strings.Join(holding, ", "))
+	}
+	for _, r := range matches {
+		env.Rules += r.ID + " "
+		if r.Action == apitypes.RuleCopy {
+			s.addCopy(m, r)
+		}
+	}
+	return nil
+}
+
+// routeCopy routes an added recipient, who may be external even if the message is.
+func (s *Service) routeCopy(address string) route.Decision {
+	return s.d.Routing().Decide(&transport.Envelope{Origin: transport.OriginLocal}, []transport.Recipient{{Address: address}})
+}
+
+// checkCopy returns the reason why an address cannot be added as a recipient, or nil.
+func (s *Service) checkCopy(address string) error {
+	_, err := mesh.ParseAddress(address)
+	decision := s.routeCopy(address)
+	if err != nil || binding.IsPlaceholder(address) || decision.Faults[0] != nil {
+		return apitypes.Errorf(apitypes.Usage, "mail-rule.copy", "%q cannot receive mail. Enter the recipient's address.",
+			binding.Display(address))
+	}
+	if s.d.IsForwardingBlocked(address) {
+		return apitypes.Errorf(apitypes.Conflict, "mail-rule.copy", "%s cannot receive copies while external forwarding is forbidden.", address)
+	}
+	for _, b := range decision.Bundles {
+		if slices.ContainsFunc(b.Rcpts, s.answersSenders) {
+			return apitypes.Errorf(apitypes.Usage, "mail-rule.copy",
+				"A mailing list or room cannot be a hidden recipient, because it replies to senders. Choose another address.")
+		}
+	}
+	return nil
+}
+
+func (s *Service) answersSenders(to transport.Recipient) bool {
+	u, ok := s.state.UserByMailbox(to.Mailbox)
+	if !ok {
+		return false
+	}
+	_, isRoom := accounts.RoomOf(u)
+	return isRoom || accounts.IsList(u)
+}
+
+// addCopy adds a rule's recipient. Failures are reported to the postmaster, and never to the sender.
+func (s *Service) addCopy(m *routing.Message, r *rule) {
+	skip := func(address, reason string) {
+		id := cmp.Or(m.Envelope.Original, m.Envelope.ID)
+		s.d.Trace(tracking.Step{MessageID: id.String(), Action: tracking.ActionNotForwarded, By: binding.Display(address), Detail: reason})
+	}
+	if err := s.checkCopy(r.CopyTo); err != nil {
+		skip(r.CopyTo, err.Error())
+		return
+	}
+	for _, b := range s.routeCopy(r.CopyTo).Bundles {
+		for _, to := range b.Rcpts {
+			to.IsHidden = true
+			to.Notify = transport.NotifyFailure
+			to.Bounces = officemail.Postmaster(s.h)
+			if m.Envelope.From == "" { // a report about a report could loop
+				to.Notify = transport.NotifyNever
+				to.Bounces = ""
+			}
+			switch isExternal := to.Mailbox.IsZero(); {
+			case isExternal && m.Envelope.Junk:
+				skip(to.Address, "Spam is not copied to external addresses.")
+			case isExternal && strings.EqualFold(to.Address, m.Envelope.From): // its automatic replies would loop
+				skip(to.Address, "A message is not copied to its own sender.")
+			default:
+				m.AddRecipient(b.Dest, to)
+			}
+		}
+	}
+}

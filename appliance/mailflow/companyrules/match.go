@@ -1,0 +1,287 @@
+package companyrules
+
+import (
+	"cmp"
+	"io"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/ruleform"
+	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/users/sharing"
+	"posthouse/mailstore/access"
+	"posthouse/mailstore/mime"
+	"posthouse/mailstore/mime/display"
+	"posthouse/mailstore/rules"
+	"posthouse/mesh"
+	"posthouse/transport"
+	"posthouse/transport/filter"
+	"posthouse/transport/route"
+)
+
+// party is a sender or recipient.
+type party struct {
+	address string  // in lower case
+	owner   mesh.ID // zero unless the address is the company's
+}
+
+// recipient is one final recipient, with the address by which the sender reached it.
+type recipient struct {
+	given, final party
+	direction    string
+}
+
+// message is what the rules test. Its costly parts are read when the first rule needs them.
+type message struct {
+	*routing.Message
+	err error // of the first read that failed
+
+	recipients  []recipient
+	authors     []party // from all From fields
+	senders     []party // the authors, the envelope sender and the responsible user
+	responsible []party // the user who sends or forwards the message, or else the senders that it claims
+	senderNames string  // folded
+	senderText  string  // the folded names and addresses
+	subject     string  // folded
+	header      []byte
+
+	fields         map[string][]string // folded values by lowercase name
+	body           *rules.BodyText
+	fileNames      *[]string
+	hasAttachments *bool
+}
+
+func (s *Service) partyOf(address string) party {
+	owner, _ := s.state.AddressOwner(address)
+	return party{strings.ToLower(address), owner}
+}
+
+func (s *Service) newMessage(routed *routing.Message) *message {
+	m := &message{Message: routed, subject: fold(routed.Structure.Envelope.Subject)}
+	m.header, m.err = readHeader(routed)
+	s.readSenders(m)
+	lookup := s.d.Routing().Lookup
+	for _, given := range m.Recipients {
+		if sharing.IsSentCopy(s.state, m.Envelope, given) {
+			continue
+		}
+		resolved := lookup.Resolve(given.Path())
+		if resolved.Kind == route.Outside {
+			resolved.Targets = []route.Target{{Recipient: given}}
+		}
+		givenParty := s.partyOf(given.Address)
+		for _, target := range resolved.Targets {
+			if direction := s.directionOf(m, target.Recipient); direction != "" {
+				m.recipients = append(m.recipients, recipient{givenParty, s.partyOf(target.Address), direction})
+			}
+		}
+	}
+	return m
+}
+
+func readHeader(m *routing.Message) ([]byte, error) {
+	r, err := m.Body.Open()
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	header := make([]byte, m.Structure.Root.Body)
+	_, err = io.ReadFull(r, header)
+	return header, err
+}
+
+// directionOf returns "" for a colleague to whom a message is passed on, because the rules saw it when it entered.
+func (s *Service) directionOf(m *message, to transport.Recipient) string {
+	switch {
+	case !m.IsAutomatic && m.Envelope.Origin == transport.OriginOutside:
+		return apitypes.RuleIncoming
+	case to.Mailbox.IsZero() && !s.state.IsLocalDomain(to.Path().Domain):
+		return apitypes.RuleOutgoing
+	case m.IsAutomatic:
+		return ""
+	}
+	return apitypes.RuleInternal
+}
+
+func (s *Service) readSenders(m *message) {
+	var names []string
+	for f := range mime.Fields(m.header) {
+		if !f.Is("From") || len(m.authors) >= mime.MaxAddresses {
+			continue
+		}
+		addresses, _ := mime.ParseAddresses(f.Value, mime.MaxAddresses)
+		for _, a := range addresses {
+			if a.Host == "" { // a group, whose name clients display
+				names = append(names, a.Mailbox)
+				continue
+			}
+			names = append(names, a.Name)
+			m.authors = append(m.authors, s.partyOf(a.Mailbox+"@"+a.Host))
+		}
+		m.senderText += fold(mime.DecodeText(f.Value)) + "\n"
+	}
+	m.senderNames = fold(strings.Join(names, " "))
+	m.senders = append(slices.Clone(m.authors), s.partyOf(m.Envelope.From))
+	for _, p := range m.senders {
+		if _, isAlias := s.state.Alias(p.owner); !isAlias {
+			continue
+		}
+		if u, ok := binding.FindOwner(s.state, p.address); ok {
+			m.senders = append(m.senders, party{p.address, u.ID})
+		}
+	}
+	m.responsible = m.senders
+	if user := cmp.Or(m.Forwarder, m.Envelope.Login); user != "" {
+		m.responsible = []party{s.partyOf(user)}
+		m.senders = append(m.senders, m.responsible...)
+	}
+	m.senderText += m.senderNames
+	for _, p := range m.senders {
+		m.senderText += "\n" + p.address
+	}
+}
+
+// matches reports whether the rule's conditions hold for at least one recipient in its direction.
+func (r *rule) matches(m *message) bool {
+	isCovered := func(to recipient) bool { return r.Direction == "" || r.Direction == to.direction }
+	if !slices.ContainsFunc(m.recipients, isCovered) {
+		return false
+	}
+	// With Any, the first condition that holds decides. Otherwise the first that fails does.
+	for i := range r.onMessage {
+		if r.onMessage[i].holds(m) == r.Any {
+			return r.Any
+		}
+	}
+	return slices.ContainsFunc(m.recipients, func(to recipient) bool { return isCovered(to) && r.matchesRecipient(to) })
+}
+
+func (r *rule) matchesRecipient(to recipient) bool {
+	for i := range r.onRecipient {
+		c := &r.onRecipient[i]
+		isNamed := c.names(to.given) || c.names(to.final)
+		if holds := isNamed != c.Not; holds == r.Any {
+			return r.Any
+		}
+	}
+	return !r.Any
+}
+
+// names reports whether the condition's group, address or text covers p.
+func (c *condition) names(p party) bool {
+	switch {
+	case c.members != nil:
+		return c.members[p.owner]
+	case !c.owner.IsZero():
+		return c.owner == p.owner
+	case c.isWhole && c.folded[0] == '@':
+		return strings.HasSuffix(p.address, c.folded) // "@partner.com" must not cover partner.com.example
+	case c.isWhole:
+		return p.address == c.folded
+	}
+	return strings.Contains(p.address, c.folded)
+}
+
+func (c *condition) holds(m *message) bool {
+	var is bool
+	switch c.What {
+	case rules.From:
+		is = c.namesSender(m)
+	case ruleform.FromGroup:
+		is = slices.ContainsFunc(m.responsible, c.names)
+	case rules.Subject:
+		is = strings.Contains(m.subject, c.folded)
+	case ruleform.Header:
+		is = slices.ContainsFunc(m.fieldValues(c.field), func(value string) bool { return strings.Contains(value, c.folded) })
+	case rules.Body:
+		var isUnknown bool
+		is, isUnknown = m.bodyText().Contains(c.folded)
+		if isUnknown {
+			return false
+		}
+	case ruleform.Attachment:
+		if m.fileNames == nil {
+			m.fileNames = new(filter.FileNames(m.Structure.Root))
+		}
+		is = slices.ContainsFunc(*m.fileNames, func(name string) bool { return filter.HasExtension(name, c.extensions) })
+	case rules.Files:
+		if m.hasAttachments == nil {
+			m.hasAttachments = new(display.HasAttachments(m.Structure, func() (display.ReaderAtCloser, error) { return m.Body.Open() }))
+		}
+		is = *m.hasAttachments
+	case rules.Larger:
+		is = m.Body.Size() > c.Size
+	}
+	return is != c.Not
+}
+
+func (c *condition) namesSender(m *message) bool {
+	switch {
+	case c.isForAuthor:
+		return len(m.authors) == 1 && c.names(m.authors[0])
+	case c.owner.IsZero() && !c.isWhole:
+		return strings.Contains(m.senderText, c.folded)
+	case c.Not: // an exception must not be available to anyone who chooses a display name
+		return slices.ContainsFunc(m.responsible, c.names)
+	}
+	return slices.ContainsFunc(m.senders, c.names) || strings.Contains(m.senderNames, c.folded)
+}
+
+func (m *message) fieldValues(name string) []string {
+	if values, ok := m.fields[name]; ok {
+		return values
+	}
+	var values []string
+	for f := range mime.Fields(m.header) {
+		if f.Is(name) {
+			values = append(values, fold(mime.DecodeText(f.Value)))
+		}
+	}
+	if m.fields == nil {
+		m.fields = map[string][]string{}
+	}
+	m.fields[name] = values
+	return values
+}
+
+func (m *message) bodyText() *rules.BodyText {
+	if m.body != nil {
+		return m.body
+	}
+	m.body = &rules.BodyText{}
+	r, err := m.Body.Open()
+	if err == nil {
+		defer r.Close()
+		*m.body, err = rules.NewMatcher(access.Fold, access.HTMLText).ReadBody(m.Structure, io.NewSectionReader(r, 0, m.Body.Size()))
+	}
+	m.err = cmp.Or(m.err, err)
+	return m.body
+}
+
+// match returns the rules that are selected and match a message. It reads nothing if none is selected.
+func (s *Service) match(routed *routing.Message, isSelected func(*rule) bool) (matches []*rule, _ error) {
+	all := s.current().rules
+	if !slices.ContainsFunc(all, isSelected) {
+		return nil, nil
+	}
+	if routed.Structure == nil {
+		r, err := routed.Body.Open()
+		if err != nil {
+			return nil, err
+		}
+		defer r.Close()
+		routed.Structure, err = mime.Parse(r, routed.Body.Size())
+		if err != nil {
+			return nil, err
+		}
+	}
+	m := s.newMessage(routed)
+	for _, r := range all {
+		if isSelected(r) && r.matches(m) {
+			matches = append(matches, r)
+		}
+	}
+	return matches, m.err
+}
