@@ -269,7 +269,7 @@ var shared = []string{
 	"data/backup", "data/copyrate", "data/replicas", "data/replicas/arrival",
 	"mailflow/compose", "mailflow/connectivity", "mailflow/content", "mailflow/content/quoting", "mailflow/content/sanitize",
 	"mailflow/dnscheck", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall", "mailflow/routing",
-	"mailflow/sendmail", "mailflow/signing", "mailflow/sourceip", "mailflow/tracking",
+	"mailflow/ruleform", "mailflow/sendmail", "mailflow/signing", "mailflow/sourceip", "mailflow/tracking",
 	"monitor/alertmail", "monitor/webhook",
 	"security/credentials", "security/factors", "security/signin",
 	"users/accounts", "users/authproxy", "users/autoconfig", "users/layout", "users/ldapd", "users/ldapsync", "users/listimport",
@@ -277,7 +277,7 @@ var shared = []string{
 	"users/namesearch", "users/passwords", "users/portal", "users/references/binding", "users/references/effects", "users/sharing",
 	"users/sizelimit", "users/welcome",
 	"webapp/calendar", "webapp/calendarfiles", "webapp/contacts/card", "webapp/contacts/groups", "webapp/eventtext", "webapp/foldershares",
-	"webapp/internet", "webapp/mailsettings", "webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob",
+	"webapp/internet", "webapp/mailsettings", "webapp/outage", "webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob",
 	"webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates", "webapp/undo", "webapp/unsubscribe",
 }
 

@@ -53,6 +53,7 @@ func TestLifecycleAPITokens(t *testing.T) {
 		stolen := l.officesExcept("hq", l.eva.home)[0]
 		l.w.Kill(stolen)
 		l.w.Until("the theft is reported", 2*time.Minute, func() bool { return api.ReportStolen.Do(Ctx(), l.admin(), stolen) == nil })
+		l.checkCollectionAfterTheft(stolen)
 		for admin, s := range map[string]tokenScript{"eva": eva, "service": service} {
 			l.w.awaitNoAPIToken(admin)
 			s.expect("status", "", 403, revokedToken)

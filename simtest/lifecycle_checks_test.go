@@ -24,6 +24,7 @@ func (l *lifecycle) check() {
 	if slices.ContainsFunc(l.phone.heard(), isDentistReminder) {
 		l.t.Error("Eva's phone shows a reminder again")
 	}
+	l.checkCollection()
 	l.sendProbes()
 	checkFooter := l.sendFooterProbe()
 	l.settle()
@@ -51,6 +52,7 @@ func (l *lifecycle) check() {
 	l.checkMeetings()
 	l.checkSecurity()
 	l.checkFilter()
+	l.checkCompanyRule()
 	l.checkParts()
 	if l.disasters != nil {
 		l.checkArchive()

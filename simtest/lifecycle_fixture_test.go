@@ -30,7 +30,8 @@ const (
 func (l *lifecycle) build() {
 	w := l.w
 	l.phone, l.stepBegan = newPhone(l.t), time.Now()
-	w.push, w.otherHosts = l.phone, map[string]netip.Addr{bucketHost: netip.MustParseAddr("203.0.113.90")}
+	w.push = l.phone
+	w.otherHosts[bucketHost] = netip.MustParseAddr("203.0.113.90")
 	for _, o := range w.Offices {
 		o.cfg.Listen.HTTPS = netip.AddrPortFrom(o.Addr, 443).String()
 	}
@@ -47,8 +48,10 @@ func (l *lifecycle) build() {
 	l.turnOnLDAP()
 	l.configureSecurity()
 	l.configureFilter()
+	l.configureCompanyRule()
 	l.settle()
 	l.fillMailboxes()
+	l.configureCollection()
 	l.configureMail()
 	l.writeSignatures()
 	l.fillCalendars()

@@ -45,8 +45,10 @@ func (s lifecycleStep) String() string {
 func runLifecycle(t *testing.T, seed uint64, f func(*lifecycle)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq", "plzen", "praha", "brno")
-		defer w.Close()
 		l := &lifecycle{t: t, w: w, random: mathrand.New(mathrand.NewPCG(seed, 0)), domain: Domain}
+		stopProvider := w.startProvider(t)
+		defer stopProvider()
+		defer w.Close()
 		defer func() {
 			if t.Failed() {
 				t.Logf("seed %d, after:\n%s", seed, strings.Join(l.history, "\n"))

@@ -18,6 +18,8 @@ import (
 func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq", "praha", "brno", "plzen") // three voters, so that the others can elect a master
+		stopProvider := w.startProvider(t)
+		defer stopProvider()
 		defer w.Close()
 		c := &twoCompanies{t: t, w: w, hq: w.Office("hq"), plzen: w.Office("plzen")}
 		hq, plzen, praha := c.hq, c.plzen, w.Office("praha")
@@ -33,6 +35,9 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 			users = append(users, fmt.Sprintf("user%d@%s", i, Domain))
 			c.must(api.CreateUser.Do(Ctx(), plzen.API(), apitypes.UserChange{Address: users[i], Password: new(testPassword)}))
 		}
+		c.must(api.AddCollectedMailbox.Do(Ctx(), plzen.API(), collectedShop(users[0])))
+		w.awaitCollection(plzen.API(), func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
+		c.must(api.AddCompanyRule.Do(Ctx(), plzen.API(), apitypes.CompanyRule{Name: "Not for the company", Action: apitypes.RuleReject}))
 		request := apitypes.BringUsersRequest{JoinRequest: apitypes.JoinRequest{Target: w.token, At: w.seenAt(hq).String()}}
 		if err := api.BringUsers.Do(Ctx(), plzen.API(), request); err == nil || !strings.Contains(err.Error(), "praha@"+Domain) {
 			t.Fatalf("with a conflict: %v", err)
@@ -47,6 +52,9 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 		}
 		preview, err := api.PreviewMerge.Call(Ctx(), praha.API(), "plzen")
 		c.must(err)
+		if shown := fmt.Sprint(preview); !strings.Contains(shown, "mail-rules") || !strings.Contains(shown, "collect.mailboxes") {
+			t.Errorf("the preview does not name what is left out: %s", shown)
+		}
 		c.crashes.arm("restarting as an office")
 		c.must(api.ApproveMerge.Do(Ctx(), praha.API(), apitypes.MergeApproval{ID: "plzen", Digest: preview.Digest}))
 		w.Until("plzen has committed", time.Minute, func() bool { return !plzen.Up() })
@@ -88,6 +96,11 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 			_, subjects := c.inbox(plzen, last, testPassword)
 			return len(subjects) == 1
 		})
+		c.must(api.AddCollectedMailbox.Do(Ctx(), praha.API(), collectedShop(users[0])))
+		w.awaitCollection(praha.API(), func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
+		if _, subjects := c.inbox(plzen, users[0], testPassword); len(subjects) != 1 {
+			t.Errorf("after collecting the mailbox again, the inbox has %q", subjects)
+		}
 	})
 }
 

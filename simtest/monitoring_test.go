@@ -58,6 +58,13 @@ func TestConnectionsLogsAndDisksOfAllOffices(t *testing.T) {
 		if summary != "/smtp/plzen/ hq/imap/hq/ "+ofPraha || all.Connections[1].From != w.Office("plzen").Addr.String() {
 			t.Fatalf("got %s: %+v", summary, all)
 		}
+		for folder, want := range map[string]string{"Drafts": "Drafts", "Missing": ""} {
+			proxied.Select(folder, nil).Wait() // a failure closes the open folder
+			list, _ := w.listConnections(Ctx())
+			if got := list.Connections[1].Folder; got != want {
+				t.Errorf("after selecting %s, the open folder is %q", folder, got)
+			}
+		}
 		praha, err := mesh.ParseNodeID(w.Office("hq").sees("praha").ID)
 		must(err)
 		officeAdmin := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "ota", Role: apitypes.OfficeAdmin, Office: praha})

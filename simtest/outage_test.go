@@ -310,6 +310,8 @@ func TestWebmailReportsACutLine(t *testing.T) {
 		organizer := s.hq.openWebmail(t, "hq")
 		s.must(api.ChangeNode.Do(Ctx(), s.hq.API(), apitypes.NodeChange{Name: "plzen", Candidate: new(false)}))
 		u.expect("/webmail/people?parse=zora@example.net", "!delay")
+		s.must(api.AddCompanyRule.Do(Ctx(), s.hq.API(), apitypes.CompanyRule{Name: "Copy", Action: apitypes.RuleCopy, CopyTo: "hq",
+			Conditions: []apitypes.RuleCondition{{Kind: "subject", Text: "copied"}}}))
 		u.post(newWebDraft("early", plzenUser, "hq@"+Domain), "send")
 		time.Sleep(20 * time.Second)
 		w.Cut("plzen").FromAll()
@@ -321,6 +323,7 @@ func TestWebmailReportsACutLine(t *testing.T) {
 		u.expect("/webmail/people?parse=hq@"+Domain, queued)
 		u.expect("/webmail/people?parse="+plzenUser, "!delay")
 		u.expect(u.post(newWebDraft("late", plzenUser, "hq@"+Domain), "send").location.RequestURI(), queued, "!1 message sent")
+		u.post(newWebDraft("copied", plzenUser, plzenUser), "send") // only its hidden recipient waits
 		s.hq.books("review", plzenUser, time.Now().Add(5*time.Hour))
 		time.Sleep(20 * time.Second)
 		if page := u.expect("/webmail?in=Sent"); strings.Count(page, mark) != 1 {

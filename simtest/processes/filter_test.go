@@ -203,6 +203,14 @@ func TestPartRspamdAndClamAVCheckMailAtEntry(t *testing.T) {
 	}
 	set("--spam-score", "2")
 	refused("a lower score for definite spam", fromStranger("zora@example.net", "stricter", plain+"Hello\r\n"), "rejected as spam")
+	m.typed("hq", "", "mail-rule", "add", "Partners", "--action", "not-spam", "--any", "--if", "from=@example.net",
+		"--if", "from=anna@unprotected.example")
+	if isJunk("zora@example.net", "exempt") {
+		t.Error("a rule does not exempt an authenticated sender")
+	}
+	refused("an exempt sender's virus", fromStranger("zora@example.net", "virus", virus), "a virus")
+	refused("a forged exempt sender", fromStranger("anna@unprotected.example", "forged", plain+"Hello\r\n"), "as spam")
+	m.typed("hq", "", "mail-rule", "remove", "Partners", "--yes")
 	set("--allow-sender", "zora@example.net,strict.example,anna@unprotected.example")
 	if isJunk("zora@example.net", "allowed") {
 		t.Error("an allowed sender's mail is in Junk")
@@ -215,6 +223,8 @@ func TestPartRspamdAndClamAVCheckMailAtEntry(t *testing.T) {
 	refused("a blocked sender", fromStranger("zora@example.net", "unwanted", plain+"Hello\r\n"), "this sender is not accepted")
 	trace("unwanted", "this sender is not accepted")
 	set("--remove-sender", "example.net", "--junk-score", "", "--spam-score", "")
+
+	checkCollectedMailIsFiltered(m)
 
 	// Moving a message out of Junk trains rspamd.
 	w := m.imap("plzen", 0)

@@ -32,6 +32,13 @@ func dovecot(t *testing.T) (address string) {
 // startDovecot is dovecot with a certificate for hostName. It also returns the directory that has a Maildir for each user.
 func startDovecot(t testing.TB, hostName string) (address, mail string) {
 	t.Helper()
+	addresses, mail := startDovecotWith(t, hostName, "imaps")
+	return addresses["imaps"], mail
+}
+
+// startDovecotWith is startDovecot with a listener for each URL scheme.
+func startDovecotWith(t testing.TB, hostName string, schemes ...string) (addresses map[string]string, mail string) {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "dovecot-") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
@@ -44,18 +51,22 @@ func startDovecot(t testing.TB, hostName string) (address, mail string) {
 	}
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificates[0].Certificate[0]}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	addresses = map[string]string{}
+	ports := map[string]string{"pop3": "0", "pop3s": "0"}
+	for _, scheme := range schemes {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		addresses[scheme] = l.Addr().String()
+		l.Close()
+		_, ports[scheme], _ = net.SplitHostPort(addresses[scheme])
 	}
-	address = l.Addr().String()
-	l.Close()
-	_, port, _ := net.SplitHostPort(address)
-	config := strings.NewReplacer("DIR", dir, "PORT", port).Replace(`
+	config := strings.NewReplacer("DIR", dir, "PORT", ports["imaps"], "POP3S", ports["pop3s"], "POP3", ports["pop3"]).Replace(`
 base_dir = DIR/run
 state_dir = DIR/run
 log_path = DIR/log
-protocols = imap
+protocols = imap pop3
 listen = 127.0.0.1
 ssl = required
 ssl_cert = <DIR/tls.pem
@@ -86,6 +97,14 @@ namespace inbox {
   mailbox "Sent Items" {
     special_use = \Sent
     auto = create
+  }
+}
+service pop3-login {
+  inet_listener pop3 {
+    port = POP3
+  }
+  inet_listener pop3s {
+    port = POP3S
   }
 }
 service imap-login {
@@ -124,7 +143,7 @@ service imap-login {
 			t.Logf("dovecot:\n%s", text)
 		}
 	})
-	return address, mail
+	return addresses, mail
 }
 
 // A user's mail is imported twice from the company's previous server.
