@@ -99,7 +99,7 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 		c.must(api.AddCollectedMailbox.Do(Ctx(), praha.API(), collectedShop(users[0])))
 		w.awaitCollection(praha.API(), func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
 		if _, subjects := c.inbox(plzen, users[0], testPassword); len(subjects) != 1 {
-			t.Errorf("after collecting the mailbox again, the inbox has %q", subjects)
+			t.Errorf("after collecting the mailbox again, the inbox has %v", subjects)
 		}
 	})
 }
