@@ -93,6 +93,7 @@ type fakeCompany struct {
 
 func (c fakeCompany) State() *domain.Machine   { return c.state }
 func (c fakeCompany) TimeZone() *time.Location { return c.f.Zone() }
+func (c fakeCompany) Now() time.Time           { return c.f.Now() }
 func (c fakeCompany) MaxMessageBytes() int64   { return c.f.MaxMessage() }
 
 type fakeNotifier struct {
