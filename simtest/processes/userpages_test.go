@@ -298,6 +298,7 @@ func TestPartEveryUserPageIsUsable(t *testing.T) {
 
 func TestUserPagesListsEveryPage(t *testing.T) {
 	exempt := []string{
+		"calendar/agenda",                  // TestPartUsersReadAndReplyWhileTheirOfficeIsDown audits it
 		"ui/", "setup/", "welcome/letters", // for administrators
 		"apppasswords/", // audited by TestPartAppPasswordIsCreatedScannedAndRevoked
 		"layout/frame",  // part of every page
