@@ -32,6 +32,7 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/diskwatch"
 	"posthouse/appliance/data/localstore"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/data/replicas/replicator"
 	"posthouse/appliance/data/retention"
@@ -246,7 +247,8 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	if n.webSignIn, err = newWebSignIn(n); err != nil {
 		return nil, err
 	}
-	n.outage = outage.New(n.host("outage"), outage.Deps{Portal: n.webSignIn.Portal(), Replicas: n.replicas, Mailboxes: n.mailAccess})
+	n.outage = outage.New(n.host("outage"), outage.Deps{Portal: n.webSignIn.Portal(), Replicas: n.replicas, Mailboxes: n.mailAccess,
+		IsReadable: replicas.IsReadable})
 	n.folderShares = foldershares.New(n.host("personal"), foldershares.Deps{Accounts: n.accounts, Owners: n.mailSettings})
 	n.sentCopies = sentcopy.New(n.host("personal"), n.mailer)
 	n.roomBookings = roombookings.New(n.host("calendars"), n.mailboxes)

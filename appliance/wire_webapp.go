@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"posthouse/appliance/admin/ui"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/users/autoconfig"
@@ -41,7 +42,7 @@ func newMailSettings(n *Node) (*mailsettings.Service, error) {
 
 func newWebSignIn(n *Node) (*websignin.Service, error) {
 	return websignin.New(n.host("portal"), websignin.Deps{Logins: n.logins, Directory: n.directories, Gate: n.security.gate,
-		Settings: n.mailSettings, Logo: n.logo, Sign: n.sign, OnAuthenticated: ui.MarkAuthenticated})
+		Settings: n.mailSettings, Logo: n.logo, Sign: n.sign, OnAuthenticated: ui.MarkAuthenticated, ReferralURL: n.autoconfig.ReferralURL})
 }
 
 func newCalendars(n *Node) (*calendarserver.Service, error) {
@@ -65,7 +66,8 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 	h := n.host("webmail")
 	pages, err := webmail.New(h, webmail.Deps{Mail: n.mailAccess, Directory: webmail.NewCompany(h, n.sharing, n.calendars, n.retention),
 		Settings: n.mailSettings, Signatures: n.mailSettings.Signatures(), Calendars: n.calendars, Folders: n.folderShares,
-		SentCopies: n.sentCopies, Deliveries: n.history.Deliveries(historyDeps(n)), Streams: &n.connections, Recall: n.recall,
+		ReferralURL: n.autoconfig.ReferralURL,
+		SentCopies:  n.sentCopies, Deliveries: n.history.Deliveries(historyDeps(n)), Streams: &n.connections, Recall: n.recall,
 		Groups: n.calendars.ContactGroups(), Outbox: n.outbox, Snooze: snoozed, Unsubscribe: unsubscribe.New(n.host("unsubscribe")),
 		Outage: n.outage})
 	if err != nil {
@@ -109,7 +111,8 @@ func newMailAccess(n *Node) *mailaccess.Service {
 // newAutoconfig returns the server settings for mail clients.
 func newAutoconfig(n *Node) autoconfig.Service {
 	return autoconfig.New(n.host("autoconfig"), autoconfig.Deps{Certificate: n.certs.Show, IsPubliclyTrusted: n.certs.IsPubliclyTrusted,
-		IsPOP3On: func() bool { return listeners.POP3.Get(n.state) },
+		ReadingOffices: replicas.ReadingOffices,
+		IsPOP3On:       func() bool { return listeners.POP3.Get(n.state) },
 		LDAPServer: func() (port int, base string) {
 			if !listeners.LDAP.Get(n.state) {
 				return 0, ""

@@ -20,6 +20,8 @@ import (
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/mailstore/davd"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // Deps holds what a Service needs from other features.
@@ -32,6 +34,8 @@ type Deps struct {
 	LDAPServer func() (port int, base string)
 	// IsPOP3On reports whether the company allows POP3.
 	IsPOP3On func() bool
+	// ReadingOffices returns the offices at which the users of home can read their replicas, best first. It may be nil.
+	ReadingOffices func(state *domain.Machine, home mesh.NodeID) []*domain.Node
 }
 
 // Service derives the server settings for mail clients from the configuration. It has no state of its own.
@@ -75,7 +79,7 @@ func (s Service) Servers(addressOrDomain string) (Servers, bool) {
 	mode := signin.PolicyOf(state).Mode
 	out.NeedsAppPassword = mode == signin.External || mode == signin.Required
 	if u, ok := state.Login(addressOrDomain); ok && name != addressOrDomain {
-		out.OutageURL = outageURL(s.h, u.Home, false)
+		out.OutageURL = s.outageURL(u.Home, false)
 		if home, ok := state.Node(u.Home); ok && home.ClientName != "" {
 			out.Host = home.ClientName
 		}

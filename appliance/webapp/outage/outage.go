@@ -12,10 +12,10 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
-	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // pagePrefix precedes the path of a page that a candidate requests from the replica's holder.
@@ -38,6 +38,8 @@ type Deps struct {
 	Portal    *portal.Portal
 	Replicas  Replicas
 	Mailboxes Mailboxes
+	// IsReadable reports whether the company lets users read their replicas.
+	IsReadable func(*domain.Machine) bool
 }
 
 // Service serves users whose home is unreachable. It is safe for concurrent use once the node runs.
@@ -94,7 +96,7 @@ func (s *Service) Fallbacks(onReplica, without map[string]portal.Page) map[strin
 
 // isAllowed reports whether this office may show replicas. A branch-only office is not trusted for other offices' users.
 func (s *Service) isAllowed() bool {
-	return replicas.IsReadable(s.h.Company.State()) && s.h.Offices.IsCandidate(s.h.Offices.Self())
+	return s.d.IsReadable(s.h.Company.State()) && s.h.Offices.IsCandidate(s.h.Offices.Self())
 }
 
 // atHolder returns a page that runs local at the office with the most current replica.

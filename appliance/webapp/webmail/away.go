@@ -57,7 +57,10 @@ func (s *Webmail) showComposeAway(v *request) error {
 func (s *Webmail) renderAway(v *request, code int, form *composeForm) error {
 	office, since := s.d.Directory.HomeOutage(v.User)
 	form.Away = &awayNotice{Office: office, Since: outage.FormatTime(v.Lang, since, v.Now), Sent: v.URL.Query().Has("sent"),
-		IsUnsaved: v.Method == http.MethodPost, HasReplica: v.Replica != nil, ReferralURL: s.d.Directory.ReferralURL(v.User)}
+		IsUnsaved: v.Method == http.MethodPost, HasReplica: v.Replica != nil}
+	if s.d.ReferralURL != nil {
+		form.Away.ReferralURL = s.d.ReferralURL(v.User.Home)
+	}
 	return s.renderCompose(v, code, form)
 }
 

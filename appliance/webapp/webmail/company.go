@@ -10,7 +10,6 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/namesearch"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
@@ -88,9 +87,6 @@ func (c *Company) HomeOutage(who portal.User) (office string, since time.Time) {
 	}
 	return c.state.OfficeName(who.Home), c.h.Now() // the outage has not been detected yet
 }
-
-// ReferralURL implements Directory.
-func (c *Company) ReferralURL(who portal.User) string { return autoconfig.ReferralURL(c.h, who.Home) }
 
 // IsCutOff implements Directory.
 func (c *Company) IsCutOff() bool {

@@ -37,6 +37,8 @@ type Deps struct {
 	Recall Recaller
 	// Outage serves replicas and reads the queue. Only Part requires it.
 	Outage *outage.Service
+	// ReferralURL returns the address at which the users of an unreachable home can read their mail, or "". It may be nil.
+	ReferralURL func(home mesh.NodeID) string
 	// Groups holds the users' contact groups. It may be nil.
 	Groups *groups.Service
 	// Only tests that do not compose, snooze or unsubscribe may leave these nil.
@@ -65,8 +67,6 @@ type Directory interface {
 	SharedMailboxes(portal.User) []SharedMailbox
 	// HomeOutage returns the name of a user's unreachable home office, and since when it is unreachable.
 	HomeOutage(portal.User) (office string, since time.Time)
-	// ReferralURL returns the address of an office that can show the user's replica if this one is branch-only, or "".
-	ReferralURL(portal.User) string
 	// IsCutOff reports whether the company has other offices and this one reaches none of them.
 	IsCutOff() bool
 	// HasGateway reports whether this office, or one that it reaches, can send mail to the Internet.

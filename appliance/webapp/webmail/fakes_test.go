@@ -116,7 +116,6 @@ type fakeServices struct {
 	f fakes
 }
 
-func (fakeServices) ReferralURL(portal.User) string                  { return "" }
 func (fakeServices) HasGateway() bool                                { return true }
 func (fakeServices) IsCutOff() bool                                  { return false }
 func (fakeServices) OutageFingerprint() uint64                       { return 0 }

@@ -59,6 +59,8 @@ type Deps struct {
 	Logo      Logo
 	// Sign signs data with this office's key, for verification by identity.VerifySignature.
 	Sign func(purpose string, data []byte) []byte
+	// ReferralURL returns the address at which the users of an unreachable home can read their mail, or "". It may be nil.
+	ReferralURL func(home mesh.NodeID) string
 	// OnAuthenticated is called for each authenticated request.
 	OnAuthenticated func(*http.Request)
 }
