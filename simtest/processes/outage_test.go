@@ -91,10 +91,10 @@ func TestPartUsersReadAndReplyWhileTheirOfficeIsDown(t *testing.T) {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
-	await := func(what string, isDone func(apitypes.ReplicaStatus) bool) {
+	await := func(office, what string, isDone func(apitypes.ReplicaStatus) bool) {
 		m.WaitFor(what, time.Minute, func() bool {
 			all, _ := api.Replicas.Call(t.Context(), m.API("hq"))
-			return slices.ContainsFunc(all.Offices, func(s apitypes.ReplicaStatus) bool { return s.Office == "plzen" && isDone(s) })
+			return slices.ContainsFunc(all.Offices, func(s apitypes.ReplicaStatus) bool { return s.Office == office && isDone(s) })
 		})
 	}
 	colleague := m.User("hq", 0)
@@ -147,12 +147,15 @@ func TestPartUsersReadAndReplyWhileTheirOfficeIsDown(t *testing.T) {
 	run("replica", "set", "plzen", "--at", "hq")
 
 	for _, ending := range endings {
-		await("the replicas are complete", func(s apitypes.ReplicaStatus) bool {
-			return s.At == "hq" && s.State == apitypes.ReplicasReplicating && len(s.Incomplete) == 0
-		})
+		for _, office := range []string{"plzen", "hq", "praha"} { // the drill fails unless it can verify every office
+			await(office, "the replicas are complete", func(s apitypes.ReplicaStatus) bool {
+				isPlaced := office != "plzen" || s.At == "hq"
+				return isPlaced && s.State == apitypes.ReplicasReplicating && len(s.Incomplete) == 0
+			})
+		}
 		run("replica", "verify")
 		m.Kill("plzen")
-		await("the office is down", func(s apitypes.ReplicaStatus) bool { return s.CanFailOver })
+		await("plzen", "the office is down", func(s apitypes.ReplicaStatus) bool { return s.CanFailOver })
 		for _, v := range visitors {
 			send(v.user, "Queued before the "+ending)
 			v.readAndReply(ending+v.width, colleague.Address)
