@@ -196,7 +196,10 @@ func (r *replication) checkRolledBack() {
 	list, err := api.Replicas.Call(r.t.Context(), r.API("hq"))
 	r.must(err)
 	for _, o := range list.Offices {
-		if o.At == "plzen" && (o.State == apitypes.ReplicasReplicating || strings.Contains(o.Summary, "would fail over")) {
+		// The office that stored the replicas before plzen may still have them, and a failover to that one works.
+		_, destinations, _ := strings.Cut(o.Summary, "would fail over to ")
+		destinations, _, _ = strings.Cut(destinations, ". ")
+		if o.At == "plzen" && (o.State == apitypes.ReplicasReplicating || strings.Contains(destinations, "plzen")) {
 			r.t.Errorf("a failover to plzen is promised: %+v", o)
 		}
 	}
