@@ -23,6 +23,9 @@ import (
 // maxActor bounds an actor's name, in bytes.
 const maxActor = 255
 
+// maxDrainedBytes is the size up to which a request is read even if its handler refuses it early.
+const maxDrainedBytes = 256 << 10
+
 // NewStreamClient returns a client for the API of another node, which is identified by name. The
 // client calls dial to open a stream (a connection to that node) for each request. actor is the name
 // of the caller on whose behalf the requests are made.
@@ -89,6 +92,10 @@ func (s *StreamServer) Run(ctx context.Context, handler http.Handler, log *slog.
 	withClient := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		address, _ := netip.ParseAddr(r.Header.Get(ClientHeader))
 		handler.ServeHTTP(w, r.WithContext(apitypes.WithClient(r.Context(), address)))
+		// If the stream closed while the caller was still writing, the caller would get that error instead of the response.
+		if r.ContentLength > 0 && r.ContentLength <= maxDrainedBytes {
+			_, _ = io.Copy(io.Discard, r.Body) // the response is sent in any case
+		}
 	})
 	server := &http.Server{Handler: panics.Handler(log, withClient), ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),

@@ -5,11 +5,15 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh/peerjson"
 )
 
@@ -35,4 +39,20 @@ func TestResponseFromAnotherOfficeIsBounded(t *testing.T) {
 	if _, err := Queue.Call(t.Context(), officeThatAnswers(entries(3_000_000))); !errors.Is(err, peerjson.ErrTooLarge) {
 		t.Errorf("the error is %v", err)
 	}
+}
+
+func TestEarlyRefusalWaitsForASmallRequestBody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, stream := net.Pipe()
+		server := NewStreamServer()
+		go server.Run(t.Context(), http.NotFoundHandler(), slog.New(slog.DiscardHandler))
+		go server.Serve(t.Context(), stream, func(string) apitypes.Actor { return apitypes.Actor{} })
+		go io.Copy(io.Discard, caller)
+		for _, text := range []string{"\x00POST / HTTP/1.1\r\nHost: hq\r\nConnection: close\r\nContent-Length: 4\r\n\r\n", "body"} {
+			if _, err := io.WriteString(caller, text); err != nil {
+				t.Errorf("write %q: %v", text, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }
