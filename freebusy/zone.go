@@ -1,7 +1,10 @@
 package freebusy
 
 import (
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 	_ "time/tzdata" // an office's machine may have none
 )
@@ -108,3 +111,15 @@ var windows = map[string]string{
 	"Chatham Islands Standard Time": "Pacific/Chatham", "UTC+13": "Etc/GMT-13",
 	"Tonga Standard Time": "Pacific/Tongatapu", "Samoa Standard Time": "Pacific/Apia", "Line Islands Standard Time": "Pacific/Kiritimati",
 }
+
+// WindowsZones returns one zone for each of Windows' time zones, sorted by name. The caller must not change the slice.
+func WindowsZones() []*time.Location { return windowsZones() }
+
+var windowsZones = sync.OnceValue(func() (zones []*time.Location) {
+	for _, name := range slices.Sorted(maps.Values(windows)) {
+		if zone, ok := Zone(name); ok {
+			zones = append(zones, zone)
+		}
+	}
+	return zones
+})

@@ -154,3 +154,17 @@ func (c *Component) isCanceledOrDeclined(me func(string) bool) bool {
 		return (status == "DECLINED" || status == "DELEGATED") && me != nil && me(Address(a))
 	})
 }
+
+// FirstAlarm returns the first alarm of an event that is due at most MaxAlarmOffset before its start, and how long before.
+// It returns nil if there is none.
+func (c *Component) FirstAlarm() (*Component, time.Duration) {
+	for _, sub := range c.Sub {
+		for _, a := range c.alarms(&Component{Sub: []*Component{sub}}, time.UTC) {
+			lead := -time.Duration(a.offset.days)*24*time.Hour - a.offset.time
+			if a.at.IsZero() && !a.isFromEnd && lead >= 0 {
+				return sub, lead
+			}
+		}
+	}
+	return nil, 0
+}

@@ -83,6 +83,12 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 
 func uidOf(o *ical.Component) string { return o.Events()[0].Value("UID") }
 
+// Find returns the calendar object with a UID and its collection. The object is nil if there is none.
+func (s *Store) Find(m mesh.MailboxID, uid string) (collection string, o *Object, err error) {
+	at, o, _, err := existing(s.d.Rows, m, uid)
+	return at.Collection, o, err
+}
+
 // existing returns the object with a UID and its location. The object is nil if there is none.
 func existing(r rows.Reader, m mesh.MailboxID, uid string) (at place, o *Object, data *ical.Component, err error) {
 	at, ok, err := get[place](r, in(m).uid("u", uid))
@@ -141,6 +147,9 @@ func (s *Store) ReplyAs(ctx context.Context, m mesh.MailboxID, by Delegate, data
 		if r := who.Admit(old, part); r.Object != nil {
 			if o == nil {
 				at = place{Collection: DefaultCalendar, Name: arrivedAs(uid)}
+				if r.Object, err = x.withMailedReply(who, r.Object, part); err != nil {
+					return err
+				}
 			}
 			if err := x.received(at, uid, o, r, false); errors.Is(err, errNothing) {
 				return ErrTooMany

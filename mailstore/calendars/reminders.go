@@ -2,10 +2,12 @@ package calendars
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
 
@@ -81,4 +83,15 @@ func (s *Store) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(Reminder
 		}
 	}
 	return nil
+}
+
+// Watch calls f with the text form of a mailbox's ID whenever one of its calendars or address books changes. See
+// rows.Store.Watch for the timing.
+func Watch(store *rows.Store, f func(mailbox string)) {
+	store.Watch(rowPrefix, func(key string, _ []byte) {
+		mailbox, rest, _ := strings.Cut(key[len(rowPrefix):], "/")
+		if strings.HasPrefix(rest, "c/") {
+			f(mailbox)
+		}
+	})
 }

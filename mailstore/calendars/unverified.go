@@ -128,3 +128,14 @@ func (s *Store) isHeldUntil(due string) bool {
 	wait := time.Unix(0, nanoseconds).Sub(s.d.Now())
 	return wait > 0 && wait <= clientReplyWait
 }
+
+// withMailedReply adds the response that the user has already sent by mail to an invitation that is entering the calendar, so that
+// the same response is not sent again.
+func (x *change) withMailedReply(who *schedule.Calendar, admitted, invitation *ical.Component) (*ical.Component, error) {
+	record, _, err := get[seen](x.t, x.space().invitationKey(invitation))
+	_, response, _ := strings.Cut(record.Version, responseSeparator)
+	if response == "" || who.Seen != "" { // deleting the event has declined it since
+		return admitted, err
+	}
+	return cmp.Or(who.WithResponse(admitted, invitation, response), admitted), err
+}
