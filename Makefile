@@ -93,7 +93,7 @@ parts: ## run tests with Chromium, other third-party programs and real disks (as
 	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)|$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
 heavy-parts: ## run the tests with Thunderbird, Firefox, NAT routers, a frozen disk, a clone and the package (as root; installs the programs)
-	@.ci/tools parts
+	@.ci/tools parts tbsync
 	$(GOTEST) -p 3 -parallel 3 -run '$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
 check-all: ## run .ci/run, then the groups that it leaves out: heavy-parts, quick-race and the other upgrades (as root)
