@@ -1,0 +1,91 @@
+package items
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/webapp/activesync/wbxml"
+)
+
+// The types of a body (MS-ASAIRS section 2.2.2.41).
+const (
+	PlainBody = 1
+	HTMLBody  = 2
+	MIMEBody  = 4
+)
+
+// BodyPreference is a form in which a device accepts bodies. It is stored.
+type BodyPreference struct {
+	Type         int  `cbor:"1,keyasint"`
+	MaxBytes     int  `cbor:"2,keyasint"`
+	IsAllOrNone  bool `cbor:"3,keyasint,omitempty"`
+	PreviewChars int  `cbor:"4,keyasint,omitempty"`
+}
+
+// ReadBodyPreferences returns the preferences in an Options element, one for each type that we can produce.
+func ReadBodyPreferences(options *wbxml.Node) (all []BodyPreference) {
+	given := options.All("BodyPreference")
+	for _, kind := range []int{PlainBody, HTMLBody, MIMEBody} {
+		i := slices.IndexFunc(given, func(n *wbxml.Node) bool { return n.Int("Type", 0) == kind })
+		if i < 0 {
+			continue
+		}
+		all = append(all, BodyPreference{Type: kind, MaxBytes: given[i].Int("TruncationSize", math.MaxInt32),
+			IsAllOrNone: given[i].Text("AllOrNone") == "1", PreviewChars: min(given[i].Int("Preview", 0), 255)})
+	}
+	return all
+}
+
+// ChooseBody returns the preference for the first of the types that the device accepts, or else one for whole plain text.
+func ChooseBody(preferences []BodyPreference, types ...int) BodyPreference {
+	for _, kind := range types {
+		for _, p := range preferences {
+			if p.Type == kind {
+				return p
+			}
+		}
+	}
+	return BodyPreference{Type: PlainBody, MaxBytes: math.MaxInt32}
+}
+
+// Render returns a Body element for data of the preferred type. sizeBytes is the size of the whole body.
+func (p BodyPreference) Render(data string, sizeBytes int) *wbxml.Node {
+	isTruncated := sizeBytes > p.MaxBytes
+	if len(data) > p.MaxBytes {
+		length := p.MaxBytes
+		for length > 0 && !utf8.RuneStart(data[length]) {
+			length--
+		}
+		data = data[:length]
+	}
+	body := wbxml.New("AirSyncBase:Body", wbxml.Int("Type", p.Type), wbxml.Int("EstimatedDataSize", sizeBytes),
+		wbxml.Bool("Truncated", isTruncated))
+	switch {
+	case isTruncated && p.IsAllOrNone:
+		return body
+	case p.Type == MIMEBody:
+		return body.Add(wbxml.Raw("Data", data))
+	}
+	return body.Add(wbxml.Optional("Data", data))
+}
+
+// renderNote returns the body of an event or a contact.
+func (c *Converter) renderNote(text string) *wbxml.Node {
+	preference := ChooseBody(c.Bodies, PlainBody, HTMLBody)
+	if preference.Type == HTMLBody && text != "" {
+		text = compose.RichText(text)
+	}
+	text = strings.ReplaceAll(text, "\n", "\r\n")
+	return preference.Render(text, len(text))
+}
+
+// ReadText returns the content of a Body element as plain text.
+func ReadText(body *wbxml.Node) string {
+	if body.Int("Type", PlainBody) == HTMLBody {
+		return cleanText(compose.PlainText(body.Text("Data"), true))
+	}
+	return cleanText(body.Text("Data"))
+}
