@@ -39,6 +39,10 @@ func loadHeader(ctx context.Context, mail access.Mail, id access.ID) (*header, e
 		return nil, err
 	}
 	defer text.Close()
+	return parseHeader(text)
+}
+
+func parseHeader(text io.Reader) (*header, error) {
 	block, _, err := readHeader(text)
 	if err != nil {
 		return nil, err

@@ -311,6 +311,10 @@ func readDraft(ctx context.Context, mail access.Mail, id string, message access.
 		return nil, err
 	}
 	defer c.Close()
+	return draftOf(id, m, h, c)
+}
+
+func draftOf(id string, m *access.Message, h *header, c *content.Content) (*Saved, error) {
 	body, err := readBody(c, m.Ref(), MaxTextBytes)
 	if err == nil && len(body.HTML) > MaxTextBytes && HasFormatting(body.HTML) {
 		body, err = readBody(c, m.Ref(), 0)

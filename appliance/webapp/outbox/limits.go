@@ -3,6 +3,7 @@ package outbox
 import (
 	"errors"
 	"io"
+	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/portal"
@@ -23,7 +24,7 @@ var (
 // asRefusal converts a fault to a *Refusal and returns other errors unchanged.
 func asRefusal(err error) error {
 	if fault, ok := errors.AsType[*transport.Fault](err); ok {
-		return &Refusal{Text: fault.Text, IsAboutSize: fault.Enhanced == "5.3.4"}
+		return &Refusal{Text: fault.Text, IsAboutSize: fault.Enhanced == "5.3.4", IsMomentary: strings.HasPrefix(fault.Enhanced, "4.3.")}
 	}
 	return err
 }

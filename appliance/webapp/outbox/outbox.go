@@ -52,6 +52,8 @@ type Refusal struct {
 	Text string
 	// IsAboutSize reports that a smaller message may be accepted.
 	IsAboutSize bool
+	// IsMomentary reports that the same message will be accepted in a moment.
+	IsMomentary bool
 }
 
 // Error returns Text.

@@ -126,7 +126,7 @@ func (o *Outbox) endWait(e *entry, state State, tasks followUp) {
 func (o *Outbox) setSent(ctx context.Context, who portal.User, e *entry) error {
 	o.endWait(e, Sent, e.Tasks&removeDraft)
 	e.SentMs, e.isCopyMissing = o.h.Now().UnixMilli(), true
-	if !o.d.Queue.SavesSentCopy(who, e.sender()) {
+	if !e.OmitsCopy && !o.d.Queue.SavesSentCopy(who, e.sender()) {
 		e.Tasks |= saveCopy
 	}
 	if e.Answers != "" {

@@ -68,7 +68,7 @@ type entry struct {
 	// MayHaveLeft is set for a Failed message that came out of a backup or a replica.
 	MayHaveLeft bool  `cbor:"11,keyasint,omitempty"`
 	SentMs      int64 `cbor:"12,keyasint,omitempty"` // Unix time
-	// LegacyDraft is the draft of a message that an older version queued, as the text of an
+	// LegacyDraft is the draft of a message that an older version or SendForClient queued, as the text of an
 	// access.Ref. The outbox removes and restores such a draft itself.
 	LegacyDraft string `cbor:"13,keyasint,omitempty"`
 	// Forwards is Message.Forwards as text.
@@ -91,6 +91,8 @@ type entry struct {
 	Bindings map[string]binding.Binding `cbor:"21,keyasint,omitempty"`
 	// Renamed maps those that had changed at the latest submission, in lower case, to their replacements.
 	Renamed map[string]string `cbor:"22,keyasint,omitempty"`
+	// OmitsCopy is set if the client wants no copy in Sent.
+	OmitsCopy bool `cbor:"23,keyasint,omitempty"`
 
 	// isCopyMissing is set while it is certain that no attempt has saved the copy in Sent.
 	isCopyMissing bool

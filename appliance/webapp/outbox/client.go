@@ -1,0 +1,46 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"strings"
+
+	"posthouse/appliance/users/portal"
+	"posthouse/mailstore/access"
+	"posthouse/transport"
+)
+
+// ClientOptions are a mail client's choices for SendForClient.
+type ClientOptions struct {
+	// Draft is the message to remove from Drafts, or zero.
+	Draft access.Ref
+	// OmitsCopy is set if no copy is to be saved in Sent.
+	OmitsCopy bool
+}
+
+// noDraft refers to no message, so that one that cannot be sent is always saved in Drafts.
+var noDraft = access.Ref{StableID: access.StableID{1}}
+
+// SendForClient is like Add for a message that a mail client has composed. There is no undo period. m.MessageID is required.
+func (o *Outbox) SendForClient(ctx context.Context, who portal.User, m Message, content io.Reader, options ClientOptions) error {
+	_, err := o.add(ctx, who, m, content, func(e *entry) error {
+		e.DueMs = e.AddedMs
+		e.OmitsCopy = options.OmitsCopy
+		e.LegacyDraft = cmp.Or(options.Draft, noDraft).String()
+		if options.Draft == (access.Ref{}) {
+			e.Tasks &^= removeDraft
+		}
+		return nil
+	})
+	return err
+}
+
+// ExplainRefusal mails the author why a message was refused, for a client that cannot show the reason. It does so once.
+func (o *Outbox) ExplainRefusal(ctx context.Context, who portal.User, m Message, refusal *Refusal) error {
+	l := o.h.Notify.Language(who.Mailbox)
+	id := newEntryID(who.Mailbox, m.DraftID).queueID(m.Revision)
+	intro := l.T("The following message could not be sent and is still on your device:")
+	text := strings.Join([]string{intro, m.Subject, l.Translate(refusal.Text)}, "\n\n") + "\n"
+	return o.d.Queue.Notify(ctx, transport.ReportID(id, "", "refused"), who, l.T("Message not sent"), text)
+}
