@@ -44,6 +44,7 @@ import (
 	"posthouse/appliance/security/forwarding"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -101,6 +102,14 @@ func newSettings(n *Node) *companysettings.Service {
 		Read: func(s view) { s.LDAPAddressBook = listeners.LDAP.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
 			return listeners.PutSwitch(n.state, listeners.LDAP, r.LDAPAddressBook, c.Values)
+		},
+	}, {
+		Read: func(s view) {
+			s.ActiveSync = devices.IsOn.Get(n.state)
+			s.PhoneScreenLock = devices.NeedsScreenLock.Get(n.state)
+		},
+		Change: func(_ context.Context, r request, c command) error {
+			return devices.PutSettings(n.state, r.ActiveSync, r.PhoneScreenLock, c.Values)
 		},
 	}, {
 		Read: func(s view) { s.POP3 = listeners.POP3.Get(n.state) },

@@ -27,6 +27,7 @@ import (
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
+	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/websignin"
@@ -104,6 +105,8 @@ var publicationKinds = map[string]publish.Audience{
 	logo.PublicationKind:         publish.Members,
 	failover.PublicationKind:     publish.Candidates,
 	websignin.EndedSessionKind:   publish.Members,
+	devices.OrderKind:            publish.Members,
+	devices.ReceiptKind:          publish.Members,
 	audit.PublicationKind:        publish.Candidates,
 }
 

@@ -51,6 +51,7 @@ import (
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/users/sizelimit"
+	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/push"
@@ -67,7 +68,7 @@ var Declared = slices.Concat(
 	replicas.Declared, failover.Declared, retention.Declared, archiving.Declared, filtering.Declared, footers.Declared,
 	listeners.Declared, mailinglists.Declared, recall.Declared, routing.Declared, accessrules.Declared, credentials.Declared,
 	factors.Declared, forwarding.Declared, signin.Declared, theft.Declared, accounts.Declared, login.Declared, binding.Declared,
-	sharing.Declared, sizelimit.Declared, logo.Declared, push.Declared, companyrules.Declared, collect.Declared,
+	sharing.Declared, sizelimit.Declared, logo.Declared, push.Declared, companyrules.Declared, collect.Declared, devices.Declared,
 )
 
 // makeParts lists the node's features. The order matters only for hooks: delivery hooks run from first to last, and
@@ -174,6 +175,7 @@ func makeParts(n *Node) (parts, error) {
 		n.recall.Part(),
 		n.resend.Part(),
 		try(pushPart(n)),
+		activeSyncPart(n),
 		try(contactsPart(n)),
 		ldapAddressBookPart(n),
 		try(feedsPart(n)),

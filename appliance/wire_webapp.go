@@ -13,6 +13,8 @@ import (
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/ldapd"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/activesync"
+	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/appliance/webapp/contacts"
@@ -86,6 +88,14 @@ func pushPart(n *Node) (Part, error) {
 	return p.Part(), err
 }
 
+func activeSyncPart(n *Node) Part {
+	h := n.host("activesync")
+	phones := devices.New(h, devices.Deps{Directory: n.directories, Errors: n.webSignIn})
+	n.preferences.AddDevices(phones.Rows)
+	return activesync.New(h, activesync.Deps{Devices: phones, Portal: n.webSignIn.Portal(), Mail: n.mailAccess, Outbox: n.outbox,
+		Directory: n.calendars, Settings: n.mailSettings, OnAuthenticated: ui.MarkAuthenticated}).Part()
+}
+
 func contactsPart(n *Node) (Part, error) {
 	pages, err := contacts.New(n.host("contacts"), contacts.Deps{Company: n.calendars.AddressList, Groups: n.calendars.ContactGroups()})
 	return pages.Part(n.webSignIn.Portal()), err
@@ -112,6 +122,7 @@ func newMailAccess(n *Node) *mailaccess.Service {
 func newAutoconfig(n *Node) autoconfig.Service {
 	return autoconfig.New(n.host("autoconfig"), autoconfig.Deps{Certificate: n.certs.Show, IsPubliclyTrusted: n.certs.IsPubliclyTrusted,
 		ReadingOffices: replicas.ReadingOffices,
+		IsActiveSyncOn: func() bool { return devices.IsOn.Get(n.state) },
 		IsPOP3On:       func() bool { return listeners.POP3.Get(n.state) },
 		LDAPServer: func() (port int, base string) {
 			if !listeners.LDAP.Get(n.state) {

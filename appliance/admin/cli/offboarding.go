@@ -34,6 +34,7 @@ To undo the offboarding, or to cancel it before the last day, run posthouse user
 	f.StringSliceVar(&r.Members, "share-with", nil, "users and groups that get access to the mailbox, including its existing mail")
 	f.StringVar(&answer, "auto-reply", "",
 		"automatic reply, sent to each sender once a week; \"\" for none (default: a text that names the new contact)")
+	f.BoolVar(&r.WipePhones, "wipe-phones", false, "wipe the account from the user's ActiveSync devices")
 	f.StringVar(&r.DeleteOn, "delete-on", "", "date on which to delete the account, such as 2027-01-31 (default: never)")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 		r.Address, a.handover.From = args[0], args[0]

@@ -47,7 +47,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 			"exits": exits, "configure": configure, "await": await, "capture": capture, "on": on, "send": send, "submit": submit,
 			"accounted": accounted, "until": until, "as": as, "asks": asks, "interact": interact, "press": press, "judge": judge,
 			"disk": disk, "signin": signInAsUser, "provider": startProvider, "ssosignin": signInThroughProvider,
-			"holdimap": holdIMAP, "damage": damageLog,
+			"holdimap": holdIMAP, "phone": addPhone(t), "damage": damageLog,
 			"oldserver": startOldServer, "inbox": changeInbox, "monitor": startMonitor,
 		},
 		Setup: func(e *testscript.Env) error {

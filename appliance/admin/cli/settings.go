@@ -112,6 +112,7 @@ func (a *app) settings() *cobra.Command {
 		recall                            onOff = true
 		greetingDelay                     int
 		outageAccess                      onOff = true
+		activeSync, screenLock            onOff
 		pop3                              onOff
 	)
 	c := &cobra.Command{Use: "settings", Short: "Manage company-wide settings",
@@ -137,6 +138,8 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 			add("outage-access", (*onOff)(&s.OutageAccess))
 			add("ldap-address-book", (*onOff)(&s.LDAPAddressBook))
 			add("pop3", (*onOff)(&s.POP3))
+			add("activesync", (*onOff)(&s.ActiveSync))
+			add("phone-screen-lock", (*onOff)(&s.PhoneScreenLock))
 			add("external-forwarding", dash(s.ExternalForwarding))
 			add("two-factor", dash(s.TwoFactor))
 			add("web-proxy", dash(s.WebProxy))
@@ -168,6 +171,8 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 				GreetingDelaySeconds: ifSet(c, "greeting-delay", greetingDelay),
 				OutageAccess:         ifSet(c, "outage-access", bool(outageAccess)),
 				LDAPAddressBook:      ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
+				ActiveSync:           ifSet(c, "activesync", bool(activeSync)),
+				PhoneScreenLock:      ifSet(c, "phone-screen-lock", bool(screenLock)),
 				POP3:                 ifSet(c, "pop3", bool(pop3)),
 				ExternalForwarding:   ifSet(c, "external-forwarding", forwarding),
 				WebProxy:             ifSet(c, "web-proxy", proxy),
@@ -224,6 +229,9 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 	set.Flags().Var(&recall, "recall", "message recall: on or off; when on, users can withdraw unread mail from colleagues for an hour")
 	set.Flags().Var(&ldapAddressBook, "ldap-address-book",
 		"read-only LDAP address book for classic Outlook and scanners: on or off; SSL/TLS on port 636, search base o=addressbook")
+	set.Flags().Var(&activeSync, "activesync", "Exchange ActiveSync for phones: on or off; experimental, tested with TbSync and a "+
+		"simulated phone but no real one; Microsoft licenses patents for this protocol")
+	set.Flags().Var(&screenLock, "phone-screen-lock", "require a screen lock on phones that use ActiveSync: on or off")
 	set.Flags().Var(&pop3, "pop3", "POP3 access to the inbox, with TLS on port 995: on or off")
 	set.Flags().StringVar(&twoFactor, "two-factor", "", "who needs a second factor: off, optional (those who enroll), "+
 		"external (everyone outside the offices' networks) or required (everyone)")

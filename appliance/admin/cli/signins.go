@@ -29,7 +29,7 @@ is the last of many, because the account had reached its limit of entries for th
   posthouse sign-ins --from 203.0.113.0/24 --protocol imap --json`})
 	f := c.Flags()
 	f.StringVar(&search.From, "from", "", "IP address or network of the client")
-	f.StringVar(&search.Protocol, "protocol", "", "imap, pop3, submission, dav, ldap, web or admin")
+	f.StringVar(&search.Protocol, "protocol", "", "imap, pop3, submission, dav, activesync, ldap, web or admin")
 	f.StringVar((*string)(&search.Outcome), "outcome", "", "success, failed (any failure), wrong-password, wrong-code or refused")
 	addSince(c, &search.Since, "")
 	addUntil(c, &search.Until)

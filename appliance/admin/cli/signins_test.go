@@ -6,8 +6,11 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"posthouse/simtest/phonetest"
 )
 
 // signInAsUser implements "signin STATUS ADDRESS PASSWORD", which submits the users' sign-in form as Firefox on Linux does.
@@ -25,5 +28,14 @@ func signInAsUser(ts *testscript.TestScript, neg bool, args []string) {
 	response.Body.Close()
 	if strconv.Itoa(response.StatusCode) != args[0] {
 		ts.Fatalf("got status %d, want %s", response.StatusCode, args[0])
+	}
+}
+
+// addPhone implements "phone ADDRESS PASSWORD ID", which sets up an ActiveSync device.
+func addPhone(t *testing.T) func(*testscript.TestScript, bool, []string) {
+	return func(ts *testscript.TestScript, _ bool, args []string) {
+		p := phonetest.Phone{T: t, URL: "https://" + listenerAddress(ts, "https"), User: args[0], Password: args[1], ID: args[2],
+			Version: "16.1", Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
+		ts.Check(p.Provision())
 	}
 }

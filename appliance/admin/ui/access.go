@@ -69,7 +69,8 @@ func accessChoices(values, labels, chosen []string) (out []accessChoice) {
 
 func protocolChoices(l *i18n.Language, chosen ...string) []accessChoice {
 	return accessChoices(apitypes.AccessProtocols,
-		[]string{"IMAP", "SMTP", "CalDAV, CardDAV", l.T("Webmail§protocol"), l.T("Admin console§protocol"), "POP3", "LDAP"}, chosen)
+		[]string{"IMAP", "SMTP", "CalDAV, CardDAV", l.T("Webmail§protocol"), l.T("Admin console§protocol"), "POP3", "LDAP", "ActiveSync"},
+		chosen)
 }
 
 func credentialChoices(l *i18n.Language, chosen ...string) []accessChoice {

@@ -178,7 +178,7 @@ func placeKeywords() map[string]string {
 		certificatePath:       i18n.Text("TLS, SSL, Let's Encrypt, ACME, certificate authority"),
 		settingsPath:          i18n.Text("logo, language, time zone, web proxy"),
 		mailSettingsPath:      delivery,
-		clientSettingsPath:    i18n.Text("POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
+		clientSettingsPath:    i18n.Text("ActiveSync, POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
 		alertSettingsPath:     i18n.Text("postmaster, abuse, notifications, webhook, test alert, heartbeat"),
 		updatesPath:           i18n.Text("version, upgrade, release notes, restart, reboot"),
 	}

@@ -52,7 +52,7 @@ func (s *Server) leave(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.Offboarding{Address: r.PostFormValue("address"), LastDay: r.PostFormValue("on"),
 		ForwardTo:   strings.TrimSpace(r.PostFormValue("mail_to")),
 		ForwardOnly: r.PostFormValue("instead") != "", AutoReply: given(r, "answer"), Members: names(r.PostFormValue("members")),
-		BaseMembers: baseList(r, "members"), DeleteOn: r.PostFormValue("delete_on")}
+		BaseMembers: baseList(r, "members"), DeleteOn: r.PostFormValue("delete_on"), WipePhones: r.PostFormValue("wipe_phones") != ""}
 	if c.AutoReply != nil && *c.AutoReply == r.PostFormValue("made") {
 		c.AutoReply = nil // the default reply names the new recipient
 	}

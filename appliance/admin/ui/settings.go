@@ -93,6 +93,12 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (d done, e
 	if c.LDAPAddressBook, isValid = onOrOff(r, "ldap_address_book"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.ldap", "The LDAP address book can only be on or off.")
 	}
+	if c.ActiveSync, isValid = onOrOff(r, "activesync"); !isValid {
+		return d, apitypes.Errorf(apitypes.Usage, "settings.activesync", "ActiveSync can only be on or off.")
+	}
+	if c.PhoneScreenLock, isValid = onOrOff(r, "phone_screen_lock"); !isValid {
+		return d, apitypes.Errorf(apitypes.Usage, "settings.phone-screen-lock", "The screen lock can only be on or off.")
+	}
 	if c.POP3, isValid = onOrOff(r, "pop3"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.pop3", "POP3 can only be on or off.")
 	}

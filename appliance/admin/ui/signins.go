@@ -42,6 +42,10 @@ func (s *Server) signInsTab() securityTab {
 			"session-end": onUserPage(func(ctx context.Context, address string, r *http.Request) error {
 				return api.EndSession.Do(ctx, s.node, apitypes.SessionRef{Address: address, Session: r.PostFormValue("session")})
 			}),
+			"phone-change": onUserPage(func(ctx context.Context, address string, r *http.Request) error {
+				change := apitypes.PhoneChange{Address: address, Phone: r.PostFormValue("id"), Action: apitypes.PhoneAction(r.PostFormValue("do"))}
+				return api.ChangePhone.Do(ctx, s.node, change)
+			}),
 			"app-password-revoke": onUserPage(func(ctx context.Context, address string, r *http.Request) error {
 				return api.RevokeAppPassword.Do(ctx, s.node, apitypes.AppPasswordRevocation{Address: address, AppPassword: r.PostFormValue("id")})
 			}),
@@ -71,7 +75,9 @@ func (s *Server) loadSignIns(ctx context.Context, x *frame, r *http.Request) err
 	search, form, err := s.signInSearch(r)
 	b := &signInsBody{Form: form, ExportURL: signInsExportPath + "?" + form.Encode(), RetentionDays: apitypes.SignInRetentionDays}
 	x.file, x.Body, x.Command, x.JSON = "signins", b, "posthouse sign-ins", api.Prefix+"openapi.json"
-	for _, p := range []signin.Protocol{signin.Web, signin.IMAP, signin.Submission, signin.DAV, signin.POP3, signin.LDAP, signin.Admin} {
+	for _, p := range []signin.Protocol{
+		signin.Web, signin.IMAP, signin.Submission, signin.DAV, signin.ActiveSync, signin.POP3, signin.LDAP, signin.Admin,
+	} {
 		if p != signin.Admin || x.Actor.Role == apitypes.CompanyAdmin || x.Actor.Role == apitypes.Auditor {
 			b.Protocols = append(b.Protocols, choice{string(p), signin.ProtocolLabels(i18n.FromContext(ctx), string(p))})
 		}
@@ -133,6 +139,7 @@ type deviceCard struct {
 	apitypes.UserSessions
 	Browsers     []signin.Labeled
 	AppPasswords []appPasswordRow
+	Phones       apitypes.PhoneList
 	// IsIncomplete is true if an office did not respond, so there may be later uses and other sessions.
 	IsIncomplete bool
 }
@@ -151,20 +158,22 @@ func (c *deviceCard) OtherBrowsers() []signin.Labeled { return c.Browsers[len(c.
 // loadDeviceCard returns what is available: the rest of the page is needed in any case, for example to disable the account.
 func (s *Server) loadDeviceCard(ctx context.Context, address string) *deviceCard {
 	var (
-		c                    deviceCard
-		apps                 apitypes.AppPasswordList
-		sessionsErr, appsErr error
-		wg                   sync.WaitGroup
+		c                               deviceCard
+		apps                            apitypes.AppPasswordList
+		sessionsErr, appsErr, phonesErr error
+		wg                              sync.WaitGroup
 	)
 	wg.Go(func() { c.UserSessions, sessionsErr = api.UserSessions.Call(ctx, s.node, address) })
+	wg.Go(func() { c.Phones, phonesErr = api.Phones.Call(ctx, s.node, address) })
 	apps, appsErr = api.AppPasswords.Call(ctx, s.node, address)
 	wg.Wait()
-	if sessionsErr != nil || appsErr != nil {
-		s.d.Log.Warn("cannot list a user's devices", "user", address, "err", errors.Join(sessionsErr, appsErr))
+	err := errors.Join(sessionsErr, appsErr, phonesErr)
+	if err != nil {
+		s.d.Log.Warn("cannot list a user's devices", "user", address, "err", err)
 	}
 	l := i18n.FromContext(ctx)
 	c.Browsers = signin.Label(l, c.Sessions)
-	c.IsIncomplete = sessionsErr != nil || appsErr != nil || len(c.Unreachable)+len(apps.Unreachable) > 0
+	c.IsIncomplete = err != nil || len(c.Unreachable)+len(apps.Unreachable) > 0
 	for _, p := range apps.AppPasswords {
 		row := appPasswordRow{AppPassword: p}
 		if p.LastUsed != nil {

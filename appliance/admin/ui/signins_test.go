@@ -25,6 +25,9 @@ func signInRoutes() []api.Route {
 		api.UserSessions.Handle(func(_ context.Context, address string) (apitypes.UserSessions, error) {
 			return apitypes.UserSessions{Address: address, HasSecondFactor: true, LastSignIn: entry.At, Sessions: []apitypes.SignIn{entry}}, nil
 		}),
+		api.Phones.Handle(func(context.Context, string) (apitypes.PhoneList, error) {
+			return apitypes.PhoneList{IsOn: true, Phones: []apitypes.Phone{{ID: "A1", Name: evil, State: apitypes.PhoneActive}}}, nil
+		}),
 		api.AppPasswords.Handle(func(context.Context, string) (apitypes.AppPasswordList, error) {
 			used := &apitypes.CredentialUse{At: entry.At, From: entry.From, Protocols: []string{"dav", "imap"}}
 			return apitypes.AppPasswordList{AppPasswords: []apitypes.AppPassword{{ID: "1", Name: evil, LastUsed: used}, {ID: "2", Name: "New"}}}, nil

@@ -27,6 +27,10 @@ var (
 	// RevokeAppPassword revokes one or all of a user's app passwords, ends their sessions and returns the revoked ones.
 	RevokeAppPassword = newOp[apitypes.AppPasswordRevocation, apitypes.AppPasswordList](
 		"users/app-passwords/revoke", domainAdmin|officeAdmin, destructive)
+	// Phones lists a user's ActiveSync devices. The request is the user's email address.
+	Phones = newOp[string, apitypes.PhoneList]("users/phones", domainAdmin|officeAdmin, readOnly)
+	// ChangePhone blocks an ActiveSync device, wipes the account from it, allows it again, or removes it from the list.
+	ChangePhone = newOp[apitypes.PhoneChange, apitypes.PhoneList]("users/phones/change", domainAdmin|officeAdmin, destructive)
 	// UserSessions lists the browsers in which a user is signed in. The request is the user's email address.
 	UserSessions = newOp[string, apitypes.UserSessions]("users/sessions", domainAdmin|officeAdmin, readOnly)
 	// EndSession signs a user out in one browser.

@@ -23,7 +23,7 @@ const DeletedPrefix = "deleted:"
 
 // AccessProtocols lists the values of AccessConditions.Protocols. Do not reorder the list, because
 // stored rules depend on its order.
-var AccessProtocols = []string{"imap", "submission", "dav", "web", "admin", "pop3", "ldap"}
+var AccessProtocols = []string{"imap", "submission", "dav", "web", "admin", "pop3", "ldap", "activesync"}
 
 // AccessCredentials lists the values of AccessConditions.Credentials. Do not reorder the list,
 // because stored rules depend on its order.
@@ -33,9 +33,10 @@ var AccessCredentials = []string{"password", "app-password", "two-factor", "sso"
 // Each field is a list, which matches a sign-in if any of its entries does. A user, group or office
 // that no longer exists appears as "deleted:ID" and matches no one.
 type AccessConditions struct {
-	// Protocols lists the protocols to match: "imap", "pop3", "submission", "dav", "ldap", "web" or
+	// Protocols lists the protocols to match: "imap", "pop3", "submission", "dav", "activesync", "ldap", "web" or
 	// "admin" (the admin console). A rule applies to "admin" only if its conditions list "admin". Denying
-	// "imap" also denies "pop3" and "ldap", and denying "dav" also denies "ldap". To prevent this, list
+	// "imap" also denies "pop3" and "ldap", and denying "dav" also denies "ldap".
+	// Denying either also denies "activesync". To prevent this, list
 	// those protocols among the rule's exceptions.
 	Protocols []string `json:"protocols,omitempty"`
 	// Networks matches the client's IP address. It holds named networks, IP addresses, prefixes
@@ -166,7 +167,7 @@ type AccessTest struct {
 	User string `json:"user"`
 	// From is the client's IP address.
 	From string `json:"from"`
-	// Protocol is "imap", "pop3", "submission", "dav", "ldap", "web" or "admin".
+	// Protocol is "imap", "pop3", "submission", "dav", "activesync", "ldap", "web" or "admin".
 	Protocol string `json:"protocol"`
 	// Credential is "password" (the default), "app-password", "two-factor" or "sso".
 	Credential string `json:"credential,omitempty"`

@@ -51,6 +51,10 @@ type Settings struct {
 	LDAPAddressBook bool `json:"ldap_address_book"`
 	// WebProxy is the proxy for the backup bucket, the webhook and the heartbeat, without its user name and password.
 	WebProxy string `json:"web_proxy,omitempty"`
+	// ActiveSync is true if phones can use Exchange ActiveSync, which is experimental. It is false by default.
+	ActiveSync bool `json:"activesync"`
+	// PhoneScreenLock is true if a phone must have a screen lock to use ActiveSync.
+	PhoneScreenLock bool `json:"phone_screen_lock"`
 	// POP3 is true if users can fetch their inbox by POP3. It is false by default.
 	POP3 bool `json:"pop3"`
 	// ExternalForwarding is "allow" (the default) or "forbid". If it is "forbid", no mailbox
@@ -134,6 +138,10 @@ type SettingsChange struct {
 	LDAPAddressBook *bool `json:"ldap_address_book,omitempty"`
 	// WebProxy is the URL of the proxy for the backup bucket, the webhook and the heartbeat. An empty string removes it.
 	WebProxy *string `json:"web_proxy,omitempty"`
+	// ActiveSync turns Exchange ActiveSync on or off. Microsoft licenses patents for this protocol.
+	ActiveSync *bool `json:"activesync,omitempty"`
+	// PhoneScreenLock sets whether a phone must have a screen lock to use ActiveSync.
+	PhoneScreenLock *bool `json:"phone_screen_lock,omitempty"`
 	// POP3 turns POP3 on or off. Turning it off ends the open sessions.
 	POP3 *bool `json:"pop3,omitempty"`
 	// ExternalForwarding sets whether mailboxes may automatically forward mail to external

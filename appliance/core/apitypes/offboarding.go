@@ -25,6 +25,8 @@ type Offboarding struct {
 	Members []string `json:"members,omitempty"`
 	// BaseMembers is Members as you last read it. If it is set, concurrent additions and removals are preserved.
 	BaseMembers []string `json:"seen_members,omitzero"`
+	// WipePhones wipes the account from the user's ActiveSync devices. The order stays until the user is reinstated.
+	WipePhones bool `json:"wipe_phones,omitempty"`
 	// DeleteOn is the date on which the account is deleted, as YYYY-MM-DD. If it is omitted, the
 	// account is kept.
 	DeleteOn string `json:"delete_on,omitempty"`
@@ -54,6 +56,8 @@ type OffboardingResult struct {
 	Groups []string `json:"groups,omitempty"`
 	// Rules summarizes the user's own rules, which are paused until the user returns.
 	Rules RuleSummary `json:"rules,omitzero"`
+	// WipePhones is true if the account is wiped from the user's ActiveSync devices.
+	WipePhones bool `json:"wipe_phones,omitempty"`
 	// DeleteOn is the date on which the account will be deleted, as YYYY-MM-DD.
 	DeleteOn string `json:"delete_on,omitempty"`
 	// Warning describes in English what could not be done. It is omitted if everything succeeded.
@@ -83,6 +87,9 @@ func (l *OffboardingResult) Describe() (lines []string) {
 		lines = append(lines, "Senders receive no automatic reply.")
 	} else {
 		lines = append(lines, "Senders receive this automatic reply: “"+l.AutoReply+"”")
+	}
+	if l.WipePhones {
+		lines = append(lines, "The account is wiped from the user's phones.", WipeCaveat)
 	}
 	if l.DeleteOn != "" {
 		lines = append(lines, "The account and its mailbox will be deleted on "+FormatDate(l.DeleteOn)+

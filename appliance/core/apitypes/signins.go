@@ -21,7 +21,8 @@ type CredentialUse struct {
 	At time.Time `json:"at"`
 	// From is the client's IP address, or "" if it is unknown.
 	From string `json:"from,omitempty"`
-	// Protocols lists all protocols for which the credential was used: "dav", "imap", "ldap", "pop3" or "submission", in that order.
+	// Protocols lists all protocols for which the credential was used:
+	// "activesync", "dav", "imap", "ldap", "pop3" or "submission", in that order.
 	Protocols []string `json:"protocols"`
 }
 
@@ -74,7 +75,7 @@ type SignIn struct {
 	// Reason explains a refusal: "access-rule", "app-password-required", "main-password-required",
 	// "second-factor-required", "directory" or "other".
 	Reason string `json:"reason,omitempty"`
-	// Protocol is "imap", "pop3", "submission", "dav", "ldap", "web", "admin" or "other".
+	// Protocol is "imap", "pop3", "submission", "dav", "activesync", "ldap", "web", "admin" or "other".
 	Protocol string `json:"protocol"`
 	// Method is the credential that was used: "password", "app-password", "api-token" or "sso" (single sign-on).
 	Method string `json:"method"`
@@ -110,7 +111,7 @@ type SignInSearch struct {
 	Account string `json:"account,omitempty"`
 	// From selects the attempts from this IP address, or from a network such as 203.0.113.0/24.
 	From string `json:"from,omitempty"`
-	// Protocol selects the attempts made with one protocol: "imap", "pop3", "submission", "dav",
+	// Protocol selects the attempts made with one protocol: "imap", "pop3", "submission", "dav", "activesync",
 	// "ldap", "web" or "admin".
 	Protocol string `json:"protocol,omitempty"`
 	// Outcome selects the attempts with one result: "success", "wrong-password", "wrong-code" or

@@ -37,7 +37,7 @@ func pageTexts(t *testing.T) []string {
 		"users/passwords/restriction.go", "webapp/eventtext", "mailflow/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "admin/ui", "admin/setup", "admin/screen",
 		"mailflow/officemail", "webapp/calendarserver", "webapp/mailsettings", "webapp/websignin",
-		"users/autoconfig", "webapp/listpages", "mailflow/content", "webapp/outage", "mailflow/ruleform",
+		"users/autoconfig", "webapp/listpages", "mailflow/content", "webapp/outage", "mailflow/ruleform", "webapp/activesync/devices",
 		"core/charset", "webapp/calendarfiles", "mailflow/recall", "../mailstore/calendars", "../freebusy/recurrence", "security"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || strings.HasSuffix(path, "_test.go") || !slices.Contains([]string{".go", ".html"}, filepath.Ext(path)) {

@@ -159,7 +159,7 @@ func parseProtocol(name string) (flags, error) {
 		return f, nil
 	}
 	return 0, apitypes.Errorf(apitypes.Usage, "access.protocol",
-		"%q is not a protocol. Use imap, pop3, submission, dav, ldap, web or admin.", name)
+		"%q is not a protocol. Use imap, pop3, submission, dav, activesync, ldap, web or admin.", name)
 }
 
 func parseCredential(name string) (flags, error) {

@@ -67,6 +67,11 @@ func (s *Service) plan(e edit) (p plan, err error) {
 			return p, err
 		}
 	}
+	if !p.onlyRemoves && d.namesActiveSync() {
+		if err := signin.CheckActiveSyncLevel(p.before.state); err != nil {
+			return p, err
+		}
+	}
 	p.after = compile(d, p.before.state, p.before.zone)
 	p.values, err = d.encode()
 	return p, err

@@ -80,7 +80,7 @@ func TestRulesSurviveRenames(t *testing.T) {
 	c.apply(&domain.PutGroup{Group: domain.Group{ID: c.ids["agency"], Address: "partners@company.test", Members: c.targets("petr")}})
 	c.apply(&domain.PutDomain{Domain: domain.Domain{ID: c.ids["domain"], Name: "new.test", Aliases: list("company.test")}})
 	c.expect(false, "", "as=petr", "as=temp-ida")
-	want := "Deny access via IMAP, SMTP, DAV, webmail, POP3 or LDAP for eva.nova@new.test or temp-*@company.test " +
+	want := "Deny access via IMAP, SMTP, DAV, webmail, POP3, LDAP or ActiveSync for eva.nova@new.test or temp-*@company.test " +
 		"or for members of partners@new.test."
 	if got := c.listed()[0].Description; got != want || c.alerts() != "" {
 		t.Errorf("the rule is %q and the alerts are %q", got, c.alerts())

@@ -19,8 +19,9 @@ const (
 	adminProtocol
 	pop3Protocol
 	ldapProtocol
+	activeSyncProtocol
 
-	clientProtocols = imapProtocol | submissionProtocol | davProtocol | pop3Protocol | ldapProtocol
+	clientProtocols = imapProtocol | submissionProtocol | davProtocol | pop3Protocol | ldapProtocol | activeSyncProtocol
 	userProtocols   = clientProtocols | webProtocol
 	// documentProtocols are those that the document can hold.
 	documentProtocols = adminProtocol<<1 - 1
@@ -34,29 +35,29 @@ func (r *rule) protocols() flags {
 	}
 	covered := r.when.Protocols &^ r.except.Protocols
 	if !r.Allow && covered&imapProtocol != 0 {
-		covered |= pop3Protocol | ldapProtocol
+		covered |= pop3Protocol | ldapProtocol | activeSyncProtocol
 	}
 	if !r.Allow && covered&davProtocol != 0 {
-		covered |= ldapProtocol
+		covered |= ldapProtocol | activeSyncProtocol
 	}
 	return covered &^ r.except.Protocols
 }
 
 // An office below level 4 takes a rule with an unknown protocol for unreadable, and applies it to everyone. The document
 // therefore holds each rule as such an office should apply it, and the setting protocolsKey has the real protocols of the
-// rules that name POP3 or LDAP.
+// rules that name a later one: POP3, LDAP or ActiveSync.
 const (
 	protocolsEntrySize = 6
 	// protocolsSeparator precedes the value of protocolsKey in the result of storedText.
 	protocolsSeparator = "|"
 )
 
-// protocolsKey holds the protocols of the rules that name POP3 or LDAP, as unpadded base64 in brackets. Each entry is a rule's ID (4
+// protocolsKey holds the protocols of the rules that name a later one, as unpadded base64 in brackets. Each entry is a rule's ID (4
 // bytes, big-endian), the protocols of its conditions and those of its exceptions (1 byte each).
 var protocolsKey = setting.Key[string]{Name: "access.rules.protocols", Codec: setting.Text, Level: signin.POP3AndLDAPLevel,
 	Label: setting.Label{Name: "access rules", IsSecondary: true}}
 
-// forDocument returns the protocols of a rule's conditions and exceptions without POP3 and LDAP. A rule that names only
+// forDocument returns the protocols of a rule's conditions and exceptions without the later ones. A rule that names only
 // these must not become one for all protocols, so it names IMAP and excepts it.
 func forDocument(when, except flags) (flags, flags) {
 	if when != 0 && when&documentProtocols == 0 {
@@ -96,4 +97,9 @@ func (d *document) decodeProtocols(value string) (ok bool) {
 		}
 	}
 	return true
+}
+
+// namesActiveSync reports whether a rule names that protocol, which an older master would drop when it edits the rule.
+func (d *document) namesActiveSync() bool {
+	return slices.ContainsFunc(d.rules, func(r rule) bool { return (r.when.Protocols|r.except.Protocols)&activeSyncProtocol != 0 })
 }

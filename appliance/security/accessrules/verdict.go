@@ -58,7 +58,7 @@ func (s *Service) parseTest(set *ruleSet, q apitypes.AccessTest) (a signin.Attem
 		secondFactor: {Method: signin.Password, Factor: signin.Code}, singleSignOn: {Method: signin.SingleSignOn}}[credential]
 	if credential != passwordAlone && (credential == appPassword) != (protocol&clientProtocols != 0) {
 		return a, apitypes.Errorf(apitypes.Usage, "access.credential",
-			"App passwords work only for IMAP, POP3, SMTP, DAV and LDAP. Second factors and single sign-on work only for web pages.")
+			"App passwords work only for IMAP, POP3, SMTP, DAV, ActiveSync and LDAP. Second factors and single sign-on work only for web pages.")
 	}
 	if a.From, err = netip.ParseAddr(strings.TrimSpace(q.From)); err != nil {
 		return a, apitypes.Errorf(apitypes.Usage, "access.address", "%q is not an IP address such as 203.0.113.7.", q.From)

@@ -145,6 +145,6 @@ func (s *Service) servePhone(w http.ResponseWriter, r *http.Request) {
 
 func (s *Service) servePhoneProfile(w http.ResponseWriter, r *http.Request) {
 	if u, result := s.openSetup(w, r, phoneCode(r)); u != nil {
-		autoconfig.WriteProfile(w, s.d.Servers(u.Address), u.Address, result.Password)
+		autoconfig.WriteProfile(w, s.d.Servers(u.Address).ForRequest(r), u.Address, result.Password)
 	}
 }

@@ -73,7 +73,7 @@ type listPage struct {
 // formatProtocols returns protocols under the names that mail clients use for them.
 func formatProtocols(protocols []string) string {
 	return strings.NewReplacer(string(signin.IMAP), "IMAP", string(signin.Submission), "SMTP", string(signin.DAV), "CalDAV/CardDAV",
-		string(signin.POP3), "POP3", string(signin.LDAP), "LDAP").Replace(strings.Join(protocols, ", "))
+		string(signin.POP3), "POP3", string(signin.LDAP), "LDAP", string(signin.ActiveSync), "ActiveSync").Replace(strings.Join(protocols, ", "))
 }
 
 // secretPage is the data of the pages that show a new password.
@@ -236,7 +236,7 @@ func (s *Service) serveRevoke(w http.ResponseWriter, r *http.Request, who portal
 func (s *Service) serveProfile(w http.ResponseWriter, r *http.Request, _ portal.User, u *domain.User) {
 	id := r.URL.Query().Get("id")
 	if x, ok := s.setups.ofSession(u.ID, portal.SessionName(r.Context()), id); ok && x.isUsable(u) {
-		autoconfig.WriteProfile(w, s.d.Servers(u.Address), u.Address, x.password)
+		autoconfig.WriteProfile(w, s.d.Servers(u.Address).ForRequest(r), u.Address, x.password)
 		return
 	}
 	http.Redirect(w, r, returnLinkOf(r).URL("", "new", id), http.StatusSeeOther) // which explains that it is gone

@@ -40,6 +40,8 @@ func ProtocolLabels(l *i18n.Language, protocols ...string) string {
 			labels[i] = "SMTP"
 		case DAV:
 			labels[i] = "CalDAV/CardDAV"
+		case ActiveSync:
+			labels[i] = "ActiveSync"
 		case Web:
 			labels[i] = l.T("Webmail§protocol")
 		case Admin:

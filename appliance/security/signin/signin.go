@@ -5,6 +5,7 @@ package signin
 import (
 	"errors"
 	"net/netip"
+	"slices"
 
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/security/credentials"
@@ -28,6 +29,8 @@ const (
 	LDAP Protocol = "ldap"
 	// DAV covers CalDAV, CardDAV and free/busy requests.
 	DAV Protocol = "dav"
+	// ActiveSync covers phones that synchronize over Exchange ActiveSync.
+	ActiveSync Protocol = "activesync"
 	// Web covers the webmail, the calendar and all other pages for users.
 	Web Protocol = "web"
 	// Admin covers the admin console and the API on the HTTPS port.
@@ -39,7 +42,7 @@ const (
 
 // IsForClients reports whether p is used by mail and calendar clients, and therefore accepts app passwords.
 func (p Protocol) IsForClients() bool {
-	return p == IMAP || p == Submission || p == DAV || p == POP3 || p == LDAP
+	return slices.Contains([]Protocol{IMAP, Submission, DAV, POP3, LDAP, ActiveSync}, p)
 }
 
 // Method is how a client authenticates in the first step of a sign-in. Its values are written to
@@ -142,4 +145,12 @@ const POP3AndLDAPLevel = 4
 // LDAP (see POP3AndLDAPLevel), or nil if there are none.
 func CheckListenerLevel(state *domain.Machine) error {
 	return officelevel.Require(state.Members(), POP3AndLDAPLevel, "security.older")
+}
+
+// ActiveSyncLevel is the software feature level (see domain.Level) from which an office knows ActiveSync.
+const ActiveSyncLevel = 6
+
+// CheckActiveSyncLevel returns an error that names the offices below ActiveSyncLevel, or nil if there are none.
+func CheckActiveSyncLevel(state *domain.Machine) error {
+	return officelevel.Require(state.Members(), ActiveSyncLevel, "security.older")
 }

@@ -24,7 +24,8 @@ const (
 // otherProtocol replaces a protocol that another office has named and this one does not know.
 const otherProtocol signin.Protocol = "other"
 
-var protocols = []signin.Protocol{signin.IMAP, signin.Submission, signin.DAV, signin.Web, signin.Admin, signin.POP3, signin.LDAP}
+var protocols = []signin.Protocol{signin.IMAP, signin.Submission, signin.DAV, signin.Web, signin.Admin, signin.POP3, signin.LDAP,
+	signin.ActiveSync}
 
 // traits are what attempts must have in common to share an entry, besides the address.
 type traits struct {

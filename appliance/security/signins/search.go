@@ -171,7 +171,8 @@ func parseSearch(search apitypes.SignInSearch) (query, error) {
 		apitypes.SignInWrongCode, apitypes.SignInRefused}
 	switch {
 	case q.Protocol != "" && !slices.Contains(protocols, q.Protocol):
-		return q, apitypes.Errorf(apitypes.Usage, "signins.protocol", "The protocol must be imap, pop3, submission, dav, ldap, web or admin.")
+		return q, apitypes.Errorf(apitypes.Usage, "signins.protocol",
+			"The protocol must be imap, pop3, submission, dav, activesync, ldap, web or admin.")
 	case !slices.Contains(outcomes, q.Outcome):
 		return q, apitypes.Errorf(apitypes.Usage, "signins.outcome",
 			"The outcome must be success, failed, wrong-password, wrong-code or refused.")

@@ -46,6 +46,7 @@ type chosen struct {
 	ForwardOnly bool      `json:"instead,omitempty"`
 	Members     []mesh.ID `json:"members,omitempty"`
 	DeleteOn    string    `json:"delete_on,omitempty"`
+	WipePhones  bool      `json:"wipe_phones,omitempty"`
 	NoAutoReply bool      `json:"silent,omitempty"` // senders get no automatic reply
 }
 
@@ -76,7 +77,7 @@ func notChosen() map[string]string {
 func (acc *Accounts) choice(r *apitypes.Offboarding, members []mesh.ID, by string) (map[string]string, error) {
 	c := chosen{Version: 1, At: acc.h.Company.Now().UTC().Truncate(time.Second), By: by, MailTo: r.ForwardTo, ForwardOnly: r.ForwardOnly,
 		Members:  members,
-		DeleteOn: r.DeleteOn}
+		DeleteOn: r.DeleteOn, WipePhones: r.WipePhones}
 	out := notChosen()
 	if out[lastDayAttribute.Name] = r.LastDay; r.AutoReply != nil {
 		c.NoAutoReply, out[answerAttribute.Name] = *r.AutoReply == "", *r.AutoReply
@@ -104,7 +105,8 @@ func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 		return nil
 	}
 	c.MailTo = acc.unparked(c.MailTo)
-	r := &apitypes.Offboarding{Address: u.Address, ForwardTo: c.MailTo, ForwardOnly: c.ForwardOnly, DeleteOn: c.DeleteOn}
+	r := &apitypes.Offboarding{Address: u.Address, ForwardTo: c.MailTo, ForwardOnly: c.ForwardOnly, DeleteOn: c.DeleteOn,
+		WipePhones: c.WipePhones}
 	if !gone(u) {
 		r.LastDay = lastDayAttribute.Of(u)
 	}

@@ -39,6 +39,8 @@ type former struct {
 	// Rules holds the previous mail settings. It is nil until they have been fetched from the
 	// user's home office.
 	Rules *apitypes.MailRules `json:"rules,omitempty"`
+	// WipePhones is set if the account is to be wiped from the user's ActiveSync devices.
+	WipePhones bool `json:"wipe_phones,omitempty"`
 	// Groups lists the groups that the user was removed from.
 	Groups []mesh.ID `json:"groups,omitempty"`
 }
@@ -73,6 +75,12 @@ func (acc *Accounts) backInGroups(ctx context.Context, u *domain.User, was []mes
 func formerOf(u *domain.User) (f former, ok bool) {
 	err := json.Unmarshal([]byte(sharing.OffboardedAttribute.Of(u)), &f)
 	return f, err == nil && f.Version == 1
+}
+
+// WipesPhonesSince reports whether, and when, a user was offboarded with the order to wipe the account from all phones.
+func WipesPhonesSince(u *domain.User) (time.Time, bool) {
+	f, ok := formerOf(u)
+	return f.Since, ok && u.Disabled && f.WipePhones
 }
 
 // text returns the attribute's value. It omits the user's own automatic reply if that does not fit.
@@ -125,6 +133,8 @@ func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *d
 		return nil, nil, l, apitypes.Errorf(apitypes.Usage, "user.shared", "%s is a shared mailbox, not a user.", u.Address)
 	}
 	l = apitypes.OffboardingResult{Address: u.Address, Name: u.Name, LastDay: r.LastDay, ForwardOnly: r.ForwardOnly, DeleteOn: r.DeleteOn}
+	_, isWiping := WipesPhonesSince(u)
+	l.WipePhones = r.WipePhones || isWiping
 	for _, g := range acc.groupsToLeave(u) {
 		l.Groups = append(l.Groups, g.Address)
 	}
@@ -280,6 +290,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apityp
 		if was, _ = formerOf(current); !gone(current) {
 			was = former{Version: 1, Since: since, Disabled: current.Disabled}
 		}
+		was.WipePhones = l.WipePhones
 		was.Rules, groups = cmp.Or(was.Rules, ownRules), acc.groupsToLeave(current)
 		for _, g := range groups {
 			if !slices.Contains(was.Groups, g.ID) && len(was.Groups) < mostLeft {

@@ -96,6 +96,8 @@ func (acc *Accounts) subjects(o api.Operation, request any) []string {
 		return []string{r.Address}
 	case *apitypes.AppPasswordRevocation:
 		return []string{r.Address}
+	case *apitypes.PhoneChange:
+		return []string{r.Address}
 	case *apitypes.SessionRef:
 		return []string{r.Address}
 	case *apitypes.Alias:

@@ -20,6 +20,7 @@ var rankedRequests = map[string][]api.Operation{
 	`"WHO"`: {api.DeleteUser, api.RestoreUser, api.UndoOffboarding, api.SignOutEverywhere, api.FileImportStatus, api.StopFileImport,
 		api.CancelMove, api.DeleteAlias},
 	`{"address":"WHO"}`: {api.CreateUser, api.ChangeUser, api.OffboardUser, api.ChangeMailRules, api.CreateAppPassword,
+		api.ChangePhone,
 		api.RevokeAppPassword, api.EndSession, api.CreateAlias, api.ChangeAlias, api.PutGroup, api.CreateSharedMailbox,
 		api.ChangeSharedMailbox, api.CreateMailingList, api.ChangeMailingList, api.CreateRoom, api.ChangeRoom},
 	`{"user":"WHO"}`: {api.ResetTwoFactor, api.Disconnect, api.ChangeRetention, api.MoveMailbox, api.Import, api.DecideImportDeletions,
@@ -44,6 +45,7 @@ var rankedRequests = map[string][]api.Operation{
 var unrankedOperations = []api.Operation{
 	// These show settings and delivery records, but no message body or secret.
 	api.Events, api.Statistics, api.DomainReports,
+	api.Phones,
 	api.Connections, api.Trace, api.UserDetails, api.UserSessions, api.SearchSignIns, api.AppPasswords, api.PreviewRetention, api.FindUsers,
 	api.MailRules, api.RuleSummary, api.ImportStatus, api.ImportReport, api.References, api.SharedFolders, api.FreeBusy, api.PreviewFooter,
 	api.TestAccess, api.FindQueued, api.SearchQuarantine, api.TestFilter, api.DomainDNS, api.OfficeHealth, api.Machine,

@@ -42,6 +42,8 @@ type Servers struct {
 	POP3Port  int
 	HTTPSPort int    // port for web pages, CalDAV and CardDAV
 	DAVPath   string // URL path for CalDAV and CardDAV
+	// HasActiveSync reports whether phones can use Exchange ActiveSync.
+	HasActiveSync bool
 	// LDAPPort is the port of the LDAP address book, or 0 while the address book is off.
 	LDAPPort int
 	// LDAPBase is the search base of the LDAP address book, or "" while the address book is off.
@@ -57,6 +59,8 @@ type Servers struct {
 	OutageURL string
 	// SenderName is the user's display name. Only Service.OwnServers sets it, because anyone can request the other settings.
 	SenderName string
+	// UsesActiveSync makes a profile set up ActiveSync instead of IMAP and DAV; see ForRequest.
+	UsesActiveSync bool
 }
 
 // account is the data of a template. Password is "" except in a profile for a new app password.
@@ -138,9 +142,21 @@ func Handler(servers func(addressOrDomain string) (Servers, bool)) http.Handler 
 	autodiscover := func(w http.ResponseWriter, r *http.Request) {
 		var q struct {
 			Address string `xml:"Request>EMailAddress"`
+			Schema  string `xml:"Request>AcceptableResponseSchema"`
 		}
 		// A malformed request is treated as one without an address.
 		_ = xml.NewDecoder(io.LimitReader(r.Body, maxRequest)).Decode(&q)
+		company, _ := servers("")
+		if company.HasActiveSync && (strings.Contains(q.Schema, "/mobilesync/") || r.ContentLength == 0) {
+			login, _, _ := r.BasicAuth() // Android may send no body
+			if login == "" && q.Address == "" {
+				w.Header().Set("WWW-Authenticate", `Basic realm="Your email address and password"`)
+				http.Error(w, "Sign in with your email address and password.", http.StatusUnauthorized)
+				return
+			}
+			answer(w, r, "mobilesync.xml.tmpl", cmp.Or(strings.TrimSpace(q.Address), login), false)
+			return
+		}
 		answer(w, r, "autodiscover.xml.tmpl", strings.TrimSpace(q.Address), false)
 	}
 	// There may be no trusted certificate for autodiscover.second.com. Outlook then asks port 80, without an address, and follows
@@ -167,6 +183,10 @@ func Handler(servers func(addressOrDomain string) (Servers, bool)) http.Handler 
 			return
 		}
 		w.Header().Set("Content-Type", "application/json; charset=utf-8")
+		if s, _ := servers(address); s.HasActiveSync && strings.EqualFold(r.URL.Query().Get("Protocol"), "ActiveSync") {
+			encode(w, map[string]string{"Protocol": "ActiveSync", "Url": s.ActiveSyncURL().String()})
+			return
+		}
 		if protocol := r.URL.Query().Get("Protocol"); !strings.EqualFold(protocol, "AutodiscoverV1") {
 			w.WriteHeader(http.StatusBadRequest)
 			encode(w, map[string]string{"ErrorCode": "ProtocolNotSupported", "ErrorMessage": "Only the AutodiscoverV1 protocol is supported."})

@@ -34,6 +34,8 @@ type Deps struct {
 	LDAPServer func() (port int, base string)
 	// IsPOP3On reports whether the company allows POP3.
 	IsPOP3On func() bool
+	// IsActiveSyncOn reports whether the company allows ActiveSync. It may be nil.
+	IsActiveSyncOn func() bool
 	// ReadingOffices returns the offices at which the users of home can read their replicas, best first. It may be nil.
 	ReadingOffices func(state *domain.Machine, home mesh.NodeID) []*domain.Node
 }
@@ -72,6 +74,7 @@ func (s Service) Servers(addressOrDomain string) (Servers, bool) {
 	out := Servers{Domain: name, Host: cmp.Or(state.Settings().ClientName, s.ownHost()), IMAPPort: PortOf(listen.IMAPS, 993),
 		SubmissionPort: PortOf(listen.Submissions, 465), HTTPSPort: PortOf(listen.HTTPS, 443), DAVPath: davd.Prefix}
 	out.LDAPPort, out.LDAPBase = s.d.LDAPServer()
+	out.HasActiveSync = s.d.IsActiveSyncOn != nil && s.d.IsActiveSyncOn()
 	if s.d.IsPOP3On() {
 		out.POP3Port = PortOf(listen.POP3S, 995)
 	}

@@ -17,7 +17,12 @@ type Device struct {
 	Warning string
 	// To remove the device, the page posts ID in the form field IDField to RemovePath. The handler must redirect with AfterRemoval.
 	RemovePath, IDField, ID string
+	// Actions, if not nil, replace the button Remove.
+	Actions []DeviceAction
 }
+
+// DeviceAction is a button of a Device. After the user has confirmed Warning, the page posts Name in the form field "do".
+type DeviceAction struct{ Name, Label, Warning string }
 
 // DeviceSource returns a user's devices of one kind. isIncomplete is true if an office did not respond.
 type DeviceSource func(r *http.Request, who portal.User) (devices []Device, isIncomplete bool)

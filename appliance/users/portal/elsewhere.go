@@ -32,6 +32,7 @@ var (
 // X-Posthouse-… fields.
 var responseFields = []string{"Accept-Ranges", "Allow", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language",
 	"Content-Length", "Content-Range", "Content-Type", "Dav", "Etag", "Hx-Redirect", "Hx-Refresh", "Last-Modified", "Location",
+	"Ms-Asprotocolcommands", "Ms-Asprotocolversions", "Ms-Server-Activesync",
 	"Retry-After", "Schedule-Tag", "Vary", "Www-Authenticate", "X-Robots-Tag"}
 
 // isPageCookie reports whether a cookie belongs to the user pages. It is false for the session cookie.

@@ -163,6 +163,19 @@ func (p *Portal) RequireAuth(h Page) http.Handler {
 	})
 }
 
+// RequirePassword is like RequireAuth for a protocol whose clients never use a browser session.
+func (p *Portal) RequirePassword(protocol signin.Protocol, h Page) http.Handler {
+	authenticate := p.handler(protocol, h, nil, func(w http.ResponseWriter, _ *http.Request) {
+		askForPassword(w, "Sign in with your email address and password.")
+	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if HasSessionCookie(r) {
+			r = withoutSession(r)
+		}
+		authenticate.ServeHTTP(w, r)
+	})
+}
+
 func askForPassword(w http.ResponseWriter, text string) {
 	w.Header().Set("WWW-Authenticate", `Basic realm="Your email address and password", charset="UTF-8"`)
 	http.Error(w, text, http.StatusUnauthorized)

@@ -24,7 +24,7 @@ import (
 func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 	return calendar.New(calendar.Deps{Program: p.serveDAV, Calendars: p.readableCalendars, Lists: p.taskLists, Everybody: p.guests,
 		Times: func(address string, within freebusy.Interval) calendar.Times {
-			t := p.availability(address, within)
+			t := p.Availability(address, within)
 			return calendar.Times{Busy: t.Busy, Away: t.Unreachable, AsOf: t.AsOf, Until: t.Until, Hours: t.Hours, HasOwnHours: t.HasOwnHours}
 		},
 		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,

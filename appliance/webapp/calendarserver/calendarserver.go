@@ -132,7 +132,7 @@ func New(h part.Host, d Deps) (*Service, error) {
 	var err error
 	p.pages, err = scheduling.New(scheduling.Deps{
 		TimeZone: h.Company.TimeZone, Now: h.Now, Log: d.PlannerLog, CreateMeeting: p.createMeeting, Invitees: p.invitable,
-		Availability: p.availability,
+		Availability: p.Availability,
 		UnreachableHome: func(who portal.User) string { // a user of another office is served here only then
 			if who.Home == p.h.Offices.Self() {
 				return ""

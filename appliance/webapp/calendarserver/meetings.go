@@ -27,8 +27,8 @@ func (p *Service) invitable() (out []scheduling.Invitee) {
 	return out
 }
 
-// availability implements scheduling.Deps.Availability.
-func (p *Service) availability(address string, w freebusy.Interval) scheduling.Availability {
+// Availability returns the free/busy information of a user or room at any office.
+func (p *Service) Availability(address string, w freebusy.Interval) scheduling.Availability {
 	u, ok := p.state.Login(address)
 	if !ok {
 		return scheduling.Availability{}

@@ -20,6 +20,7 @@ type devicesBody struct {
 	Devices      []layout.Device
 	IsIncomplete bool
 	Removing     string // the ID of the device whose removal awaits confirmation
+	Action       string // the name of the layout.DeviceAction that awaits confirmation instead
 	autoconfig.Servers
 	ProfileQR  layout.QR    // links to the public Apple profile, which lacks the user's name
 	CACertPath string       // URL path of the CA certificate
@@ -28,6 +29,7 @@ type devicesBody struct {
 
 func (p *Preferences) devices(r *http.Request, who portal.User) devicesBody {
 	b := devicesBody{Removing: r.URL.Query().Get("remove"), Servers: p.d.Autoconfig.OwnServers(who.Address), CACertPath: autoconfig.CACertPath}
+	b.Action = r.URL.Query().Get("do")
 	lists, isIncomplete := make([][]layout.Device, len(p.sources)), make([]bool, len(p.sources))
 	var asked sync.WaitGroup // several sources wait for other offices
 	for i, source := range p.sources {

@@ -109,7 +109,7 @@ func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user
 		return
 	}
 	if r.URL.Query().Has("profile") { // not a path of its own, which an older front office would not forward
-		autoconfig.WriteProfile(w, p.d.Autoconfig.OwnServers(user.Address), user.Address, "")
+		autoconfig.WriteProfile(w, p.d.Autoconfig.OwnServers(user.Address).ForRequest(r), user.Address, "")
 		return
 	}
 	p.mine(w, r, user, http.StatusOK, undone(r, i18n.FromRequest(r).T(pressAgain)))

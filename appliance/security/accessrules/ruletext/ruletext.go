@@ -36,6 +36,8 @@ func Protocol(l *i18n.Language, name string) string {
 	switch name {
 	case "submission":
 		return "SMTP"
+	case "activesync":
+		return "ActiveSync"
 	case "web":
 		return l.T("webmail§after via")
 	case "admin":

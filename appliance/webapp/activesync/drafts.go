@@ -1,0 +1,233 @@
+package activesync
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/webapp/activesync/items"
+	"posthouse/appliance/webapp/activesync/wbxml"
+	"posthouse/appliance/webapp/outbox"
+	"posthouse/mailstore"
+	"posthouse/mailstore/access"
+)
+
+// Each edit replaces a draft's message, while the device expects its ServerId to stay. From version 16 on, that is therefore a
+// digest of the Message-ID.
+
+func isDraftID(id string) bool { return !strings.Contains(id, "-") }
+
+func messageVersion(id string, m *access.Message) string {
+	if isDraftID(id) {
+		return flagVersion(m.Flags) + m.ID.String()
+	}
+	return flagVersion(m.Flags)
+}
+
+// loadDrafts fills r.drafts with the messages in Drafts, by ServerId.
+func (r *request) loadDrafts() error {
+	if r.drafts != nil {
+		return nil
+	}
+	page, err := r.mail.Search(r.ctx, string(mailstore.Drafts), undeleted(), 0, maxMessages)
+	if err != nil {
+		return err
+	}
+	r.drafts = map[string]access.Message{}
+	slices.SortFunc(page.Messages, func(a, b access.Message) int { return cmp.Compare(b.ID.UID, a.ID.UID) })
+	for _, m := range page.Messages {
+		id := digest(m.Envelope.MessageID)
+		if _, hasNewer := r.drafts[id]; hasNewer || !compose.IsValidID(m.Envelope.MessageID) {
+			id = m.ID.String()
+		}
+		r.drafts[id] = m
+	}
+	return nil
+}
+
+func (r *request) listDrafts() (list []listed, err error) {
+	r.drafts = nil
+	err = r.loadDrafts()
+	for id, m := range r.drafts {
+		list = append(list, listed{id, messageVersion(id, &m)})
+	}
+	slices.SortFunc(list, func(a, b listed) int { return cmp.Compare(r.drafts[b.id].ID.UID, r.drafts[a.id].ID.UID) })
+	return list, err
+}
+
+func (r *request) newMessageID(token string) string {
+	return token + r.who.Address[strings.LastIndexByte(r.who.Address, '@'):]
+}
+
+// applyDraft saves a device's draft, and sends it on request.
+func (r *request) applyDraft(e *edit) error {
+	messageID := r.newMessageID(e.token)
+	if e.Name == "Add" {
+		e.id = digest(messageID)
+	}
+	if isSent, err := r.isInOutbox(e.token); isSent || err != nil {
+		e.known = &entry{Version: outdated} // so that the device is told to delete its copy
+		return err
+	}
+	if err := r.loadDrafts(); err != nil {
+		return err
+	}
+	old, exists := r.drafts[e.id]
+	if !exists && e.Name != "Add" && !e.Has("ApplicationData", "Body") {
+		return syncNotFound // with a body, the text is saved as a new draft
+	}
+	if !exists {
+		old = r.drafts[digest(messageID)]
+	} else if isDraftID(e.id) {
+		messageID = old.Envelope.MessageID
+	}
+	text, err := r.buildDraft(e, old.ID, messageID)
+	if err != nil {
+		return draftStatus(err)
+	}
+	isChangedElsewhere := e.known != nil && e.known.Version != outdated && !strings.HasSuffix(e.known.Version, old.ID.String())
+	if isChangedElsewhere && exists && isDraftID(e.id) { // both versions are kept
+		old.ID = access.ID{}
+	}
+	id, err := r.mail.SaveDraft(r.ctx, access.NewMessage{Content: bytes.NewReader(text)}, old.ID)
+	if err != nil {
+		return draftStatus(err)
+	}
+	saved, err := r.mail.Message(r.ctx, id)
+	if err != nil {
+		return err
+	}
+	r.drafts[digest(messageID)] = *saved
+	if e.id == digest(messageID) {
+		e.known = &entry{Version: messageVersion(e.id, saved)}
+	}
+	if !e.Has("Send") {
+		return nil
+	}
+	err = r.send(outbox.Message{DraftID: e.token}, text, outbox.ClientOptions{Draft: saved.Ref()})
+	if errors.Is(err, submissionFailed) && e.known != nil { // the draft stays, and a message explains why
+		e.known.Version = outdated
+		return nil
+	}
+	return err
+}
+
+func draftStatus(err error) error {
+	_, isTooLarge := errors.AsType[*compose.TooLargeError](err)
+	switch {
+	case isTooLarge, isAny(err, compose.ErrTooManyFiles, compose.ErrHeaderTooLarge):
+		return syncBadItem
+	case errors.Is(err, mailstore.ErrQuota):
+		return syncRetryLater
+	}
+	return err
+}
+
+// buildDraft returns the message for an edit of the draft old, which may be zero. iOS sends MIME, and Android single fields.
+func (r *request) buildDraft(e *edit, old access.ID, messageID string) (text []byte, err error) {
+	data := e.Find("ApplicationData")
+	m := &compose.ClientMessage{}
+	switch {
+	case data.Find("Body").Int("Type", 0) == items.MIMEBody:
+		text = r.completeHeader(data.Text("Body", "Data"), messageID, true)
+		if !data.Has("Attachments") {
+			return text, nil
+		}
+		m, err = compose.ParseClientMessage(text)
+	case old != access.ID{}:
+		m, err = compose.LoadClientMessage(r.ctx, r.mail, old)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.ID = messageID
+	if m.From == "" {
+		m.From = r.who.Address
+		m.FromName = r.who.Name
+	}
+	setDraftFields(&m.Draft, data)
+	if data.Has("Attachments") {
+		if err := r.changeAttachments(e, m, old); err != nil {
+			return nil, err
+		}
+	}
+	return m.Encode(r.ctx, r.mail, r.now, r.h.Company.MaxMessageBytes())
+}
+
+func setDraftFields(d *compose.Draft, data *wbxml.Node) {
+	for name, field := range map[string]*string{"To": &d.To, "Cc": &d.Cc, "Bcc": &d.Bcc, "Subject": &d.Subject} {
+		if data.Has(name) {
+			*field = oneLine(data.Text(name))
+		}
+	}
+	body := strings.ReplaceAll(data.Text("Body", "Data"), "\r\n", "\n")
+	switch data.Find("Body").Int("Type", 0) {
+	case items.PlainBody:
+		d.Text = body
+		d.HTML = ""
+	case items.HTMLBody:
+		d.Text = ""
+		d.HTML = body
+	}
+	if i := data.Int("Importance", len(importances)); i < len(importances) {
+		const field = "Importance: "
+		d.Header = slices.DeleteFunc(d.Header, func(f []byte) bool { return bytes.HasPrefix(f, []byte(field)) })
+		d.Header = append(d.Header, []byte(field+importances[i]+"\r\n"))
+	}
+}
+
+// changeAttachments adds and deletes files, and reports their references in e.reply. A retry replaces what it added before.
+func (r *request) changeAttachments(e *edit, m *compose.ClientMessage, old access.ID) error {
+	changes := e.Find("ApplicationData", "Attachments")
+	added := wbxml.New("AirSyncBase:Attachments")
+	isDeleted := map[string]bool{}
+	for _, n := range changes.All("Delete") {
+		isDeleted[n.Text("FileReference")] = true
+	}
+	for _, n := range changes.All("Add") {
+		upload := &compose.Upload{Name: content.SafeName(n.Text("DisplayName")), Content: strings.NewReader(n.Text("Content")),
+			Type: cmp.Or(oneLine(n.Text("ContentType")), "application/octet-stream")}
+		if n.Has("IsInline") && n.Text("IsInline") != "0" {
+			upload.ContentID = strings.Trim(n.Text("ContentId"), "<>")
+		}
+		m.Uploads = append(m.Uploads, upload)
+		reference := digest(m.ID) + ":" + digest(n.Text("Content"))
+		isDeleted[reference] = true
+		added.Add(wbxml.New("Attachment", wbxml.Text("ClientId", n.Text("ClientId")), wbxml.Text("FileReference", reference)))
+	}
+	e.reply = wbxml.New("Email:", added.UnlessEmpty()).UnlessEmpty()
+	if len(m.Files) == 0 {
+		return nil
+	}
+	stored, err := r.mail.Message(r.ctx, old)
+	if err != nil {
+		return err
+	}
+	return r.eachFile(e.id, stored, func(p *content.Part, reference string) error {
+		m.Files = slices.DeleteFunc(m.Files, func(f compose.File) bool { return f.Part == p.ID && isDeleted[reference] })
+		return nil
+	})
+}
+
+// eachFile calls f with the images and attachments of the message with a ServerId.
+func (r *request) eachFile(id string, m *access.Message, f func(p *content.Part, reference string) error) error {
+	c, err := content.LoadIndex(r.ctx, r.mail, m)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, p := range filesOf(c) {
+		reference, err := fileReference(id, m, p)
+		if err != nil {
+			return err
+		}
+		if err := f(p, reference); err != nil {
+			return err
+		}
+	}
+	return nil
+}

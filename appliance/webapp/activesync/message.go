@@ -1,0 +1,237 @@
+package activesync
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/mailflow/content"
+	"posthouse/appliance/webapp/activesync/items"
+	"posthouse/appliance/webapp/activesync/wbxml"
+	"posthouse/appliance/webapp/outbox"
+	"posthouse/mailstore"
+	"posthouse/mailstore/access"
+	"posthouse/mailstore/mime"
+)
+
+const (
+	activeFlag   = "2"
+	utf8CodePage = 65001
+	// The values of MIMESupport (MS-ASCMD section 2.2.3.110.3).
+	mimeIfSecured = 1
+	mimeAlways    = 2
+)
+
+var quotedText = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+func formatAddresses(list []mime.Address) string {
+	var all []string
+	for _, a := range list {
+		switch {
+		case a.Host == "": // the start or end of a group
+		case a.Name == "":
+			all = append(all, a.Mailbox+"@"+a.Host)
+		default:
+			all = append(all, `"`+quotedText.Replace(oneLine(a.Name))+`" <`+a.Mailbox+"@"+a.Host+">")
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+func displayNames(list []mime.Address) string {
+	var all []string
+	for _, a := range list {
+		if a.Host != "" {
+			all = append(all, cmp.Or(a.Name, a.Mailbox+"@"+a.Host))
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// importances lists the values of the header field for each number of the protocol.
+var importances = []string{"low", "normal", "high"}
+
+func importanceOf(m *access.Message) int {
+	for _, f := range m.Header {
+		value := strings.ToLower(strings.TrimSpace(f.Value))
+		if strings.EqualFold(f.Name, "X-Priority") && value != "" {
+			value = map[byte]string{'1': "high", '2': "high", '4': "low", '5': "low"}[value[0]]
+		} else if !strings.EqualFold(f.Name, "Importance") {
+			continue
+		}
+		if i := slices.Index(importances, value); i >= 0 {
+			return i
+		}
+	}
+	return 1
+}
+
+// renderFlags adds the fields that can change.
+func renderFlags(n *wbxml.Node, m *access.Message) *wbxml.Node {
+	const replied, forwarded = 1, 3
+	flag := wbxml.New("Flag")
+	if m.HasFlag(mailstore.Flagged) {
+		flag.Add(wbxml.Text("Status", activeFlag), wbxml.Text("FlagType", "Follow up"))
+	}
+	n.Add(wbxml.Bool("Read", m.HasFlag(mailstore.Seen)), flag)
+	if m.HasFlag(mailstore.Answered) {
+		n.Add(wbxml.Int("Email2:LastVerbExecuted", replied))
+	} else if m.HasFlag(outbox.ForwardedFlag) {
+		n.Add(wbxml.Int("Email2:LastVerbExecuted", forwarded))
+	}
+	return n
+}
+
+// renderMessage returns the item for a message (MS-ASEMAIL).
+func (r *request) renderMessage(id string, m *access.Message, o options) *wbxml.Node {
+	e := &m.Envelope
+	n := wbxml.New("Email:", wbxml.Optional("To", formatAddresses(e.To)), wbxml.Optional("Cc", formatAddresses(e.Cc)))
+	n.Add(wbxml.Optional("From", formatAddresses(e.From)), wbxml.Text("Subject", e.Subject))
+	n.Add(wbxml.Optional("ReplyTo", formatAddresses(e.ReplyTo)), wbxml.Text("DateReceived", items.FormatTime(m.Received)))
+	n.Add(wbxml.Optional("DisplayTo", displayNames(e.To)), wbxml.Int("Importance", importanceOf(m)))
+	renderFlags(n, m)
+	if err := r.renderContent(n, id, m, o); err != nil {
+		r.h.Log.Warn("cannot read a message for a phone", "user", r.who.Address, "item", id, "err", err)
+		text := r.h.Notify.Language(r.who.Mailbox).Translate("The text of this message cannot be read. Try the webmail.")
+		n.Add(items.ChooseBody(nil).Render(text, len(text)))
+	}
+	class := "IPM.Note"
+	contentClass := "urn:content-classes:message"
+	invitation, method := r.invitationIn(m)
+	var meeting *wbxml.Node
+	if invitation != nil {
+		class = map[string]string{"REQUEST": "IPM.Schedule.Meeting.Request", "CANCEL": "IPM.Schedule.Meeting.Canceled"}[method]
+		contentClass = "urn:content-classes:calendarmessage"
+		meeting = invitation.RenderRequest()
+	}
+	n.Add(wbxml.Text("MessageClass", class), meeting, wbxml.Int("InternetCPID", utf8CodePage), wbxml.Text("ContentClass", contentClass))
+	if r.version >= items.V160 {
+		n.Add(wbxml.Bool("Email2:IsDraft", isDraftID(id) || m.HasFlag(mailstore.Draft)))
+		n.Add(wbxml.Optional("Email2:Bcc", formatAddresses(e.Bcc)))
+	}
+	return n
+}
+
+// renderContent adds the attachments and the body.
+func (r *request) renderContent(n *wbxml.Node, id string, m *access.Message, o options) error {
+	c, err := content.Load(r.ctx, r.mail, m)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	attachments := wbxml.New("AirSyncBase:Attachments")
+	for _, p := range filesOf(c) {
+		reference, err := fileReference(id, m, p)
+		if err != nil {
+			return err
+		}
+		attachments.Add(renderAttachment(p, reference))
+	}
+	native := items.PlainBody
+	if slices.ContainsFunc(c.Texts, (*content.Part).IsHTML) {
+		native = items.HTMLBody
+	}
+	types := []int{native, items.HTMLBody, items.PlainBody, items.MIMEBody}
+	if o.MIMESupport == mimeAlways || o.MIMESupport == mimeIfSecured && (c.Signed || c.Encrypted) {
+		types = slices.Insert(types, 0, items.MIMEBody)
+	}
+	preference := items.ChooseBody(o.Bodies, types...)
+	var body *wbxml.Node
+	if preference.Type == items.MIMEBody {
+		preference.MaxBytes = min(preference.MaxBytes, cmp.Or(o.MIMETruncation, math.MaxInt32))
+		body, err = renderMIME(c.Original(), int(m.Size), preference)
+	} else {
+		body, err = renderText(c, preference)
+	}
+	if err != nil {
+		return err
+	}
+	if preference.PreviewChars > 0 {
+		body.Add(wbxml.Optional("Preview", r.previewOf(m, preference.PreviewChars)))
+	}
+	n.Add(attachments.UnlessEmpty(), body, wbxml.Int("AirSyncBase:NativeBodyType", native))
+	return nil
+}
+
+// filesOf returns the inline images and the attachments.
+func filesOf(c *content.Content) []*content.Part {
+	others := slices.DeleteFunc(slices.Clone(c.Attachments), func(p *content.Part) bool { return slices.Contains(c.Images, p) })
+	return slices.Concat(c.Images, others)
+}
+
+// fileReference names an attachment. In a draft, whose parts are renumbered with each edit, the name derives from the content.
+func fileReference(id string, m *access.Message, p *content.Part) (string, error) {
+	if !isDraftID(id) {
+		return m.Ref().String() + ":" + p.ID, nil
+	}
+	data, err := readPart(p, math.MaxInt32)
+	return id + ":" + digest(data), err
+}
+
+func renderAttachment(p *content.Part, reference string) *wbxml.Node {
+	const ordinaryFile, attachedMessage = 1, 5
+	name := p.Name
+	method := ordinaryFile
+	if p.IsMessage() {
+		name = strings.TrimSuffix(name, ".eml") + ".eml"
+		method = attachedMessage
+	}
+	n := wbxml.New("Attachment", wbxml.Text("DisplayName", name), wbxml.Text("FileReference", reference), wbxml.Int("Method", method),
+		wbxml.Int("EstimatedDataSize", p.Size))
+	if p.IsInline {
+		n.Add(wbxml.Text("ContentId", p.ContentID), wbxml.Bool("IsInline", true))
+	}
+	return n
+}
+
+func readPart(p *content.Part, maxBytes int64) (string, error) {
+	reader, err := p.Open()
+	if err != nil {
+		return "", err
+	}
+	defer reader.Close()
+	var data strings.Builder
+	_, err = io.Copy(&data, io.LimitReader(reader, maxBytes))
+	return data.String(), err
+}
+
+func renderMIME(whole *content.Part, sizeBytes int, preference items.BodyPreference) (*wbxml.Node, error) {
+	data, err := readPart(whole, int64(preference.MaxBytes)+1)
+	return preference.Render(data, max(sizeBytes, len(data))), err
+}
+
+func renderText(c *content.Content, preference items.BodyPreference) (*wbxml.Node, error) {
+	var texts []string
+	for _, p := range c.Texts {
+		text, _, err := p.ReadText(content.NoLimit)
+		if err != nil {
+			return nil, err
+		}
+		text = strings.ReplaceAll(text, "\r\n", "\n")
+		switch wantsHTML := preference.Type == items.HTMLBody; {
+		case wantsHTML && !p.IsHTML():
+			text = compose.RichText(text)
+		case !wantsHTML && p.IsHTML():
+			text = compose.PlainText(text, true)
+		}
+		texts = append(texts, text)
+	}
+	text := strings.ReplaceAll(strings.Join(texts, "\n"), "\n", "\r\n")
+	return preference.Render(text, len(text)), nil
+}
+
+// previewOf returns the start of a message's text, or "" if it cannot be read.
+func (r *request) previewOf(m *access.Message, maxChars int) string {
+	text, isHTML, err := content.FirstText(r.ctx, r.mail, m, 64<<10)
+	if err != nil {
+		return ""
+	}
+	if isHTML {
+		text = compose.PlainText(text, false)
+	}
+	return fmt.Sprintf("%.*s", maxChars, oneLine(text))
+}

@@ -1,0 +1,206 @@
+package activesync
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/activesync/devices"
+	"posthouse/appliance/webapp/activesync/items"
+	"posthouse/appliance/webapp/activesync/wbxml"
+)
+
+const (
+	// probeID is the device ID with which Android tests an account. Nothing is stored for it.
+	probeID  = "validate"
+	probeKey = "1"
+	// lastSyncPrecision keeps most requests from writing the device's row.
+	lastSyncPrecision = 15 * time.Minute
+	policyType        = "MS-EAS-Provisioning-WBXML"
+)
+
+// The status codes of a policy (MS-ASPROV section 2.2.2.54.1).
+const (
+	unknownPolicyType status = 3
+	wrongTemporaryKey status = 5
+)
+
+// checkDevice refuses a device that has not acknowledged the current policy. Every device needs a policy key, because only that
+// can confirm a wipe.
+func (r *request) checkDevice() error {
+	needsLock := devices.NeedsScreenLock.Get(r.state)
+	if r.command == "Provision" {
+		return nil
+	}
+	if r.deviceID == probeID {
+		isSetup := r.command == "FolderSync" || r.command == "Settings"
+		if !isSetup || needsLock && r.policyKey != probeKey {
+			return notProvisioned
+		}
+		return nil
+	}
+	d, err := r.d.Devices.Get(r.who.Mailbox, r.deviceID)
+	switch {
+	case err != nil:
+		return err
+	case r.command == "Ping": // it carries no policy key
+		if d.Policy.Key == "" {
+			return pingFoldersChanged
+		}
+	case d.Policy.Key == "" || r.policyKey == "":
+		return notProvisioned
+	case d.Policy.Key != r.policyKey:
+		return wrongPolicyKey
+	case d.Policy.HasScreenLock != needsLock:
+		return policyChanged
+	}
+	r.session = r.sessions.get(r.who.Mailbox, r.deviceID)
+	if r.h.Now().Sub(d.LastSync).Abs() >= lastSyncPrecision {
+		if err := r.updateDevice(func(*devices.Device) {}); err != nil { // mail stays readable on a full disk
+			r.h.Log.Info("cannot record a phone's last sync", "user", r.who.Address, "err", err)
+		}
+	}
+	return nil
+}
+
+// updateDevice stores what the request reveals about the device, and the changes of edit.
+func (r *request) updateDevice(edit func(*devices.Device)) error {
+	if r.deviceID == probeID {
+		return nil
+	}
+	err := r.d.Devices.Update(r.ctx, r.who.Mailbox, r.deviceID, func(d *devices.Device) {
+		about := r.body.Find("DeviceInformation", "Set")
+		name := cmp.Or(about.Text("FriendlyName"), about.Text("Model"), d.Name, r.deviceType, r.deviceID)
+		d.Name = fmt.Sprintf("%.80s", oneLine(name))
+		d.Login = fmt.Sprintf("%.320s", r.login)
+		d.CanWipe = r.version >= items.V161
+		d.LastSync = r.h.Now().Truncate(time.Second)
+		edit(d)
+	})
+	if errors.Is(err, devices.ErrTooMany) {
+		return tooManyDevices
+	}
+	return err
+}
+
+func oneLine(text string) string {
+	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
+	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, " "), isSeparator), " ")
+}
+
+func (r *request) provision() (*wbxml.Node, error) {
+	policy := r.body.Find("Policies", "Policy")
+	response := r.root()
+	if r.body.Has("DeviceInformation") {
+		response.Add(wbxml.New("Settings:DeviceInformation", success.element()))
+	}
+	response.Add(success.element())
+	var (
+		key  string
+		data *wbxml.Node
+		err  error
+	)
+	switch {
+	case policy == nil:
+		return response, nil
+	case policy.Text("PolicyType") != policyType:
+		err = unknownPolicyType
+	case policy.Has("Status"):
+		key, err = r.acknowledgePolicy(policy)
+	default:
+		key, data, err = r.offerPolicy()
+	}
+	if err != nil && !isAny(err, unknownPolicyType, wrongTemporaryKey) {
+		return nil, err
+	}
+	outcome, _ := statusOf(err) // other errors have just been returned
+	result := wbxml.New("Policy", wbxml.Text("PolicyType", policyType), outcome.element(), wbxml.Optional("PolicyKey", key), data)
+	return response.Add(wbxml.New("Policies", result)), nil
+}
+
+func (r *request) offerPolicy() (temporaryKey string, data *wbxml.Node, err error) {
+	offered := devices.Policy{HasScreenLock: devices.NeedsScreenLock.Get(r.state)}
+	if temporaryKey, err = r.randomKey(31); err != nil {
+		return "", nil, err
+	}
+	if offered.Key, err = r.randomKey(31); err != nil {
+		return "", nil, err
+	}
+	err = r.updateDevice(func(d *devices.Device) {
+		d.Offered = offered
+		d.TemporaryKey = temporaryKey
+	})
+	document := wbxml.New("EASProvisionDoc", wbxml.Bool("DevicePasswordEnabled", offered.HasScreenLock))
+	return temporaryKey, wbxml.New("Data", document), err
+}
+
+func (r *request) acknowledgePolicy(policy *wbxml.Node) (key string, err error) {
+	const applied, appliedScreenLock = 1, 2
+	if r.deviceID == probeID {
+		return probeKey, nil
+	}
+	d, err := r.d.Devices.Get(r.who.Mailbox, r.deviceID)
+	outcome := policy.Int("Status", 0)
+	switch {
+	case err != nil:
+		return "", err
+	case d.TemporaryKey == "" || d.TemporaryKey != policy.Text("PolicyKey"):
+		return "", wrongTemporaryKey
+	case d.Offered.HasScreenLock && outcome != applied && outcome != appliedScreenLock:
+		return "", notProvisionable
+	}
+	return d.Offered.Key, r.updateDevice(func(stored *devices.Device) { stored.Policy = d.Offered })
+}
+
+func (r *request) order() (devices.Order, error) {
+	if r.deviceID == "" || r.login == "" {
+		return devices.Order{}, nil
+	}
+	return r.d.Devices.OrderFor(r.login, r.deviceID)
+}
+
+// enforce answers a device that is blocked or to be wiped. No password has been checked, so it reveals nothing else.
+func (r *request) enforce(order devices.Order) (*wbxml.Node, error) {
+	switch {
+	case order.Action != apitypes.WipePhone:
+		return nil, deviceBlocked
+	case r.command == "Ping": // it has no status for a wipe
+		return nil, pingFoldersChanged
+	case r.version < items.V161:
+		return r.hideFolders()
+	case r.command != "Provision":
+		return nil, wipeRequested
+	}
+	if err := r.readBody(); err != nil {
+		return nil, err
+	}
+	if r.body.Text("AccountOnlyRemoteWipe", "Status") == "1" {
+		return r.root(success.element()), r.d.Devices.RecordWipe(r.ctx, order, r.policyKey)
+	}
+	if err := r.d.Devices.RecordWipe(r.ctx, order, ""); err != nil { // the order matters more than its receipt
+		r.h.Log.Warn("cannot record that a wipe was sent", "err", err)
+	}
+	return r.root(success.element(), wbxml.New("AccountOnlyRemoteWipe")), nil
+}
+
+// hideFolders leads a device that knows no account wipe to an empty folder list.
+func (r *request) hideFolders() (*wbxml.Node, error) {
+	const emptyKey = "1"
+	if r.command == "Sync" {
+		return nil, syncFoldersChanged
+	}
+	if r.command != "FolderSync" {
+		return nil, deviceBlocked
+	}
+	if err := r.readBody(); err != nil {
+		return nil, err
+	}
+	if key := r.body.Text("SyncKey"); key != initialKey && key != emptyKey {
+		return nil, folderBadKey
+	}
+	return r.folderChanges(emptyKey, nil), nil
+}
