@@ -308,6 +308,7 @@ func (l *lifecycle) checkOwnData() {
 	l.checkSnoozed()
 	l.checkScheduled()
 	l.checkRecalled()
+	l.checkActiveSync()
 	l.compare("Eva's events", slices.Collect(maps.Keys(l.events(eva, eva))), slices.Collect(maps.Keys(l.start)))
 	l.submitForm(eva, "/me/notifications/test", url.Values{})
 	l.w.Until("Eva's phone shows the test notification", time.Minute, func() bool {

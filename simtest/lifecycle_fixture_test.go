@@ -52,6 +52,7 @@ func (l *lifecycle) build() {
 	l.settle()
 	l.fillMailboxes()
 	l.configureCollection()
+	l.configureActiveSync()
 	l.configureMail()
 	l.writeSignatures()
 	l.fillCalendars()

@@ -18,6 +18,7 @@ import (
 var coveredParts = map[string]string{
 	"access rules":  "a rule that names Eva, and one that names Vera, a group and two offices",
 	"accounts":      "send-as rights, an alias, a group, shares, a printer, a room, a catch-all, the postmaster, a planned successor",
+	"activesync":    "a phone, and a lost one that is to be wiped",
 	"assignments":   "a message in a shared mailbox that is assigned to Eva",
 	"calendars":     "a contact, a contact group, an event, meetings as organizer and as guest, shares in both directions, a public link",
 	"collect":       "a mailbox at a provider, with a message that stays there",

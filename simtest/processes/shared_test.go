@@ -21,7 +21,7 @@ import (
 )
 
 // append stores n messages in a folder as a user who has access to it.
-func (m *Mesh) append(t *testing.T, u demo.User, folder string, n int) {
+func (m *Mesh) append(t testing.TB, u demo.User, folder string, n int) {
 	t.Helper()
 	const atOnce = 8
 	var wg sync.WaitGroup

@@ -79,17 +79,25 @@ func newDesk(t *testing.T, m *Mesh, extraEnv ...string) *desk {
 
 	env := []string{"DISPLAY=:" + strings.TrimSpace(display), "HOME=" + home, "XDG_RUNTIME_DIR=" + home, "GDK_BACKEND=x11", "LANG=C.UTF-8"}
 	spawn(t, append(env, extraEnv...), "thunderbird", "--marionette", "-remote-allow-system-access", "--no-remote", "--profile", profile)
-	var conn net.Conn
-	waitFor(t, "Thunderbird starts", func() bool {
-		conn, err = net.Dial("tcp", "127.0.0.1:2828") // in this test's own network
-		return err == nil
-	})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the screen is shown in %s", d.picture())
 		}
-		conn.Close()
 	})
+	d.connect()
+	return d
+}
+
+// connect takes control of the Thunderbird that is starting.
+func (d *desk) connect() {
+	t := d.t
+	var conn net.Conn
+	var err error
+	waitFor(t, "Thunderbird starts", func() bool {
+		conn, err = net.Dial("tcp", "127.0.0.1:2828") // in this test's own network
+		return err == nil
+	})
+	t.Cleanup(func() { conn.Close() })
 	if d.remote, err = browsertest.NewMarionette(conn); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +109,6 @@ func newDesk(t *testing.T, m *Mesh, extraEnv ...string) *desk {
 			t.Fatal(c.name, err)
 		}
 	}
-	return d
 }
 
 // names makes this network use the demo's DNS, and redirects the autoconfiguration ports to the demo's.
