@@ -91,7 +91,8 @@ func TestMainPasswordAloneOpensNothing(t *testing.T) {
 		if code := (&webSession{cases[0].oldSession}).status(cases[0].front, "/people", nil); code != http.StatusOK {
 			t.Fatalf("before two-factor authentication is on, the password gets %d from the console", code)
 		}
-		if err := api.ChangeSettings.Do(Ctx(), w.Office("hq").API(), apitypes.SettingsChange{LDAPAddressBook: new(true)}); err != nil {
+		protocols := apitypes.SettingsChange{LDAPAddressBook: new(true), ActiveSync: new(true)}
+		if err := api.ChangeSettings.Do(Ctx(), w.Office("hq").API(), protocols); err != nil {
 			t.Fatal(err)
 		}
 		w.setTwoFactor("optional", 0)
@@ -205,6 +206,9 @@ func (c *theft) tryRoutes() {
 		method, path, hasMethod := strings.Cut(pattern, " ")
 		if !hasMethod {
 			method, path = http.MethodGet, pattern
+		}
+		if strings.HasPrefix(path, "/Microsoft-Server-ActiveSync") { // the protocol has no GET
+			method = http.MethodOptions
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
