@@ -148,7 +148,7 @@ func benchmarkWaitingPhones(b *testing.B, front string) {
 	b.ReportMetric(medianMillis(pages), "ms-page")
 }
 
-// measurePush returns the time from the start of a submission until a waiting phone hears of it, and that of a new browser's page.
+// measurePush returns the time from the start of a submission until a waiting phone is notified, and that of a new browser's page.
 func (m *Mesh) measurePush(front string) (push, page time.Duration) {
 	u := m.User("hq", 0)
 	p := m.phone(u, front, "probe")

@@ -146,7 +146,8 @@ func (g *Registry) choose(ctx context.Context, u *domain.User, name string, acti
 	case len(all) == 0:
 		return Device{}, apitypes.Errorf(apitypes.NotFound, "phone.unknown", "%s has no phone “%s”.", u.Address, name)
 	case len(all) > 1:
-		return Device{}, apitypes.Errorf(apitypes.Conflict, "phone.ambiguous", "Several phones are named “%s”. Specify the ID instead.", name)
+		return Device{}, apitypes.Errorf(apitypes.Conflict, "phone.ambiguous",
+			"Several phones are named “%s”. Specify the ID instead.", name)
 	}
 	p, err := g.describe(u, all[0])
 	if err == nil && !slices.Contains(p.Actions, action) {
