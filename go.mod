@@ -39,6 +39,7 @@ require (
 	github.com/hashicorp/serf v0.11.0
 	github.com/johannesboyne/gofakes3 v1.4.0
 	github.com/klauspost/compress v1.21.0
+	github.com/klauspost/reedsolomon v1.14.2
 	github.com/knadh/go-pop3 v1.0.2
 	github.com/mholt/acmez/v3 v3.2.0
 	github.com/miekg/dns v1.1.74

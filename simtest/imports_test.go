@@ -17,7 +17,8 @@ var allowedImporters = map[string][]string{
 	"github.com/hashicorp/memberlist":      {"mesh/gossip"},
 	"github.com/hashicorp/raft":            {"mesh/election"},
 	"github.com/hashicorp/raft-wal":        {"mesh/election"},
-	"github.com/quic-go/quic-go":           {"transport/link"},
+	"github.com/quic-go/quic-go":           {"transport/link", "transport/link/repair"},
+	"github.com/klauspost/reedsolomon":     {"transport/link/repair"},
 	"github.com/coder/websocket":           {"transport/link/tunnel"},
 	"github.com/dgraph-io/badger":          {"mailstore/kv"},
 	"github.com/emersion/go-smtp":          {"appliance/demo/outside"},
@@ -185,7 +186,7 @@ func forbidden(from, to string) string {
 		if slices.Contains(storagePackages, from) {
 			return "log and view know no mailboxes"
 		}
-	case from == "transport/link" && to == "transport/link/tunnel": // its second socket
+	case from == "transport/link" && (to == "transport/link/tunnel" || to == "transport/link/repair"): // the layers below QUIC
 	case from == "mailstore/davd" && to == "mailstore/calendars": // as imapd is built on mailstore
 	case from == "mailstore/davfetch" && (to == "mailstore/calendars" || to == "mailstore/davclient"): // it copies from one to the other
 	case from == "mailstore/imapfetch" && to == "mailstore/davclient": // it offers IMAP folders of events and contacts as an Account

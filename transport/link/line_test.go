@@ -21,7 +21,10 @@ type line struct {
 	rtt      time.Duration // when empty
 	buffer   time.Duration
 	loss     float64
-	isUplink bool // it carries the node's outgoing packets instead
+	jitter   time.Duration // the mean of a random extra delay that changes every 10 ms, as on a radio link
+	extra    time.Duration // its current value
+	arrival  time.Time     // of the last packet, less the round trip
+	isUplink bool          // it carries the node's outgoing packets instead
 	random   *rand.Rand
 	free     time.Time // when the last packet has been transmitted
 	bytes    int
@@ -46,12 +49,20 @@ func (l *line) delay(p simnet.Packet) time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	slot := l.free.Truncate(10 * time.Millisecond)
 	if l.free.Before(time.Now()) {
 		l.free = time.Now()
 	}
 	l.bytes += len(p.Data) + 28
 	l.free = l.free.Add(time.Duration(float64(len(p.Data)+28) / l.rate * float64(time.Second)))
-	return l.rtt + time.Until(l.free)
+	if l.jitter > 0 && l.free.Sub(slot) >= 10*time.Millisecond {
+		l.extra = time.Duration(l.random.Float64() * 2 * float64(l.jitter))
+	}
+	if due := l.free.Add(l.extra); due.After(l.arrival) {
+		l.arrival = due
+	}
+	l.arrival = l.arrival.Add(time.Nanosecond) // keeps the order
+	return l.rtt + time.Until(l.arrival)
 }
 
 func (l *line) setRTT(rtt time.Duration) {

@@ -29,6 +29,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"posthouse/mesh"
+	"posthouse/transport/link/repair"
 	"posthouse/transport/link/tunnel"
 )
 
@@ -217,11 +218,12 @@ type PeerInfo struct {
 // Endpoint is a node's end of all its links. Its methods are safe for concurrent use and may be called before Run, but
 // no connections exist until then.
 type Endpoint struct {
-	cfg   Config
-	deps  Deps
-	log   *slog.Logger
-	nonce [16]byte // of this boot
-	codec *codec
+	cfg    Config
+	deps   Deps
+	log    *slog.Logger
+	nonce  [16]byte // of this boot
+	codec  *codec
+	repair *repair.Layer
 	// features is allFeatures, except in tests of older nodes.
 	features features
 	uplink   uplink
@@ -279,6 +281,9 @@ func New(cfg Config, deps Deps) (*Endpoint, error) {
 	}
 	if e.codec, err = newCodec(); err != nil {
 		return nil, fmt.Errorf("link: set up compression: %w", err)
+	}
+	if e.repair, err = repair.New(); err != nil {
+		return nil, fmt.Errorf("link: %w", err)
 	}
 	e.notify.signal = make(chan struct{}, 1)
 	if _, err := io.ReadFull(deps.Random, e.nonce[:]); err != nil {
@@ -363,7 +368,7 @@ func (e *Endpoint) Run(ctx context.Context) (err error) {
 		listeners = append(listeners, ln)
 		return err
 	}
-	tr := newTransport(withReceiveOffload(e.deps.Conn), &e.halfOpen)
+	tr := newTransport(prepareSocket(e.deps.Conn, e.repair), &e.halfOpen)
 	tr.StatelessResetKey = new(quic.StatelessResetKey(e.deps.Identity.StatelessResetKey()))
 	defer func() { err = errors.Join(err, tr.Close()) }()
 	err = listen(tr)

@@ -6,26 +6,21 @@ import (
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
+	"posthouse/transport/link/repair"
 )
 
-// withReceiveOffload enables UDP generic receive offload (UDP_GRO, Linux 5.0) on a real socket: the
-// kernel then passes a run of datagrams from one sender through its stack, and to us, as one. Nothing
-// changes on the wire. Any other conn, or one that refuses the option, is returned as it is.
-func withReceiveOffload(conn net.PacketConn) net.PacketConn {
+// prepareSocket adds packet repair. On a real socket, it also enables UDP generic receive offload (UDP_GRO, Linux 5.0): the
+// kernel then passes a run of datagrams from one sender through its stack, and to us, as one.
+func prepareSocket(conn net.PacketConn, layer *repair.Layer) net.PacketConn {
 	udp, ok := conn.(*net.UDPConn)
 	if !ok {
-		return conn
+		return layer.Wrap(conn)
 	}
-	raw, err := udp.SyscallConn()
-	if err != nil {
-		return conn
+	if raw, err := udp.SyscallConn(); err == nil {
+		// If the kernel refuses, each run is a single datagram.
+		raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, unix.UDP_GRO, 1) })
 	}
-	var refused error
-	err = raw.Control(func(fd uintptr) { refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, unix.UDP_GRO, 1) })
-	if err != nil || refused != nil {
-		return conn
-	}
-	c := &offloadConn{UDPConn: udp, batches: ipv4.NewPacketConn(udp)}
+	c := &offloadConn{UDPConn: udp, batches: ipv4.NewPacketConn(udp), repair: layer}
 	for i := range c.runs {
 		c.runs[i] = ipv4.Message{Buffers: [][]byte{make([]byte, maxRunBytes)}, OOB: make([]byte, controlBytes)}
 	}
@@ -48,6 +43,22 @@ type offloadConn struct {
 	pending []ipv4.Message // of runs; the first is being split
 	offset  int            // of the next datagram in pending[0]
 	segment int            // bytes of each datagram in pending[0] but the last
+	repair  *repair.Layer
+	rebuilt [][]byte // lost datagrams, which are read as if they were part of pending[0]
+}
+
+// WriteMsgUDP sends a run of datagrams, and then any repair packets with the same source address and ECN mark.
+func (c *offloadConn) WriteMsgUDP(run, control []byte, to *net.UDPAddr) (n, controlSent int, err error) {
+	n, controlSent, err = c.UDPConn.WriteMsgUDP(run, control, to)
+	if err != nil {
+		return n, controlSent, err
+	}
+	for _, extra := range c.repair.Sent(to, run, segmentSize(control)) {
+		var single [controlBytes]byte
+		size := copyControl(single[:], control)
+		c.UDPConn.WriteMsgUDP(extra, single[:size], to) // a failure is one more lost packet
+	}
+	return n, controlSent, nil
 }
 
 // ReadBatch fills the first buffer of each message with one datagram, which is truncated if it does
@@ -66,13 +77,27 @@ func (c *offloadConn) ReadBatch(messages []ipv4.Message, flags int) (n int, err 
 		if c.offset == 0 {
 			c.segment = segmentSize(control)
 		}
-		end := min(c.offset+c.segment, run.N)
-		m.N, m.NN, m.Addr = copy(m.Buffers[0], run.Buffers[0][c.offset:end]), copyControl(m.OOB, control), run.Addr
-		if c.offset = end; end == run.N {
+		m.N = copy(m.Buffers[0], c.nextDatagram(run))
+		m.NN = copyControl(m.OOB, control)
+		m.Addr = run.Addr
+		if c.offset == run.N && len(c.rebuilt) == 0 {
 			c.pending, c.offset = c.pending[1:], 0
 		}
 	}
 	return n, nil
+}
+
+func (c *offloadConn) nextDatagram(run *ipv4.Message) (datagram []byte) {
+	if len(c.rebuilt) > 0 {
+		datagram = c.rebuilt[0]
+		c.rebuilt = c.rebuilt[1:]
+		return datagram
+	}
+	end := min(c.offset+c.segment, run.N)
+	datagram = run.Buffers[0][c.offset:end]
+	c.offset = end
+	c.rebuilt = c.repair.Received(run.Addr, datagram)
+	return datagram
 }
 
 // segmentSize returns the size of a run's datagrams, or maxRunBytes for a single datagram.
@@ -81,6 +106,9 @@ func segmentSize(control []byte) int {
 		h, data, rest, err := unix.ParseOneSocketControlMessage(control)
 		if err != nil {
 			break
+		}
+		if h.Level == unix.IPPROTO_UDP && h.Type == unix.UDP_SEGMENT && len(data) >= 2 {
+			return int(binary.NativeEndian.Uint16(data))
 		}
 		if h.Level == unix.IPPROTO_UDP && h.Type == unix.UDP_GRO && len(data) >= 4 {
 			if size := int(int32(binary.NativeEndian.Uint32(data))); size > 0 {

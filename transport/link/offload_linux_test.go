@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quic-go/quic-go"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
+	"posthouse/transport/link/repair"
 )
 
 // controlMessage encodes a struct cmsghdr, whose length field is a machine word, and its data.
@@ -37,9 +39,9 @@ func testSplitting(t *testing.T, loopback net.IP) {
 		return c
 	}
 	sender, receiver := listen(), listen()
-	conn, ok := withReceiveOffload(receiver).(*offloadConn)
+	conn, ok := prepareSocket(receiver, newLayer(t)).(*offloadConn)
 	if !ok {
-		t.Skip("the kernel does not support UDP_GRO")
+		t.Fatal("a real socket lost its batched I/O")
 	}
 	const room = 1452
 	var want [][]byte
@@ -91,5 +93,60 @@ func TestOnlyWholeControlMessagesArePassedOn(t *testing.T) {
 		if got := dst[:copyControl(dst, all)]; !bytes.Equal(got, want) {
 			t.Errorf("room for %d bytes: got %x, want %x", room, got, want)
 		}
+	}
+}
+
+func newLayer(t *testing.T) *repair.Layer {
+	t.Helper()
+	layer, err := repair.New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return layer
+}
+
+// lossyConnection has lost a packet on a long line without a queue.
+type lossyConnection struct{ to net.Addr }
+
+func (c lossyConnection) RemoteAddr() net.Addr { return c.to }
+
+func (lossyConnection) ConnectionStats() quic.ConnectionStats {
+	return quic.ConnectionStats{MinRTT: time.Minute, LatestRTT: time.Minute, PacketsReceived: 1, PacketsLost: 1}
+}
+
+func TestRealSocketsRebuildALostDatagramOfARun(t *testing.T) {
+	var ends [3]*offloadConn
+	for i := range ends {
+		udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer udp.Close()
+		udp.SetReadDeadline(time.Now().Add(time.Minute))
+		ends[i] = prepareSocket(udp, newLayer(t)).(*offloadConn)
+	}
+	sender, router, receiver := ends[0], ends[1], ends[2]
+	sender.repair.Add(lossyConnection{router.LocalAddr()})
+	receiver.repair.Add(lossyConnection{router.LocalAddr()})
+	read := func(c *offloadConn) []byte {
+		messages := []ipv4.Message{{Buffers: [][]byte{make([]byte, 1452)}}}
+		if _, err := c.ReadBatch(messages, 0); err != nil {
+			t.Fatal(err)
+		}
+		return messages[0].Buffers[0][:messages[0].N]
+	}
+	lost := bytes.Repeat([]byte{0x41}, 1200)
+	run := slices.Concat(lost, bytes.Repeat([]byte{0x42}, 700))
+	control := controlMessage(unix.IPPROTO_UDP, unix.UDP_SEGMENT, binary.NativeEndian.AppendUint16(nil, 1200))
+	if _, _, err := sender.WriteMsgUDP(run, control, router.LocalAddr().(*net.UDPAddr)); err != nil {
+		t.Fatal(err)
+	}
+	read(router)
+	for range 2 { // the second datagram and the first parity
+		router.WriteTo(read(router), receiver.LocalAddr())
+		read(receiver)
+	}
+	if got := read(receiver); !bytes.Equal(got, lost) {
+		t.Errorf("read %d bytes that are not the lost datagram", len(got))
 	}
 }

@@ -2,7 +2,11 @@
 
 package link
 
-import "net"
+import (
+	"net"
 
-// withReceiveOffload returns conn: only Linux coalesces received datagrams.
-func withReceiveOffload(conn net.PacketConn) net.PacketConn { return conn }
+	"posthouse/transport/link/repair"
+)
+
+// prepareSocket adds packet repair. Only Linux coalesces received datagrams.
+func prepareSocket(conn net.PacketConn, layer *repair.Layer) net.PacketConn { return layer.Wrap(conn) }

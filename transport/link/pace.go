@@ -41,8 +41,8 @@ const (
 
 // pacer keeps a connection from filling the buffers on its path, where votes and pings would wait behind mail. It holds
 // writers back, in order of arrival, so that the bytes in flight stay within a window: what the path delivers during
-// its baseline round trip plus the allowed delay. QUIC's congestion control applies as well, and handles loss.
-// See "Pacing" in DESIGN.md.
+// its baseline round trip plus the allowed delay. QUIC's congestion control applies as well, and handles the loss
+// that package repair does not hide. See "Pacing" in DESIGN.md.
 type pacer struct {
 	priority
 	stats  func() quic.ConnectionStats

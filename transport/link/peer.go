@@ -394,6 +394,10 @@ func (s *session) serve(ctx context.Context) {
 			e.spawn(func(context.Context) { s.watchUDP() })
 		}
 	}
+	if s.class != Control && s.features&featureRepair != 0 {
+		remove := e.repair.Add(s.conn)
+		defer remove()
+	}
 	s.supervise(ctx)
 	e.forget(s)
 }

@@ -32,8 +32,9 @@ const (
 	featureZstd                        // the flag Compressed
 	featureTunnel                      // tunnels, kindEcho and codeSizeLimited
 	featureCopies                      // marks, kindMark, and the fields of the hello that concern twins
+	featureRepair                      // the packets of package repair
 
-	allFeatures = featureCopy | featureZstd | featureTunnel | featureCopies
+	allFeatures = featureCopy | featureZstd | featureTunnel | featureCopies | featureRepair
 )
 
 // supported returns the nearest class that a node with these features understands.

@@ -1,0 +1,52 @@
+package link
+
+import (
+	"testing"
+	"time"
+)
+
+func farLine(loss float64) *line {
+	return &line{rate: 20 * mbit, rtt: 150 * time.Millisecond, buffer: 400 * time.Millisecond, loss: loss}
+}
+
+// withoutRepair makes the sink a node of an earlier release.
+func withoutRepair(s *site) { s.sink.features &^= featureRepair }
+
+// sendCounting returns the time and the bytes on the line per byte of data.
+func (s *site) sendCounting(size int) (took time.Duration, cost float64) {
+	before := s.carried()
+	took = s.send(s.senders[0], Bulk, make([]byte, size))
+	return took, float64(s.carried()-before) / float64(size)
+}
+
+// maxPlainCost allows for the headers of IP, UDP and QUIC, a handshake and 1% of retransmissions. Parity adds 0.14.
+const maxPlainCost = 1.09
+
+func TestRandomLossDoesNotSlowALongLine(t *testing.T) {
+	for _, jitter := range []time.Duration{0, 10 * time.Millisecond} {
+		l := farLine(0.01)
+		l.jitter = jitter
+		behindLine(t, l, 1, func(s *site) {
+			if took, _ := s.sendCounting(5e6); took > 16*time.Second {
+				t.Errorf("jitter of %v: 5 MB took %v; it takes 4 s without loss, and 40 s without repair", jitter, took)
+			}
+		})
+	}
+}
+
+func TestParityIsSentOnlyWhereItHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		line    *line
+		prepare []func(*site)
+	}{
+		"no loss":          {line: farLine(0)},
+		"an older peer":    {line: farLine(0.01), prepare: []func(*site){withoutRepair}},
+		"our own overflow": {line: &line{rate: 2 * mbit, rtt: 30 * time.Millisecond, buffer: 100 * time.Millisecond}},
+	} {
+		behindLine(t, c.line, 1, func(s *site) {
+			if _, cost := s.sendCounting(2e6); cost > maxPlainCost {
+				t.Errorf("%s: the line carried %.3f times the data", name, cost)
+			}
+		}, c.prepare...)
+	}
+}

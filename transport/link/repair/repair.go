@@ -1,0 +1,140 @@
+// Package repair hides random packet loss from QUIC, whose congestion control would take it for a full line. It watches the
+// packets of a UDP socket without changing them. While a path loses packets often and has no queue, it adds parity packets,
+// from which the receiver rebuilds the lost ones.
+//
+// It has no goroutines or timers and authenticates nothing: QUIC verifies a rebuilt packet like any other. DESIGN.md has
+// the rules and the wire format.
+package repair
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/klauspost/reedsolomon"
+	"github.com/quic-go/quic-go"
+)
+
+const (
+	// minRoundTrip excludes local networks, where QUIC recovers quickly by itself and copying each packet would cost speed.
+	minRoundTrip = 10 * time.Millisecond
+	// refreshEvery is how soon a connection's new address is noticed.
+	refreshEvery = time.Second
+)
+
+// Connection is the part of a QUIC connection that a Layer reads. Its methods must not block.
+type Connection interface {
+	RemoteAddr() net.Addr
+	ConnectionStats() quic.ConnectionStats
+}
+
+// Layer repairs the paths of one socket. It is safe for concurrent use.
+type Layer struct {
+	code reedsolomon.Encoder
+
+	mu          sync.Mutex
+	connections []*watched
+	paths       map[netip.AddrPort]*path
+	refreshedAt time.Time
+}
+
+// New returns a Layer without connections.
+func New() (*Layer, error) {
+	code, err := reedsolomon.New(groupPackets, groupParity,
+		reedsolomon.WithCauchyMatrix(), reedsolomon.WithMaxGoroutines(1), reedsolomon.WithInversionCache(false))
+	if err != nil {
+		return nil, fmt.Errorf("set up packet repair: %w", err)
+	}
+	return &Layer{code: code}, nil
+}
+
+// Add repairs the path of a connection until remove is called. The other end must have agreed to do the same.
+func (l *Layer) Add(c Connection) (remove func()) {
+	w := &watched{Connection: c}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.connections = append(l.connections, w)
+	l.refresh()
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.connections = slices.DeleteFunc(l.connections, func(other *watched) bool { return other == w })
+		l.refresh()
+	}
+}
+
+// refresh assigns the connections to paths by their current addresses. The caller holds l.mu.
+func (l *Layer) refresh() {
+	paths := map[netip.AddrPort]*path{}
+	for _, w := range l.connections {
+		addr := addrPort(w.RemoteAddr())
+		if !addr.IsValid() || w.ConnectionStats().MinRTT < minRoundTrip {
+			continue
+		}
+		p := paths[addr]
+		if p == nil {
+			p = cmp.Or(l.paths[addr], &path{code: l.code})
+			p.connections = nil
+			paths[addr] = p
+		}
+		p.connections = append(p.connections, w)
+	}
+	l.paths = paths
+	l.refreshedAt = time.Now()
+}
+
+// addrPort returns the zero value unless addr is a UDP address.
+func addrPort(addr net.Addr) netip.AddrPort {
+	udp, ok := addr.(*net.UDPAddr)
+	if !ok {
+		return netip.AddrPort{}
+	}
+	at := udp.AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
+}
+
+// Sent records a run of packets, each but the last of segment bytes. It returns the packets to send after them.
+func (l *Layer) Sent(to net.Addr, run []byte, segment int) (extra [][]byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if now.Sub(l.refreshedAt) > refreshEvery {
+		l.refresh()
+	}
+	p := l.paths[addrPort(to)]
+	if p == nil || segment == 0 {
+		return nil
+	}
+	count := 0
+	for packet := range slices.Chunk(run, segment) {
+		p.sent.add(packet, now)
+		count++
+	}
+	p.noteSent(int64(len(run)))
+	return p.extraPackets(now, count)
+}
+
+// Received records a packet, and returns the lost packets that it has made it possible to rebuild. The caller passes all of
+// them to QUIC, which ignores the packets of this package.
+func (l *Layer) Received(from net.Addr, packet []byte) (rebuilt [][]byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.paths[addrPort(from)]
+	if p == nil || len(packet) == 0 {
+		return nil
+	}
+	switch packet[0] {
+	case kindParity:
+		return p.receiveParity(packet)
+	case kindReport:
+		p.receiveReport(packet)
+	default:
+		p.received.add(packet, time.Time{})
+		p.classifyLoss(time.Now())
+	}
+	return nil
+}
