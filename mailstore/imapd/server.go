@@ -32,6 +32,7 @@ type Server struct {
 	log  *slog.Logger
 
 	limits limits
+	orders sortOrders
 	base   context.Context // of all sessions; ended by cut
 	end    context.CancelFunc
 	up     context.Context // also ended by Drain

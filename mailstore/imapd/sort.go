@@ -37,12 +37,27 @@ func (s *session) sort(c *command) error {
 		}
 		order = append(order, sortthread.Criterion{Key: key, Reverse: isReverse})
 	})
-	sorter := sortthread.NewSorter(order)
-	modSeq, err := s.collect(c, "SORT", needs, sorter.Add)
+	uids, hasModSeq, err := s.findToSort(c, "SORT")
 	if err != nil || c.relayed != nil {
 		return err
 	}
-	return s.writeNumbers("SORT", sorter.Sorted(), modSeq) // RFC 7162 section 3.1.9
+	var modSeq mailstore.ModSeq
+	if hasModSeq { // RFC 7162 section 3.1.9
+		if modSeq, err = s.highestModSeqOf(uids); err != nil {
+			return err
+		}
+	}
+	numbers, err := sorting{s, order, needs}.order(uids)
+	if err != nil {
+		return err
+	}
+	if !c.byUID {
+		numbers = slices.Clone(numbers)
+		for i, uid := range numbers {
+			numbers[i], _ = s.view.number(mailstore.UID(uid))
+		}
+	}
+	return s.writeNumbers("SORT", numbers, modSeq)
 }
 
 // thread implements THREAD (RFC 5256 section 3). Unlike SORT, it never returns a mod-sequence.
@@ -54,8 +69,12 @@ func (s *session) thread(c *command) error {
 	} else if algorithm != sortthread.OrderedSubject {
 		c.expected("REFERENCES or ORDEREDSUBJECT")
 	}
+	uids, _, err := s.findToSort(c, "THREAD="+string(algorithm))
+	if err != nil || c.relayed != nil {
+		return err
+	}
 	threader := sortthread.NewThreader(algorithm)
-	if _, err := s.collect(c, "THREAD="+string(algorithm), needs, threader.Add); err != nil || c.relayed != nil {
+	if err := s.collect(uids, c.byUID, needs, threader.Add); err != nil {
 		return err
 	}
 	b := append(s.conn.begin(), "* THREAD"...)
@@ -75,57 +94,54 @@ const (
 	needsReferences
 )
 
-// collect reads the charset and search keys that end SORT and THREAD, and passes each matching message
-// to add. If the keys include MODSEQ, it returns the highest mod-sequence of those messages. In a
+// findToSort reads the charset and search keys that end SORT and THREAD, and returns the matching messages. In a
 // shared folder it relays the command instead, provided that the home has the capability.
-func (s *session) collect(c *command, capability string, needs sortData, add func(*sortthread.Message) error) (mailstore.ModSeq, error) {
+func (s *session) findToSort(c *command, capability string) (uids []mailstore.UID, hasModSeq bool, err error) {
 	c.space()
 	c.charset()
 	c.space()
 	criteria := s.parseCriteria(&c.parser)
 	if err := c.end(); err != nil {
-		return 0, err
+		return nil, false, err
 	}
 	if err := s.turnOn(extensions{condstore: criteria.hasModSeq}); err != nil {
-		return 0, err
+		return nil, false, err
 	}
 	if s.shared != nil {
-		return 0, s.relayExtension(c, capability)
+		return nil, false, s.relayExtension(c, capability)
 	}
-	uids, err := s.find(&criteria.Query)
-	if err != nil {
-		return 0, err
-	}
+	uids, err = s.find(&criteria.Query)
+	return uids, criteria.hasModSeq, err
+}
+
+// collect passes each message that still exists to add.
+func (s *session) collect(uids []mailstore.UID, byUID bool, needs sortData, add func(*sortthread.Message) error) (err error) {
 	reader := s.mb.Listing(s.view.folder)
 	defer reader.Close()
-	var highest mailstore.ModSeq
 	var m sortthread.Message
 	var infos []mailstore.Info
 	for batch := range slices.Chunk(uids, fetchBatch) {
 		infos, err = s.view.folder.AppendInfos(infos[:0], batch)
 		if err := errors.Join(err, s.ctx.Err()); err != nil {
-			return 0, err
+			return err
 		}
 		for i := range infos {
 			info := &infos[i]
 			m = sortthread.Message{Number: uint32(info.UID), Received: info.Received, Size: info.Size}
-			if !c.byUID {
+			if !byUID {
 				m.Number, _ = s.view.number(info.UID)
 			}
 			if err := readSortData(reader, info, needs, &m); errors.Is(err, mailstore.ErrExpunged) {
 				continue
 			} else if err != nil {
-				return 0, err
+				return err
 			}
 			if err := add(&m); err != nil {
-				return 0, sortLimit(err)
-			}
-			if criteria.hasModSeq {
-				highest = max(highest, info.ModSeq)
+				return sortLimit(err)
 			}
 		}
 	}
-	return highest, nil
+	return nil
 }
 
 // readSortData fills in m's header fields, which are valid until the next use of reader.

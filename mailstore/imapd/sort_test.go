@@ -151,3 +151,46 @@ func BenchmarkSortAndThread(b *testing.B) {
 		})
 	}
 }
+
+func TestRepeatedSortEqualsAFreshOne(t *testing.T) {
+	w := newWorld(t, Config{})
+	f := w.folder("ada", "INBOX")
+	added := 0
+	add := func(count int) []mailstore.UID {
+		var messages []string
+		for range count {
+			added++
+			messages = append(messages, fmt.Sprintf("Subject: Re: %d\r\n\r\nHello.\r\n", added*37%101))
+		}
+		return w.put(f, messages...)
+	}
+	uids := add(3 * minKeptOrder)
+	c := w.login("ada")
+	c.ok("SELECT INBOX")
+	repeats := "" // a repeated key has no effect on the order, but no earlier result matches it
+	for round, count := range []int{1, 2, 1, 50, 2} {
+		add(count)
+		_, err := f.Remove(t.Context(), uids[round*9:][:3])
+		w.check(err)
+		c.ok("NOOP")
+		for _, command := range []string{"SORT (SUBJECT%s) UTF-8 3:*", "SORT (SUBJECT%s) UTF-8 ALL", "UID SORT (REVERSE SUBJECT%s) UTF-8 ALL"} {
+			repeats += " SUBJECT"
+			got := c.ok(fmt.Sprintf(command, ""))
+			want := c.ok(fmt.Sprintf(command, repeats))
+			if !slices.Equal(got, want) {
+				t.Fatalf("round %d, %s:\n got %q\nwant %q", round, command, got, want)
+			}
+		}
+	}
+}
+
+func TestKeptSortOrdersAreBounded(t *testing.T) {
+	var o sortOrders
+	order := make([]uint32, maxKeptUIDs/3)
+	for i := range uint32(20) {
+		o.put(orderKey{validity: i / 2}, order)
+	}
+	if len(o.orders) != 3 {
+		t.Errorf("%d orders are kept, want 3", len(o.orders))
+	}
+}
