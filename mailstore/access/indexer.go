@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,8 @@ const (
 	// maxWaiting is the number of new messages queued in memory. Beyond it, they are found by scanning
 	// the store.
 	maxWaiting = 20_000
+	// Each scan reads the rows of all messages, so it collects one more for every scanGrowth that earlier scans have found.
+	scanGrowth = 8
 	// batchBytes is the approximate memory that words may use before they are written.
 	batchBytes = 16 << 20
 	// threadBatch is the number of messages that are added to the thread index at a time.
@@ -62,6 +65,7 @@ type Indexer struct {
 	c         candidate
 	workStart time.Time // when the last rest ended
 	due       time.Time // when maxDelay ends
+	backlog   int       // messages that scans have found since the indexes were last complete
 }
 
 // NewIndexer returns an Indexer that keeps index up to date with the given mail store. It must be
@@ -138,6 +142,9 @@ func (x *Indexer) CatchUp(ctx context.Context) error {
 		if err == nil && !hasMore {
 			hasMore, err = x.advance(ctx, x.index.Position, x.addWords, messages, missed)
 		}
+		if !hasMore {
+			x.backlog = 0
+		}
 		if err != nil || hasMore {
 			x.mu.Lock()
 			x.waiting, x.missed = nil, true
@@ -154,14 +161,16 @@ func (x *Indexer) CatchUp(ctx context.Context) error {
 func (x *Indexer) advance(ctx context.Context, position func() (uint64, error),
 	add func(context.Context, uint64, []mailstore.Stored) error, messages []mailstore.Stored, missed bool,
 ) (hasMore bool, err error) {
+	most := maxWaiting + x.backlog/scanGrowth
 	from, err := position()
 	if err == nil && missed {
-		messages, err = x.mail.StoredAfter(max(from, 1)-1, maxWaiting)
+		messages, err = x.mail.StoredAfter(max(from, 1)-1, most)
+		x.backlog += len(messages)
 	}
 	if err != nil {
 		return false, err
 	}
-	return missed && len(messages) >= maxWaiting, add(ctx, from, messages)
+	return missed && len(messages) >= most, add(ctx, from, messages)
 }
 
 // addThreads adds the messages at or after a position to the thread index. They must be in the order
@@ -259,7 +268,11 @@ func (x *Indexer) pause(ctx context.Context) {
 	if now.After(x.due) {
 		extraRest = min(extraRest, busyRestFactor*worked)
 	}
-	wait(ctx, min(max(extraRest, restFactor*worked), maxRest))
+	rest := restFactor * worked
+	if x.backlog >= maxWaiting && runtime.GOMAXPROCS(0) > 1 {
+		rest = 0 // searching that many messages without the index costs users more than one busy core
+	}
+	wait(ctx, min(max(extraRest, rest), maxRest))
 	x.workStart = time.Now()
 }
 

@@ -336,7 +336,7 @@ func (x *Index) drop(ctx context.Context, m mesh.MailboxID, id uint64) error {
 
 // Mailboxes returns the mailboxes that have messages in the index.
 func (x *Index) Mailboxes() (all []mesh.MailboxID, err error) {
-	err = x.v.Scan([]byte{keySegment}, nil, func(k, _ []byte) bool {
+	err = x.scan([]byte{keySegment}, func(k, _ []byte) bool {
 		if m := mesh.MailboxID(k[1:17]); len(all) == 0 || all[len(all)-1] != m {
 			all = append(all, m)
 		}

@@ -95,7 +95,7 @@ func unpackRecords(row []byte) (records []uint64, err error) {
 // ThreadPosition returns how far thread indexing has progressed, as a sequence number in the message
 // log. All messages up to that number are in the thread index.
 func (x *Index) ThreadPosition() (uint64, error) {
-	row, _, err := x.v.Get([]byte{keyThreadPosition})
+	row, _, err := x.get([]byte{keyThreadPosition})
 	if err != nil || len(row) != 8 {
 		return 0, err
 	}
@@ -106,7 +106,7 @@ func (x *Index) ThreadPosition() (uint64, error) {
 // message log, and false if there is none.
 func (x *Index) ThreadEntry(m mesh.MailboxID, record uint64) (ThreadEntry, bool, error) {
 	e := ThreadEntry{Mailbox: m, Record: record}
-	row, ok, err := x.v.Get(numberedKey(keyMessage, m, record))
+	row, ok, err := x.get(numberedKey(keyMessage, m, record))
 	if err == nil && ok {
 		err = e.parse(row)
 	}
@@ -117,7 +117,7 @@ func (x *Index) ThreadEntry(m mesh.MailboxID, record uint64) (ThreadEntry, bool,
 // their sequence numbers in the message log, in ascending order. Some of the messages may have been
 // deleted.
 func (x *Index) Mentions(m mesh.MailboxID, id IDHash) ([]uint64, error) {
-	row, _, err := x.v.Get(numberedKey(keyMentions, m, uint64(id)))
+	row, _, err := x.get(numberedKey(keyMentions, m, uint64(id)))
 	if err != nil {
 		return nil, err
 	}

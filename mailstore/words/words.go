@@ -22,6 +22,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"posthouse/mailstore/kv"
 	"posthouse/mesh"
@@ -67,7 +68,8 @@ const (
 // Index is a node's full-text index. Only one goroutine at a time may modify it, but any number may
 // query it.
 type Index struct {
-	v *kv.View
+	opened func() error // waits until v is set or opening has failed
+	v      *kv.View
 	// YieldCPU is called periodically during updates, so that long updates can yield to other work. It
 	// is optional and must be set before the first update.
 	YieldCPU func(context.Context)
@@ -75,16 +77,47 @@ type Index struct {
 
 // Open opens the index, creating an empty one if necessary.
 func Open(ctx context.Context, opt kv.Options) (*Index, error) {
-	v, err := kv.Open(ctx, opt)
-	if err != nil {
-		return nil, fmt.Errorf("open search index: %w", err)
-	}
-	x := &Index{v: v, YieldCPU: func(context.Context) {}}
-	if err := x.begin(ctx); err != nil {
-		v.Close()
-		return nil, fmt.Errorf("open search index: %w", err)
+	x := OpenInBackground(ctx, opt)
+	if err := x.opened(); err != nil {
+		return nil, err
 	}
 	return x, nil
+}
+
+// OpenInBackground returns at once, because opening verifies every file of the index. Queries wait for that, and return its error.
+// The index must not be modified before a query has succeeded.
+func OpenInBackground(ctx context.Context, opt kv.Options) *Index {
+	x := &Index{YieldCPU: func(context.Context) {}}
+	x.opened = sync.OnceValue(func() error { return x.open(ctx, opt) })
+	go x.opened()
+	return x
+}
+
+func (x *Index) open(ctx context.Context, opt kv.Options) (err error) {
+	if x.v, err = kv.Open(ctx, opt); err != nil {
+		return fmt.Errorf("open search index: %w", err)
+	}
+	if err := x.begin(ctx); err != nil {
+		x.v.Close()
+		return fmt.Errorf("open search index: %w", err)
+	}
+	return nil
+}
+
+// get reads a row once the index is open.
+func (x *Index) get(key []byte) (row []byte, ok bool, err error) {
+	if err := x.opened(); err != nil {
+		return nil, false, err
+	}
+	return x.v.Get(key)
+}
+
+// scan is like get for the rows with a prefix.
+func (x *Index) scan(prefix []byte, visit func(key, row []byte) bool) error {
+	if err := x.opened(); err != nil {
+		return err
+	}
+	return x.v.Scan(prefix, nil, visit)
 }
 
 // begin cleans up after an interrupted change, and empties an index of another format.
@@ -124,12 +157,17 @@ func (x *Index) tidy(ctx context.Context) error {
 }
 
 // Close flushes the index to disk and closes it. The index must not be queried afterward.
-func (x *Index) Close() error { return x.v.Close() }
+func (x *Index) Close() error {
+	if x.opened() != nil {
+		return nil
+	}
+	return x.v.Close()
+}
 
 // Position returns how far indexing has progressed, as a sequence number in the message log. All
 // messages up to that number are in the index.
 func (x *Index) Position() (uint64, error) {
-	row, ok, err := x.v.Get([]byte{keyPosition})
+	row, ok, err := x.get([]byte{keyPosition})
 	if err != nil || !ok || len(row) != 9 {
 		return 0, err
 	}
@@ -186,7 +224,7 @@ var errRow = errors.New("malformed search index row")
 func (x *Index) segments(m mesh.MailboxID) (all []segment, err error) {
 	prefix := mailboxKey(keySegment, m)
 	var bad error
-	err = x.v.Scan(prefix, nil, func(k, v []byte) bool {
+	err = x.scan(prefix, func(k, v []byte) bool {
 		s := segment{id: binary.BigEndian.Uint64(k[len(prefix):])}
 		if bad = s.parse(v); bad == nil {
 			all = append(all, s)

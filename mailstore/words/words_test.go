@@ -2,6 +2,7 @@ package words
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -163,5 +164,31 @@ func TestAMessageWithTooManyWordsIsRead(t *testing.T) {
 	f, err := x.Find(box, []Term{{Kinds: []Kind{KindSubject}, Folded: []byte("none")}})
 	if err != nil || f.Match(0, f.IndexOf(1)) != MatchMaybe {
 		t.Error("the index answers for a message that it has not taken in", err)
+	}
+}
+
+func TestQueriesReportThatOpeningInTheBackgroundFailed(t *testing.T) {
+	failure := errors.New("no disk")
+	returned := make(chan struct{})
+	statfs := func(string) (kv.FS, error) {
+		<-returned
+		return kv.FS{}, failure
+	}
+	x := OpenInBackground(t.Context(), kv.Options{Dir: t.TempDir(), Statfs: statfs})
+	close(returned)
+	var errs [6]error
+	_, errs[0] = x.Find(box, nil)
+	_, errs[1] = x.Position()
+	_, errs[2] = x.ThreadPosition()
+	_, _, errs[3] = x.ThreadEntry(box, 1)
+	_, errs[4] = x.Mentions(box, 1)
+	_, errs[5] = x.Mailboxes()
+	for i, err := range errs {
+		if !errors.Is(err, failure) {
+			t.Errorf("query %d: %v", i, err)
+		}
+	}
+	if err := x.Close(); err != nil {
+		t.Error(err)
 	}
 }

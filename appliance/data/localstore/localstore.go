@@ -25,7 +25,7 @@ type Store struct {
 	Journal *journal.Journal
 	Mail    *mailstore.Store
 	Rows    *rows.Store
-	// Words is the search index. It is nil if it could not be opened, and searches then read the messages.
+	// Words is the search index. If it cannot be opened, its queries fail, and searches read the messages.
 	Words *words.Index
 
 	h part.Host
@@ -107,20 +107,15 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	return nil
 }
 
-// openWords opens the search index. It is in the view's directory because, like the view, it is rebuilt if it is
+// openWords starts to open the search index. It is in the view's directory because, like the view, it is rebuilt if it is
 // missing and is not backed up.
 func (s *Store) openWords(ctx context.Context, logger *slog.Logger) {
 	view := s.h.Env.ViewOptions
-	var err error
-	s.Words, err = words.Open(ctx, kv.Options{
+	s.Words = words.OpenInBackground(ctx, kv.Options{
 		Dir: filepath.Join(viewDir(s.h.Config.DataDir), "words"), Memory: view.Memory, Statfs: view.Statfs, Logger: logger,
 		Delay: time.Second, OverlayBytes: 8 << 20, MemTable: 8 << 20, // it is smaller than the view, and no request waits for its writes
 		Ballast: -1, // on a full disk, compacting the log needs all of the space
 	})
-	if err != nil {
-		s.Words = nil
-		s.h.Log.Warn("could not open the search index; searches are slow until the next restart", "err", err)
-	}
 }
 
 func (s *Store) closeWords() {
