@@ -327,11 +327,7 @@ To block sign-in but keep receiving mail, use posthouse user disable.`,
 		Example: `  posthouse user remove anna@company.com
   posthouse user remove anna@company.com --yes`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
-			if x, _, err := aliases.find(c.Context(), n, args[0]); err == nil {
-				return apitypes.Errorf(apitypes.NotFound, "user.unknown", "%s is an alias of %s, not a user.", x.Address, x.Target).
-					WithNext("To delete the alias: posthouse alias remove %s", x.Address)
-			}
-			u, _, err := findUser(c.Context(), n, args[0])
+			u, err := findUserToDelete(c, n, args[0])
 			if err != nil {
 				return err
 			}
@@ -352,6 +348,38 @@ To block sign-in but keep receiving mail, use posthouse user disable.`,
 		})})
 	a.addHandoverFlag(c)
 	return c
+}
+
+// findUserToDelete refuses an alias. It lists all users only if the name is not a user's own address.
+func findUserToDelete(c *cobra.Command, n *api.Client, name string) (apitypes.User, error) {
+	if u, ok := findByPrimaryAddress(c.Context(), n, name); ok {
+		return u, nil
+	}
+	if x, _, err := aliases.find(c.Context(), n, name); err == nil {
+		return apitypes.User{}, apitypes.Errorf(apitypes.NotFound, "user.unknown", "%s is an alias of %s, not a user.", x.Address, x.Target).
+			WithNext("To delete the alias: posthouse alias remove %s", x.Address)
+	}
+	u, _, err := findUser(c.Context(), n, name)
+	return u, err
+}
+
+// findByPrimaryAddress also accepts the part before the @ if the company has one domain. After any error, the caller's
+// search of all users decides.
+func findByPrimaryAddress(ctx context.Context, n *api.Client, address string) (_ apitypes.User, ok bool) {
+	if !strings.Contains(address, "@") {
+		domains, err := api.Domains.Call(ctx, n)
+		if err != nil || len(domains) != 1 {
+			return apitypes.User{}, false
+		}
+		address += "@" + domains[0].Name
+	}
+	details, err := api.UserDetails.Call(ctx, n, address)
+	if err != nil || !strings.EqualFold(details.Address, address) {
+		return apitypes.User{}, false
+	}
+	_, err = api.ShowMailingList.Call(ctx, n, address) // a list has details too, but is not a user
+	refusal, isRefused := errors.AsType[*apitypes.Error](err)
+	return details.User, isRefused && refusal.Code == "list.unknown"
 }
 
 // admin manages administrator accounts.

@@ -18,8 +18,8 @@ type References struct {
 	// The result is cached until the configuration changes.
 	InCompany func() []Reference
 	// InMailbox returns the feature's references in the mailbox of holder, a user hosted at this
-	// office. The result is cached until the mailbox's stored records or the company configuration
-	// change.
+	// office. The result is cached until the mailbox's stored records, the holder, the target of
+	// one of its references, or the company's domains or offices change.
 	InMailbox func(holder *domain.User) ([]Reference, error)
 	// SearchMailbox returns the references in holder's mailbox that are too expensive for InMailbox to
 	// find, such as meetings. It is called only for the user whose references were requested, or for

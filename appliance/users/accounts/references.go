@@ -45,7 +45,7 @@ func toTarget(kind apitypes.ReferenceKind, holder mesh.ID, t domain.Target) part
 
 func (acc *Accounts) listReferences() (all []part.Reference) {
 	state := acc.state
-	for _, u := range state.Users() {
+	for _, u := range state.Selected(withReferences) {
 		all = append(all, acc.userReferences(u)...)
 	}
 	for _, g := range state.Groups() {
@@ -99,6 +99,13 @@ func (acc *Accounts) listReferences() (all []part.Reference) {
 func (acc *Accounts) receivesMail(t domain.Target) bool {
 	return t.Address != "" || binding.PrimaryAddress(acc.state, t.ID) != ""
 }
+
+// withReferences are the users for whom userReferences may return any.
+var withReferences = domain.Select(func(u *domain.User) bool {
+	_, isLeaving := chosenFor(u)
+	_, isShared := sharing.MailboxOf(u)
+	return len(u.SendAs) > 0 || roomGroup.Of(u) != "" || isLeaving || isShared || len(sharing.FoldersOf(u)) > 0
+})
 
 func (acc *Accounts) userReferences(u *domain.User) (all []part.Reference) {
 	for _, address := range u.SendAs {

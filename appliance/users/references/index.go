@@ -2,6 +2,8 @@ package references
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"posthouse/appliance/core/apitypes"
@@ -53,13 +55,30 @@ func (t *table) pointingAt(target mesh.ID) (out []part.Reference) {
 	return out
 }
 
+// affectedHolders returns the users whose references may differ after a change of the configuration: those who have changed,
+// and those who point at one of them or at anything but a current user.
+func (t *table) affectedHolders(state *domain.Machine, changes domain.UserChanges) map[mesh.ID]bool {
+	affected := map[mesh.ID]bool{}
+	for _, u := range slices.Concat(changes.Users, changes.Deleted) {
+		affected[u.ID] = true
+		maps.Copy(affected, t.holders[u.ID])
+	}
+	for target, holders := range t.holders {
+		if _, isUser := state.User(target); !isUser {
+			maps.Copy(affected, holders)
+		}
+	}
+	return affected
+}
+
 // index caches the references in the company configuration and in this office's mailboxes.
 type index struct {
 	// queries is held while the tables are refreshed and read.
 	queries   sync.Mutex
 	company   *table
 	mailboxes *table
-	builtAt   [2]uint64 // index of the configuration, plus one, for each of the two tables
+	builtAt   uint64          // index of the configuration in company, plus one
+	seen      domain.Revision // of the users in mailboxes
 
 	mu    sync.Mutex
 	stale map[mesh.MailboxID]bool // mailboxes whose rows have changed; nil until the first query
@@ -76,8 +95,8 @@ func (x *index) invalidate(m mesh.MailboxID) {
 // companyTable returns the references in the company configuration. s.index.queries must be held.
 func (s *Service) companyTable() *table {
 	x := &s.index
-	if now, _ := s.h.Company.State().Applied(); x.builtAt[0] != now+1 {
-		x.company, x.builtAt[0] = newTable(), now+1
+	if now, _ := s.h.Company.State().Applied(); x.builtAt != now+1 {
+		x.company, x.builtAt = newTable(), now+1
 		for _, p := range s.d.Parts() {
 			if r := p.References; r != nil && r.InCompany != nil {
 				x.company.add(s.resolve(r.InCompany()))
@@ -99,30 +118,34 @@ func (s *Service) mailboxTable() (*table, error) {
 		}
 	}
 	x.mu.Unlock()
-	var users []*domain.User
-	now, _ := s.h.Company.State().Applied()
-	if x.builtAt[1] != now+1 {
-		x.mailboxes, users = newTable(), s.h.Company.State().Users()
-	} else {
-		for m := range stale {
-			if u, ok := s.h.Company.State().UserByMailbox(m); ok && u.Deleted == 0 {
-				users = append(users, u)
-			}
+	state := s.h.Company.State()
+	changes := state.UserChanges(x.seen, 0)
+	if changes.IsAll {
+		x.mailboxes = newTable()
+	}
+	due := map[mesh.ID]bool{}
+	if changes.IsAll || changes.Revision != x.seen {
+		due = x.mailboxes.affectedHolders(state, changes)
+	}
+	for m := range stale {
+		if u, ok := state.UserByMailbox(m); ok {
+			due[u.ID] = true
 		}
 	}
-	x.builtAt[1] = 0 // after an error, the next query starts over
-	for _, u := range users {
-		if u.Home != s.h.Offices.Self() {
+	x.seen = 0 // after an error, the next query starts over
+	for id := range due {
+		x.mailboxes.removeHolder(id)
+		u, ok := state.User(id)
+		if !ok || u.Home != s.h.Offices.Self() {
 			continue
 		}
 		refs, err := s.collect(u, func(r *part.References) func(*domain.User) ([]part.Reference, error) { return r.InMailbox })
 		if err != nil {
 			return nil, err
 		}
-		x.mailboxes.removeHolder(u.ID)
 		x.mailboxes.add(refs)
 	}
-	x.builtAt[1] = now + 1
+	x.seen = changes.Revision
 	return x.mailboxes, nil
 }
 

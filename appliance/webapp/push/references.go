@@ -7,6 +7,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
+	"posthouse/mesh/domain"
 )
 
 // references declares the devices that receive notifications, so that an administrator can see and
@@ -15,8 +16,10 @@ func (p *Push) references() *part.References {
 	return &part.References{Kinds: []apitypes.ReferenceKind{apitypes.RefPushDevice}, InCompany: p.deviceReferences, Remove: p.removeDevice}
 }
 
+var withDevices = domain.Select(func(u *domain.User) bool { return len(devicesOf(u)) > 0 })
+
 func (p *Push) deviceReferences() (refs []part.Reference) {
-	for _, u := range p.state.Users() {
+	for _, u := range p.state.Selected(withDevices) {
 		for _, d := range devicesOf(u) {
 			refs = append(refs, part.Reference{HolderID: u.ID, Reference: apitypes.Reference{
 				ReferenceKey: apitypes.ReferenceKey{Kind: apitypes.RefPushDevice, ID: d.id()},
