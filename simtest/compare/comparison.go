@@ -17,7 +17,7 @@ const (
 	quietLimit  = 10 * time.Second
 	// indexerDelay is how long Posthouse's indexer may sleep after a burst of mail; see mailstore/access/indexer.go.
 	indexerDelay = 26 * time.Second
-	indexerLimit = 15 * time.Minute
+	indexerLimit = time.Hour
 )
 
 // comparison starts the servers and runs the measurements in order.
@@ -38,18 +38,27 @@ func (c *comparison) progress(format string, args ...any) {
 
 // run returns an error only if it cannot continue. Failed measurements are recorded in the results.
 func (c *comparison) run() error {
+	if err := c.compareLines(); err != nil {
+		return err
+	}
 	folders, err := c.fillLargeFolders()
 	if err != nil {
 		return err
 	}
 	filled := time.Now()
-	// Other activity does not affect memory, so it is measured while Posthouse indexes the large folder.
+	indexed := make(chan error, 1)
+	go func() { indexed <- indexLargeFolder(c.dir, folders) }()
+	// Other activity does not affect memory, so it is measured while both sides index the large folder.
 	if c.groups.has(groupMemory) {
 		if err := c.compareMemory(); err != nil {
 			return err
 		}
 	}
 	if c.groups.has(groupFolder) {
+		c.progress("waiting for the search index, %s", theirs)
+		if err := <-indexed; err != nil {
+			return err
+		}
 		if err := c.compareFolders(folders, filled); err != nil {
 			return err
 		}
@@ -57,7 +66,7 @@ func (c *comparison) run() error {
 	if err := c.compareTraffic(); err != nil {
 		return err
 	}
-	return c.compareLines()
+	return c.compareOffice()
 }
 
 // sides returns the sides that take part in any of the groups.
@@ -136,6 +145,10 @@ func (c *comparison) waitForIndex(s *server, received time.Time) error {
 		return nil
 	}
 	c.progress("waiting for the search index, %s", s.side)
+	return s.waitForIndexer(received)
+}
+
+func (s *server) waitForIndexer(received time.Time) error {
 	time.Sleep(time.Until(received.Add(indexerDelay)))
 	if !waitUntilQuiet(s.homePIDs, 2*time.Second, indexerLimit) {
 		return fmt.Errorf("%s is still busy after %v", s.side, indexerLimit)

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -17,10 +18,17 @@ const (
 	envelopeItems  = "(UID FLAGS INTERNALDATE RFC822.SIZE ENVELOPE)"
 	headerItems    = "(UID BODY.PEEK[HEADER.FIELDS (From To Subject Date Message-ID References)])"
 	structureItems = "(UID BODYSTRUCTURE)"
+	sortBySubject  = "SORT (SUBJECT) UTF-8 ALL"
 )
 
 // fillFolder creates a folder, unless it is the inbox, and appends messages as a migration would. All servers get the same messages.
 func fillFolder(s *server, user int, folder string, count, sizeBytes int) (time.Duration, error) {
+	g := newGenerator(uint64(count)<<20 + uint64(user))
+	to := userAddress(user, mailDomain)
+	return fillFolderWith(s, user, folder, count, func(i int) []byte { return g.folderMessage(i, to, sizeBytes) })
+}
+
+func fillFolderWith(s *server, user int, folder string, count int, message func(i int) []byte) (time.Duration, error) {
 	c, err := s.login(user)
 	if err != nil {
 		return 0, err
@@ -36,12 +44,11 @@ func fillFolder(s *server, user int, folder string, count, sizeBytes int) (time.
 	if c.has("MULTIAPPEND") {
 		batchSize = 100
 	}
-	g, to := newGenerator(uint64(count)<<20+uint64(user)), userAddress(user, mailDomain)
 	start := time.Now()
 	for i := 0; i < count; {
 		var batch [][]byte
 		for ; i < count && len(batch) < batchSize; i++ {
-			batch = append(batch, g.folderMessage(i, to, sizeBytes))
+			batch = append(batch, message(i))
 		}
 		if err := c.appendMessages(folder, batch...); err != nil {
 			return 0, err
@@ -70,6 +77,11 @@ func measureFill(s *server, count int) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
+	sorted, err := measureQueries(s, []row{{metric: sortBySubject}})
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(result, sorted)
 	result["rate"] = reading{value: perSecond(count, elapsed)}
 	return result, nil
 }

@@ -87,7 +87,7 @@ func TestPartTCPCrossesTheNetworkInPacketsOfTheMTU(t *testing.T) {
 	if _, err := exec.LookPath("ip"); err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root and iproute2; make parts installs it")
 	}
-	n, err := newNetwork(line{bitsPerSecond: 1e8, roundTrip: 2 * time.Millisecond, buffer: time.Second}, 2)
+	n, err := newNetwork(line{bitsPerSecond: 1e8, roundTrip: 2 * time.Millisecond, buffer: time.Second}, 2, "cubic")
 	if err != nil {
 		t.Fatal(err)
 	}

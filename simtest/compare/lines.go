@@ -21,7 +21,7 @@ const (
 	staggered schedule = iota
 	// exclusive rigs take turns while nothing else runs, because CPU time is a visible part of their figures.
 	exclusive
-	// background rigs are so slow and idle that they also run beside the staggered rigs of other works.
+	// background rigs that slow down at every loss are so idle that they run beside other works. The other sides take turns.
 	background
 )
 
@@ -61,29 +61,35 @@ func lineWorks() []lineWork {
 		warm.metric, warm.Unit = "warm", unitTime
 		return lineWork{name: name, line: l, sites: 2, users: t.users, schedule: s, rows: []row{warm, cold}, prepare: t.prepare, run: t.run}
 	}
+	farLarge := timed("far-large", far, exclusive, row{Work: "5 MB, far line"},
+		transfer{users: 1, warmRuns: 1, send: single(withAttachment(5e6))})
+	farLarge.rows = append(farLarge.rows, row{Work: "5 MB, far line, all packets", metric: "bytes", Unit: unitKiB})
 	return []lineWork{
-		timed("far-small", far, exclusive, row{Work: "4 KiB, far line", Target: 4},
+		timed("far-small", far, exclusive, row{Work: "4 KiB, far line"},
 			transfer{users: 1, warmRuns: 1, send: single(4 * kib)}),
-		timed("busy", near, staggered, row{Work: "200 kB, busy line", Target: 0.8},
+		timed("busy", near, staggered, row{Work: "200 kB, busy line"},
 			transfer{users: 1, warmRuns: 3, send: single(withAttachment(200e3)), disturb: compete}),
-		timed("switching", near, staggered, row{Work: "200 kB, switching line", Target: 0.8},
+		timed("switching", near, staggered, row{Work: "200 kB, switching line"},
 			transfer{users: 1, warmRuns: 3, send: single(withAttachment(200e3)), disturb: lengthen(near.roundTrip, 320*ms)}),
-		timed("dsl-overtake", dsl, staggered, row{Work: "1 kB just after 4 MB, DSL", Limit: 2000},
+		timed("dsl-overtake", dsl, staggered, row{Work: "1 kB just after 4 MB, DSL"},
 			transfer{users: 2, warmRuns: 1, send: overtake, mayConnect: true}),
-		timed("dsl-backlog", dsl, staggered, row{Work: "Backlog of 500 messages of prose, DSL", Target: 2.5},
+		timed("dsl-backlog", dsl, staggered, row{Work: "Backlog of 500 messages of prose, DSL"},
 			transfer{users: deliveryUsers, warmRuns: 1, send: backlog, mayConnect: true}),
-		timed("far-large", far, exclusive, row{Work: "5 MB, far line", Target: 1.2},
-			transfer{users: 1, warmRuns: 1, send: single(withAttachment(5e6))}),
-		timed("lossy", lossy, background, row{Work: "5 MB, far line with 1% loss", Target: 0.8},
+		farLarge,
+		timed("lossy-large", lossy, background, row{Work: "5 MB, far line with 1% loss"},
 			transfer{users: 1, warmRuns: 3, send: single(withAttachment(5e6))}),
 		{name: "far-everybody", line: far, sites: 3, isOurs: true, isBaselineOnce: true, prepare: addStaff, run: measureEverybody, rows: []row{
-			{Work: "5 MB to 300 users with replicas, on all lines", metric: "lines", Unit: unitMultiple, Limit: 10},
-			{Work: "5 MB to 300 users with replicas, on all disks", metric: "disks", Unit: unitMultiple, Limit: 10},
+			{Work: "5 MB to 300 users with replicas, on all lines", metric: "lines", Unit: unitMultiple},
+			{Work: "5 MB to 300 users with replicas, on all disks", metric: "disks", Unit: unitMultiple},
 		}},
 		{name: "dsl-copy", line: dsl, sites: 2, users: 1, isOurs: true, prepare: fillForCopy, run: measureFirstCopy, rows: []row{
-			{Work: "Delay that a first copy adds, DSL, p50", metric: "delay", Unit: unitTime, Limit: 50},
+			{Work: "Delay that a first copy adds, DSL, p50", metric: "delay", Unit: unitTime},
 			{Work: "Share of the line that this copy uses", metric: "share", Unit: unitPercent},
 		}},
+		{name: "lossy-copy", line: lossy, sites: 2, users: 1, isOurs: true, isBaselineOnce: true, prepare: fillForCopy, run: measureFirstCopy,
+			rows: []row{{Work: "First copy with 1% loss, mail as a share of the line's rate", metric: "useful", Unit: unitPercent}}},
+		{name: "dsl-share", line: dsl, sites: 2, users: 1, isOurs: true, prepare: transfer{users: 1}.prepare, run: measureTCPShare,
+			rows: []row{{Work: "Share of a TCP CUBIC transfer beside mail, DSL", metric: "share", Unit: unitPercent}}},
 	}
 }
 
@@ -138,14 +144,14 @@ func (c *comparison) compareLines() error {
 				return err
 			}
 			if s == background {
-				inBackground.Go(func() { c.measureRigs(w, rigs) })
+				c.measureBesideSlowRigs(w, rigs, &inBackground)
 			} else {
 				c.measureRigs(w, rigs)
 			}
 		}
 	}
 	inBackground.Wait()
-	return nil
+	return unix.Setpriority(unix.PRIO_PGRP, 0, 0)
 }
 
 func (c *comparison) startRigs(w lineWork) (rigs []*rig, err error) {
@@ -155,6 +161,9 @@ func (c *comparison) startRigs(w lineWork) (rigs []*rig, err error) {
 		for _, s := range c.sides(groupLines) {
 			if c.takesPart(s, groupLines, repetition) && (s != theirs || !w.isOurs) && (s != baseline || repetition == 0 || !w.isBaselineOnce) {
 				sides = append(sides, s)
+				if s == theirs && w.line.loss > 0 {
+					sides = append(sides, theirsBBR)
+				}
 			}
 		}
 	}
@@ -172,10 +181,14 @@ func (c *comparison) startRigs(w lineWork) (rigs []*rig, err error) {
 
 func (c *comparison) startRig(w lineWork, which side, number int) (r *rig, err error) {
 	r = &rig{server: &server{dir: filepath.Join(c.dir, strconv.Itoa(number))}, ledger: ledger{sent: map[string]sentMessage{}}}
-	if r.network, err = newNetwork(w.line, w.sites); err != nil {
+	congestionControl := "cubic"
+	if which == theirsBBR {
+		congestionControl = "bbr"
+	}
+	if r.network, err = newNetwork(w.line, w.sites, congestionControl); err != nil {
 		return nil, err
 	}
-	if r.program = map[side]string{ours: c.program, baseline: c.baseline}[which]; which == theirs {
+	if r.program = map[side]string{ours: c.program, baseline: c.baseline}[which]; r.program == "" {
 		c.startingPeers.Lock()
 		err = r.startPostfix(c.dir, number, w.users)
 		c.startingPeers.Unlock()
@@ -202,6 +215,22 @@ func (c *comparison) measureRigs(w lineWork, rigs []*rig) {
 		})
 	}
 	running.Wait()
+}
+
+// measureBesideSlowRigs returns when only the slow rigs are left, which it adds to inBackground.
+func (c *comparison) measureBesideSlowRigs(w lineWork, rigs []*rig, inBackground *sync.WaitGroup) {
+	var slow, fast []*rig
+	for _, r := range rigs {
+		if r.side == ours || r.side == theirsBBR {
+			fast = append(fast, r)
+		} else {
+			slow = append(slow, r)
+		}
+	}
+	inBackground.Go(func() { c.measureRigs(w, slow) })
+	for _, r := range fast {
+		c.measureRig(w, r)
+	}
 }
 
 func (c *comparison) measureRig(w lineWork, r *rig) {

@@ -1,6 +1,6 @@
 // Command compare measures Posthouse against Debian 13's Postfix and Dovecot on this machine and prints a Markdown table.
 // It speaks only SMTP and IMAP to the servers, so the same code measures both sides. `make compare` runs it from the top of the
-// repository, as root; docs/performance.md defines each row.
+// repository, as root; README.md defines each row.
 package main
 
 import (
@@ -31,6 +31,7 @@ type options struct {
 	lines          lineList
 	repetitions    int
 	messages       int // in each large folder
+	officeMessages int
 	jsonFile       string
 	parentDir      string
 }
@@ -64,9 +65,10 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.Var(&o.peersOnce, "peers-once", "measure Postfix and Dovecot only once in these `groups`, to save time")
 	flags.Var(&o.lines, "lines", "in the group lines, measure only these lines or `rows`, such as dsl or far-small")
 	flags.IntVar(&o.repetitions, "repetitions", 3, "how often each measurement is repeated")
-	flags.IntVar(&o.messages, "messages", targetMessages, "the number of messages in each large folder")
+	flags.IntVar(&o.messages, "messages", defaultMessages, "the number of messages in each large folder")
+	flags.IntVar(&o.officeMessages, "office-messages", 2_000_000, "the number of messages in the group office")
 	flags.StringVar(&o.jsonFile, "json", "", "also write the report, with every repetition, to this `file`")
-	flags.StringVar(&o.parentDir, "dir", "/var/tmp", "a `directory` on the disk to measure; needs about 5 GB")
+	flags.StringVar(&o.parentDir, "dir", "/var/tmp", "a `directory` on the disk to measure; needs about 15 GB")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
@@ -76,6 +78,8 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case o.repetitions < 1 || o.messages < 1:
 		err = errors.New("--repetitions and --messages must be at least 1")
+	case o.officeMessages < officeUsers*officeFolders*officeBatch:
+		err = fmt.Errorf("--office-messages must be at least %d", officeUsers*officeFolders*officeBatch)
 	}
 	if err != nil {
 		fmt.Fprintln(output, err)

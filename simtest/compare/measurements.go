@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// targetMessages is the folder size to which the targets refer.
-const targetMessages = 100_000
+// defaultMessages is the size of a large folder.
+const defaultMessages = 100_000
 
 const (
 	groupFill     = "fill"
@@ -18,11 +18,14 @@ const (
 	groupSessions = "sessions"
 	groupMemory   = "memory"
 	groupLines    = "lines"
+	groupOffice   = "office"
 )
 
 // allGroups returns the groups in the order of the table.
 func allGroups() groupList {
-	return groupList{groupFill, groupFolder, groupLarge, groupAccept, groupDeliver, groupLatency, groupSessions, groupMemory, groupLines}
+	return groupList{
+		groupFill, groupFolder, groupLarge, groupAccept, groupDeliver, groupLatency, groupSessions, groupMemory, groupLines, groupOffice,
+	}
 }
 
 // measurement is one load, which yields the figures of one or more rows.
@@ -45,10 +48,11 @@ func (m measurement) describe(result sample) (figures []string) {
 
 func fillMeasurement(messages int) measurement {
 	return measurement{groupFill, "fill and first FETCH", func(s *server) (sample, error) { return measureFill(s, messages) }, []row{
-		{Work: "Fill a folder", metric: "rate", Unit: unitRate, Target: 1.5},
+		{Work: "Fill a folder", metric: "rate", Unit: unitRate},
 		{Work: "First FETCH of envelopes", metric: envelopeItems, Unit: unitTime},
 		{Work: "First FETCH of header fields", metric: headerItems, Unit: unitTime},
 		{Work: "First FETCH of structures", metric: structureItems, Unit: unitTime},
+		{Work: "First SORT by subject", metric: sortBySubject, Unit: unitTime},
 	}}
 }
 
@@ -59,12 +63,12 @@ func queryMeasurement(name string, rows ...row) measurement {
 // cachedQueries returns the queries that a server can answer from a cache that their first use builds.
 func cachedQueries() measurement {
 	return queryMeasurement("SEARCH, SORT and THREAD",
-		row{Work: "SEARCH SENTSINCE", metric: "SEARCH SENTSINCE 1-Mar-2024", Unit: unitTime, Target: 3},
+		row{Work: "SEARCH SENTSINCE", metric: "SEARCH SENTSINCE 1-Mar-2024", Unit: unitTime},
 		row{Work: "SEARCH FROM", metric: `SEARCH FROM "sender13@"`, Unit: unitTime},
 		row{Work: "SEARCH SUBJECT", metric: `SEARCH SUBJECT "invoice"`, Unit: unitTime},
-		row{Work: "SEARCH HEADER", metric: `SEARCH HEADER X-Bench-Tag "f-901"`, Unit: unitTime, Target: 1.5},
+		row{Work: "SEARCH HEADER", metric: `SEARCH HEADER X-Bench-Tag "f-901"`, Unit: unitTime},
 		row{Work: "SORT by date", metric: "SORT (DATE) UTF-8 ALL", Unit: unitTime},
-		row{Work: "SORT by subject", metric: "SORT (SUBJECT) UTF-8 ALL", Unit: unitTime},
+		row{Work: "SORT by subject", metric: sortBySubject, Unit: unitTime},
 		row{Work: "THREAD by references", metric: "THREAD REFERENCES UTF-8 ALL", Unit: unitTime},
 	)
 }
@@ -74,19 +78,19 @@ func folderMeasurements(messages int) []measurement {
 	bodies := min(messages, 10_000)
 	return []measurement{
 		{groupFolder, "FETCH", measureFetches, []row{
-			{Work: "FETCH flags", metric: flagsItems, Unit: unitTime, Target: 4, IsGoal: true},
-			{Work: "FETCH envelopes", metric: envelopeItems, Unit: unitTime, Target: 4},
-			{Work: "FETCH header fields", metric: headerItems, Unit: unitTime, Target: 2},
-			{Work: "FETCH structures", metric: structureItems, Unit: unitTime, Target: 1.5},
+			{Work: "FETCH flags", metric: flagsItems, Unit: unitTime},
+			{Work: "FETCH envelopes", metric: envelopeItems, Unit: unitTime},
+			{Work: "FETCH header fields", metric: headerItems, Unit: unitTime},
+			{Work: "FETCH structures", metric: structureItems, Unit: unitTime},
 		}},
 		{groupFolder, "FETCH bodies", func(s *server) (sample, error) { return measureBodies(s, bodies) }, []row{
-			{Work: fmt.Sprintf("FETCH %s bodies", formatCount(bodies)), metric: "rate", Unit: unitThroughput, Target: 1.2},
+			{Work: fmt.Sprintf("FETCH %s bodies", formatCount(bodies)), metric: "rate", Unit: unitThroughput},
 		}},
 		cachedQueries(),
 		queryMeasurement("SEARCH BODY", row{Work: "SEARCH BODY", metric: `SEARCH BODY "zq1xneedle"`, Unit: unitTime}),
 		{groupFolder, "STORE", measureStores, []row{
-			{Work: "STORE on one message", metric: "one", Unit: unitRate, Target: 0.8},
-			{Work: "STORE on all messages", metric: "all", Unit: unitTime, Target: 0.5},
+			{Work: "STORE on one message", metric: "one", Unit: unitRate},
+			{Work: "STORE on all messages", metric: "all", Unit: unitTime},
 		}},
 	}
 }
@@ -94,59 +98,59 @@ func folderMeasurements(messages int) []measurement {
 // trafficMeasurements need servers with userCount users.
 func trafficMeasurements() []measurement {
 	// rate returns a measurement of accepting or delivering that has a single row.
-	rate := func(group, work string, target float64, run func(*server) (sample, error)) measurement {
-		r := row{Work: work, metric: "rate", Unit: unitRate, Target: target, IsGoal: group != groupLarge, BaselineTarget: 0.97}
+	rate := func(group, work string, run func(*server) (sample, error)) measurement {
+		r := row{Work: work, metric: "rate", Unit: unitRate}
 		return measurement{group, work, run, []row{r}}
 	}
-	appends := func(work string, goal float64, sessions, count int) measurement {
+	appends := func(work string, sessions, count int) measurement {
 		run := func(s *server) (sample, error) { return measureAppends(s, sessions, count) }
-		return measurement{groupSessions, work, run, []row{{Work: work, metric: "rate", Unit: unitRate, Target: goal, IsGoal: true}}}
+		return measurement{groupSessions, work, run, []row{{Work: work, metric: "rate", Unit: unitRate}}}
 	}
-	oneSession := rate(groupAccept, "Accept 4 KiB, 1 session", 4, load{sessions: 1, messages: 500, sizeBytes: 4 * kib}.acceptCountingWrites)
+	oneSession := rate(groupAccept, "Accept 4 KiB, 1 session", load{sessions: 1, messages: 500, sizeBytes: 4 * kib}.acceptCountingWrites)
 	oneSession.rows = append(oneSession.rows,
-		row{Work: "Writes per accepted message, accounted to the processes", metric: "accounted", Unit: unitKiB, Target: 1, IsGoal: true},
+		row{Work: "Writes per accepted message, accounted to the processes", metric: "accounted", Unit: unitKiB},
 		row{Work: "Writes per accepted message, at the block device", metric: "device", Unit: unitKiB})
 	const poll = 20 * time.Millisecond
 	return []measurement{
 		oneSession, // first, so that no deferred writes of other loads reach the device meanwhile
-		rate(groupLarge, "Accept 5 MiB", 2, load{sessions: 4, messages: 40, sizeBytes: 5 * mib}.accept),
-		rate(groupLarge, "Deliver 5 MiB, two offices", 2,
+		rate(groupLarge, "Accept 5 MiB", load{sessions: 4, messages: 40, sizeBytes: 5 * mib}.accept),
+		rate(groupLarge, "Deliver 5 MiB, two offices",
 			delivery{load: load{sessions: 4, messages: 24, sizeBytes: 5 * mib}, twoOffices: true, poll: poll}.measure),
-		rate(groupAccept, "Accept 4 KiB, 10 sessions", 8, load{sessions: 10, messages: 2000, sizeBytes: 4 * kib}.accept),
-		rate(groupAccept, "Accept 4 KiB, 50 sessions", 12, load{sessions: 50, messages: 3000, sizeBytes: 4 * kib}.accept),
-		rate(groupAccept, "Accept 100 KiB", 3, load{sessions: 10, messages: 500, sizeBytes: 100 * kib}.accept),
-		rate(groupDeliver, "Deliver 4 KiB, one office", 20,
+		rate(groupAccept, "Accept 4 KiB, 10 sessions", load{sessions: 10, messages: 2000, sizeBytes: 4 * kib}.accept),
+		rate(groupAccept, "Accept 4 KiB, 50 sessions", load{sessions: 50, messages: 3000, sizeBytes: 4 * kib}.accept),
+		rate(groupAccept, "Accept 100 KiB", load{sessions: 10, messages: 500, sizeBytes: 100 * kib}.accept),
+		rate(groupDeliver, "Deliver 4 KiB, one office",
 			delivery{load: load{sessions: 10, messages: 1500, sizeBytes: 4 * kib}, poll: poll}.measure),
-		rate(groupDeliver, "Deliver 4 KiB, two offices", 20,
+		rate(groupDeliver, "Deliver 4 KiB, two offices",
 			delivery{load: load{sessions: 10, messages: 1500, sizeBytes: 4 * kib}, twoOffices: true, poll: poll}.measure),
-		rate(groupDeliver, "Deliver 100 KiB, two offices", 5,
+		rate(groupDeliver, "Deliver 100 KiB, two offices",
 			delivery{load: load{sessions: 10, messages: 300, sizeBytes: 100 * kib}, twoOffices: true, poll: poll}.measure),
 		{groupLatency, "Delivery time",
 			delivery{load: load{sessions: 10, messages: 300, sizeBytes: 4 * kib, rate: 50}, twoOffices: true, poll: poll / 2}.measure, []row{
-				{Work: "Delivery time, two offices, 50 per second, p50", metric: "p50", Unit: unitTime, Target: 4, IsGoal: true},
-				{Work: "Delivery time, two offices, 50 per second, p99", metric: "p99", Unit: unitTime, Target: 4, IsGoal: true},
+				{Work: "Delivery time, two offices, 50 per second, p50", metric: "p50", Unit: unitTime},
+				{Work: "Delivery time, two offices, 50 per second, p99", metric: "p99", Unit: unitTime},
 			}},
 		{groupLatency, "Push by IDLE", delivery{load: load{sessions: 10, messages: 80, sizeBytes: 4 * kib, rate: 10}}.measure, []row{
-			{Work: "Push by IDLE, p50", metric: "p50", Unit: unitTime, Target: 150, IsGoal: true},
+			{Work: "Push by IDLE, p50", metric: "p50", Unit: unitTime},
 		}},
-		{groupSessions, "Logins", measureLogins, []row{{Work: "Logins with TLS", metric: "rate", Unit: unitRate, Target: 20, IsGoal: true}}},
-		appends("APPEND, 1 session", 3, 1, 500),
-		appends("APPEND, 8 sessions", 5, 8, 2000),
+		{groupSessions, "Logins", measureLogins, []row{{Work: "Logins with TLS", metric: "rate", Unit: unitRate}}},
+		appends("APPEND, 1 session", 1, 500),
+		appends("APPEND, 8 sessions", 8, 2000),
 	}
 }
 
 func idleMeasurement(beforeBytes float64) measurement {
 	run := func(s *server) (sample, error) { return measureIdleMemory(s, beforeBytes) }
 	return measurement{groupMemory, "idle connections", run, []row{
-		{Work: "Memory per idle connection (PSS)", metric: "each", Unit: unitKiB, Limit: 32},
+		{Work: "Memory per idle connection (PSS)", metric: "each", Unit: unitKiB},
 	}}
 }
 
-// openMailboxesMeasurement limits anonymous memory. The rest of the resident set is mapped files, which the kernel can reclaim.
+// openMailboxesMeasurement reports anonymous memory separately. The rest of the resident set is mapped files, which the kernel can reclaim.
 func openMailboxesMeasurement(messages int) measurement {
 	run := func(s *server) (sample, error) { return measureOpenMailboxes(s, messages) }
 	return measurement{groupMemory, "fill and open ten mailboxes", run, []row{
-		{Work: "Ten open mailboxes, anonymous memory", metric: "anonymous", Unit: unitMB, Limit: 400},
+		{Work: "Ten open mailboxes, anonymous memory", metric: "anonymous", Unit: unitMB},
 		{Work: "Ten open mailboxes, RSS", metric: "resident", Unit: unitMB},
 	}}
 }

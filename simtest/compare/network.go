@@ -20,12 +20,11 @@ const (
 	mtu = 1500
 	// sitePrefix starts the address of every site (RFC 5737). Sites have no route to any other network.
 	sitePrefix = "192.0.2."
-	// congestionControl is set on the route, because a namespace cannot choose a default that the machine reserves for root.
-	congestionControl = "cubic"
 )
 
 // siteScript configures a namespace. The long queue keeps the kernel from dropping a burst before the relay has read it.
-// TCP keeps its window during a pause, as QUIC does, and a new connection learns nothing from earlier ones.
+// TCP keeps its window during a pause, as QUIC does, and a new connection learns nothing from earlier ones. The congestion control
+// is set on the route, because a namespace cannot choose a default that the machine reserves for root.
 const siteScript = `
 ip link set lo up
 ip address add "$1" dev line
@@ -36,27 +35,29 @@ echo 1 >/proc/sys/net/ipv4/tcp_no_metrics_save`
 
 // site is a network namespace whose only way out is a TUN device.
 type site struct {
-	address   string
-	namespace *os.File
-	device    *os.File
-	uplink    *uplink
+	address           string
+	namespace         *os.File
+	device            *os.File
+	uplink            *uplink
+	congestionControl string // of TCP
 }
 
 // network connects sites. A packet crosses the uplink of the site that sends it, so two sites have one line between them.
 type network struct {
-	sites      []*site
-	handshakes atomic.Int64 // grows whenever a TCP or QUIC connection is opened
-	oversized  atomic.Int64 // packets that the kernel did not cut to the MTU
-	stop       context.CancelFunc
-	running    sync.WaitGroup
+	sites          []*site
+	handshakes     atomic.Int64 // grows whenever a TCP or QUIC connection is opened
+	oversized      atomic.Int64 // packets that the kernel did not cut to the MTU
+	competingBytes atomic.Int64 // that the TCP transfer of compete has delivered
+	stop           context.CancelFunc
+	running        sync.WaitGroup
 }
 
 // newNetwork needs root. The caller must close the network.
-func newNetwork(l line, sites int) (*network, error) {
+func newNetwork(l line, sites int, congestionControl string) (*network, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	n := &network{stop: stop}
 	for i := range sites {
-		s := &site{address: fmt.Sprint(sitePrefix, i+1), uplink: newUplink(l)}
+		s := &site{address: fmt.Sprint(sitePrefix, i+1), uplink: newUplink(l), congestionControl: congestionControl}
 		n.sites = append(n.sites, s)
 		if err := onOwnThread(s.create); err != nil {
 			n.close()
@@ -100,7 +101,7 @@ func (s *site) create() (err error) {
 	if s.device, err = openTUN("line"); err != nil {
 		return fmt.Errorf("create TUN device: %w", err)
 	}
-	_, err = output(exec.Command("sh", "-ec", siteScript, "sh", s.address, fmt.Sprint(mtu), sitePrefix+"0/24", congestionControl))
+	_, err = output(exec.Command("sh", "-ec", siteScript, "sh", s.address, fmt.Sprint(mtu), sitePrefix+"0/24", s.congestionControl))
 	return err
 }
 
@@ -217,21 +218,21 @@ func (n *network) connectTCP() (client, server net.Conn, err error) {
 		client.Close()
 		return nil, nil, err
 	}
-	if err := errors.Join(checkCongestionControl(client), checkCongestionControl(server)); err != nil {
+	if err := errors.Join(n.sites[0].checkCongestionControl(client), n.sites[1].checkCongestionControl(server)); err != nil {
 		return nil, nil, errors.Join(err, client.Close(), server.Close())
 	}
 	return client, server, nil
 }
 
-func checkCongestionControl(c net.Conn) error {
+func (s *site) checkCongestionControl(c net.Conn) error {
 	raw, err := c.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return err
 	}
 	var name string
 	raw.Control(func(fd uintptr) { name, err = unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION) })
-	if name = strings.TrimRight(name, "\x00"); err == nil && name != congestionControl {
-		err = fmt.Errorf("TCP uses %s instead of %s", name, congestionControl)
+	if name = strings.TrimRight(name, "\x00"); err == nil && name != s.congestionControl {
+		err = fmt.Errorf("TCP uses %s instead of %s", name, s.congestionControl)
 	}
 	return err
 }

@@ -4,13 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -45,23 +43,30 @@ func addStaff(r *rig) error {
 	return waitFor(setupLimit, r.checkReplicas)
 }
 
-// checkReplicas verifies that every mailbox has a current replica.
-func (r *rig) checkReplicas() error {
-	var list struct {
-		Offices []struct {
-			Office, State string
-			LagSeconds    int `json:"lag_s"`
-		}
+// replicaList is the output of "posthouse replica list".
+type replicaList struct {
+	Offices []struct {
+		Office, State string
+		LagSeconds    int `json:"lag_s"`
 	}
+}
+
+func (r *rig) checkReplicas() error {
+	var list replicaList
 	if err := r.query(0, &list, "replica", "list"); err != nil {
 		return err
 	}
+	return list.check(len(r.sites))
+}
+
+// check verifies that every mailbox has a current replica.
+func (list replicaList) check(offices int) error {
 	for _, o := range list.Offices {
 		if o.State != "replicating" || o.LagSeconds > 0 {
 			return fmt.Errorf("the replicas of %s are %s and %d s behind", o.Office, o.State, o.LagSeconds)
 		}
 	}
-	if len(list.Offices) != len(r.sites) {
+	if len(list.Offices) != offices {
 		return fmt.Errorf("%d offices have replicas", len(list.Offices))
 	}
 	return nil
@@ -85,16 +90,10 @@ func (r *rig) checkStaffMailboxes(sizeBytes int) error {
 	return nil
 }
 
-// diskBytes returns the space that the offices' data takes, as du counts it.
+// diskBytes returns the space that the offices' data takes.
 func (r *rig) diskBytes() (sum float64) {
 	for i := range r.sites {
-		filepath.WalkDir(r.dataDir(i), func(path string, _ fs.DirEntry, _ error) error {
-			var stat syscall.Stat_t
-			if syscall.Lstat(path, &stat) == nil { // a temporary file may be gone
-				sum += float64(stat.Blocks) * 512
-			}
-			return nil
-		})
+		sum += diskBytes(r.dataDir(i))
 	}
 	return sum
 }
@@ -135,12 +134,13 @@ func measureEverybody(r *rig, record func(sample)) error {
 	return err
 }
 
-// fillForCopy stores 20 MB at the second office, which takes more than a minute to copy.
+// fillForCopy stores as much at the second office as the line carries in 80 s.
 func fillForCopy(r *rig) error {
 	if err := r.openInboxes(1); err != nil {
 		return err
 	}
-	_, err := at(r.sites[1], func() (time.Duration, error) { return fillFolder(r.server, 0, "INBOX", 200, 100*kib) })
+	messages := int(r.sites[1].uplink.line.bitsPerSecond / 10_000)
+	_, err := at(r.sites[1], func() (time.Duration, error) { return fillFolder(r.server, 0, "INBOX", messages, 100*kib) })
 	return err
 }
 
@@ -165,6 +165,8 @@ func measureFirstCopy(r *rig, record func(sample)) error {
 	if err != nil {
 		return err
 	}
+	replicaLog := filepath.Join(r.dataDir(0), "log")
+	stored := diskBytes(replicaLog)
 	before, start := uplink.counters().bytes, time.Now()
 	loaded, err := r.ping(copyWindow)
 	if err != nil {
@@ -172,9 +174,13 @@ func measureFirstCopy(r *rig, record func(sample)) error {
 	}
 	const pingBytes = 20 + 8 + 8
 	bits := 8 * float64(uplink.counters().bytes-before-pingBytes*len(loaded))
+	capacity := time.Since(start).Seconds() * uplink.line.bitsPerSecond
+	copied := diskBytes(replicaLog) - stored
+	const base64Ratio = 57.0 / 78 // compression undoes the encoding, which must not count as speed
 	record(sample{
-		"delay": {value: median(loaded) - median(idle)},
-		"share": {value: 100 * bits / time.Since(start).Seconds() / uplink.line.bitsPerSecond},
+		"useful": {value: 100 * 8 * base64Ratio * copied / capacity},
+		"delay":  {value: median(loaded) - median(idle)},
+		"share":  {value: 100 * bits / capacity},
 	})
 	return nil
 }

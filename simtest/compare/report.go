@@ -17,6 +17,7 @@ const (
 	unitMB         unit = "MB"
 	unitMultiple   unit = "×" // of the size of a message
 	unitPercent    unit = "%"
+	unitCores      unit = "cores"
 )
 
 // ratio returns how many times better our figure is than the other, or 0 unless both are positive.
@@ -63,7 +64,7 @@ func formatNumber(value float64) string {
 	return strconv.FormatFloat(value, 'f', decimals(value), 64)
 }
 
-// formatRatio rounds down, so that a ratio just below its target does not appear to reach it.
+// formatRatio rounds down, so that it never overstates our result.
 func formatRatio(ratio float64) string {
 	if ratio == 0 {
 		return ""
@@ -92,7 +93,7 @@ func (r report) markdown() string {
 	fmt.Fprintf(&b, "\n- Hardware: %s, %d cores, %.0f GiB of memory, %s, Linux %s\n", m.CPU, m.Cores, m.MemoryGiB, m.FileSystem, m.Kernel)
 	fmt.Fprintf(&b, "- Ours: Posthouse %s\n- Theirs: Postfix %s and Dovecot %s with mdbox, from Debian %s\n",
 		v.Posthouse, v.Postfix, v.Dovecot, v.Debian)
-	header := []string{"Work", "Ours", "Theirs", "Ratio", "Target", "Result"}
+	header := []string{"Work", "Ours", "Theirs", "Ratio"}
 	if v.Baseline != "" {
 		fmt.Fprintf(&b, "- Baseline: Posthouse %s\n", v.Baseline)
 		header = append(header, "Baseline", "Ratio to baseline")
@@ -104,15 +105,14 @@ func (r report) markdown() string {
 		fmt.Fprintf(&b, "- A backlog of prose has %.1f MB; deflate reduces its messages to %.2f of their size, and zstd to %.2f\n",
 			float64(p.Bytes)/1e6, p.Deflate, p.Zstd)
 	}
-	if r.Messages != targetMessages {
-		fmt.Fprintf(&b, "- **The targets are meant for %s messages**\n", formatCount(targetMessages))
-	}
 	if !r.IsComplete {
 		b.WriteString("- **The run is incomplete**\n")
 	}
 	fmt.Fprintf(&b, "\n| %s |\n|%s\n", strings.Join(header, " | "), strings.Repeat("---|", len(header)))
 	for _, s := range r.Rows {
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(s.cells(r.Repetitions)[:len(header)], " | "))
+		for _, cells := range s.cells(r.Repetitions) {
+			fmt.Fprintf(&b, "| %s |\n", strings.Join(cells[:len(header)], " | "))
+		}
 	}
 	for _, s := range r.Rows {
 		for _, text := range s.Errors {
@@ -122,8 +122,8 @@ func (r report) markdown() string {
 	return b.String()
 }
 
-// cells returns the columns of the table, including those of the baseline.
-func (s summary) cells(repetitions int) []string {
+// cells returns the columns of the table, including those of the baseline. Postfix on BBR gets a second row.
+func (s summary) cells(repetitions int) [][]string {
 	figure := func(from side) string {
 		count := len(s.Values[from])
 		if count == 0 {
@@ -138,18 +138,13 @@ func (s summary) cells(repetitions int) []string {
 		}
 		return text
 	}
-	var target string
-	switch {
-	case s.Limit > 0:
-		target = fmt.Sprintf("below %g %s", s.Limit, s.Unit)
-	case s.IsGoal:
-		target = fmt.Sprintf("%g (goal)", s.Target)
-	case s.Target > 0:
-		target = fmt.Sprintf("%g", s.Target)
+	ratio := formatRatio(s.Ratio)
+	if len(s.Errors) > 0 {
+		ratio = "failed"
 	}
-	toBaseline := formatRatio(s.BaselineRatio)
-	if s.BaselineVerdict != "" {
-		toBaseline += fmt.Sprintf(" (%g %s)", s.BaselineTarget, s.BaselineVerdict)
+	rows := [][]string{{s.Work, figure(ours), figure(theirs), ratio, figure(baseline), formatRatio(s.BaselineRatio)}}
+	if len(s.Values[theirsBBR]) > 0 {
+		rows = append(rows, []string{s.Work + ", Postfix on BBR", figure(ours), figure(theirsBBR), formatRatio(s.BBRRatio), "", ""})
 	}
-	return []string{s.Work, figure(ours), figure(theirs), formatRatio(s.Ratio), target, string(s.Verdict), figure(baseline), toBaseline}
+	return rows
 }

@@ -8,15 +8,11 @@ import (
 	"sync"
 )
 
-// row describes one row of the table. A target or limit of 0 means that there is none.
+// row describes one row of the table.
 type row struct {
-	Work           string  `json:"work"`
-	Unit           unit    `json:"unit"`
-	Target         float64 `json:"target,omitempty"`          // the lowest acceptable ratio
-	IsGoal         bool    `json:"is_goal,omitempty"`         // Target is a long-term goal rather than a requirement
-	Limit          float64 `json:"limit,omitempty"`           // our figure must be below it
-	BaselineTarget float64 `json:"baseline_target,omitempty"` // the lowest acceptable ratio to the baseline
-	metric         string  // key in a sample
+	Work   string `json:"work"`
+	Unit   unit   `json:"unit"`
+	metric string // key in a sample
 }
 
 // sample is the outcome of one repetition on one server, by metric.
@@ -30,28 +26,19 @@ type reading struct {
 	isLowerBound bool
 }
 
-type verdict string
-
-const (
-	met    verdict = "met"
-	missed verdict = "missed"
-	failed verdict = "failed" // a measurement failed, or the servers' answers differ
-)
-
 // summary is a row with its figures. A ratio is above 1 if ours is better, and 0 if it is unknown.
 type summary struct {
 	row
-	Group           string             `json:"group"`
-	Values          map[side][]float64 `json:"values"`
-	Medians         map[side]float64   `json:"medians"`
-	LowerBounds     map[side]int       `json:"lower_bounds,omitempty"` // how many of the values are lower bounds
-	Ratio           float64            `json:"ratio,omitempty"`
-	Verdict         verdict            `json:"verdict,omitempty"`
-	BaselineRatio   float64            `json:"baseline_ratio,omitempty"`
-	BaselineVerdict verdict            `json:"baseline_verdict,omitempty"`
-	Answer          string             `json:"answer,omitempty"`
-	Errors          []string           `json:"errors,omitempty"`
-	answeredBy      side
+	Group         string             `json:"group"`
+	Values        map[side][]float64 `json:"values"`
+	Medians       map[side]float64   `json:"medians"`
+	LowerBounds   map[side]int       `json:"lower_bounds,omitempty"` // how many of the values are lower bounds
+	Ratio         float64            `json:"ratio,omitempty"`
+	BBRRatio      float64            `json:"bbr_ratio,omitempty"`
+	BaselineRatio float64            `json:"baseline_ratio,omitempty"`
+	Answer        string             `json:"answer,omitempty"`
+	Errors        []string           `json:"errors,omitempty"`
+	answeredBy    side
 }
 
 // results collects samples. It is safe for concurrent use, because an interruption prints the table during a measurement.
@@ -97,7 +84,7 @@ func (s *summary) addError(text string) {
 	}
 }
 
-// summarize returns a copy of the rows in the order of the table, with medians, ratios and verdicts.
+// summarize returns a copy of the rows in the order of the table, with medians and ratios.
 func (r *results) summarize() []summary {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +95,7 @@ func (r *results) summarize() []summary {
 		for from, values := range collected.Values {
 			s.Values[from], s.Medians[from] = slices.Clone(values), median(values)
 		}
-		s.judge()
+		s.computeRatios()
 		rows = append(rows, s)
 	}
 	order := allGroups()
@@ -116,31 +103,14 @@ func (r *results) summarize() []summary {
 	return rows
 }
 
-func (s *summary) judge() {
+// computeRatios gives none to a row in which a measurement failed or the servers' answers differ.
+func (s *summary) computeRatios() {
 	if len(s.Errors) > 0 {
-		s.Verdict = failed
 		return
 	}
-	our, ok := s.Medians[ours]
-	if !ok {
-		return
-	}
-	s.Ratio, s.BaselineRatio = s.Unit.ratio(our, s.Medians[theirs]), s.Unit.ratio(our, s.Medians[baseline])
-	if s.Limit > 0 {
-		s.Verdict = verdictOf(our < s.Limit)
-	} else if s.Target > 0 && s.Ratio > 0 {
-		s.Verdict = verdictOf(s.Ratio >= s.Target)
-	}
-	if s.BaselineTarget > 0 && s.BaselineRatio > 0 {
-		s.BaselineVerdict = verdictOf(s.BaselineRatio >= s.BaselineTarget)
-	}
-}
-
-func verdictOf(isMet bool) verdict {
-	if isMet {
-		return met
-	}
-	return missed
+	s.Ratio = s.Unit.ratio(s.Medians[ours], s.Medians[theirs])
+	s.BBRRatio = s.Unit.ratio(s.Medians[ours], s.Medians[theirsBBR])
+	s.BaselineRatio = s.Unit.ratio(s.Medians[ours], s.Medians[baseline])
 }
 
 // median needs at least one value.

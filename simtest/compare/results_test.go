@@ -16,26 +16,18 @@ func TestTableArithmetic(t *testing.T) {
 		values values
 		want   string // the columns after the first
 	}{
-		{"a higher rate is better", row{Unit: unitRate, Target: 2}, values{ours: {9000, 1, 2400}, theirs: {1200, 1300, 5}},
-			"2,400/s|1,200/s|2.00|2|met||"},
-		{"a shorter time is better", row{Unit: unitTime, Target: 2}, values{ours: {50, 50, 50}, theirs: {20, 20, 20}},
-			"50.0 ms|20.0 ms|0.40|2|missed||"},
-		{"a near miss is not rounded up", row{Unit: unitThroughput, Target: 1.2}, values{ours: {119.9, 119.9, 119.9}, theirs: {100, 100, 100}},
-			"120 MB/s|100 MB/s|1.19|1.2|missed||"},
-		{"fewer runs are shown", row{Unit: unitRate, Target: 4, IsGoal: true}, values{ours: {10, 20}, theirs: {3}},
-			"15.0/s (n=2)|3.00/s (n=1)|5.00|4 (goal)|met||"},
-		{"a limit applies to our figure", row{Unit: unitKiB, Limit: 32}, values{ours: {32, 32, 32}, theirs: {1280, 1280, 1280}},
-			"32.0 KiB|1,280 KiB|40.0|below 32 KiB|missed||"},
-		{"a limit needs no other side", row{Unit: unitMB, Limit: 400}, values{ours: {399, 399, 399}},
-			"399 MB|||below 400 MB|met||"},
-		{"no verdict without our figure", row{Unit: unitTime, Target: 2}, values{theirs: {1, 1, 1}}, "|1.00 ms||2|||"},
-		{"no verdict without their figure", row{Unit: unitTime, Target: 2}, values{ours: {1, 1, 1}}, "1.00 ms|||2|||"},
-		{"no ratio for memory that shrank", row{Unit: unitKiB}, values{ours: {-1, -1, -1}, theirs: {5, 5, 5}}, "-1.00 KiB|5.00 KiB|||||"},
-		{"slower than the baseline", row{Unit: unitRate, Target: 2, BaselineTarget: 0.97},
-			values{ours: {96, 96, 96}, theirs: {32, 32, 32}, baseline: {100, 100, 100}},
-			"96.0/s|32.0/s|3.00|2|met|100/s|0.96 (0.97 missed)"},
-		{"as fast as the baseline", row{Unit: unitRate, BaselineTarget: 0.97}, values{ours: {97, 97, 97}, baseline: {100, 100, 100}},
-			"97.0/s|||||100/s|0.97 (0.97 met)"},
+		{"a higher rate is better", row{Unit: unitRate}, values{ours: {9000, 1, 2400}, theirs: {1200, 1300, 5}}, "2,400/s|1,200/s|2.00||"},
+		{"a shorter time is better", row{Unit: unitTime}, values{ours: {50, 50, 50}, theirs: {20, 20, 20}}, "50.0 ms|20.0 ms|0.40||"},
+		{"a ratio is not rounded up", row{Unit: unitThroughput}, values{ours: {119.9, 119.9, 119.9}, theirs: {100, 100, 100}},
+			"120 MB/s|100 MB/s|1.19||"},
+		{"fewer runs are shown", row{Unit: unitRate}, values{ours: {10, 20}, theirs: {3}}, "15.0/s (n=2)|3.00/s (n=1)|5.00||"},
+		{"no ratio without our figure", row{Unit: unitTime}, values{theirs: {1, 1, 1}}, "|1.00 ms|||"},
+		{"no ratio without their figure", row{Unit: unitTime}, values{ours: {1, 1, 1}}, "1.00 ms||||"},
+		{"no ratio for memory that shrank", row{Unit: unitKiB}, values{ours: {-1, -1, -1}, theirs: {5, 5, 5}}, "-1.00 KiB|5.00 KiB|||"},
+		{"slower than the baseline", row{Unit: unitRate}, values{ours: {96, 96, 96}, theirs: {32, 32, 32}, baseline: {100, 100, 100}},
+			"96.0/s|32.0/s|3.00|100/s|0.96"},
+		{"BBR has its own row", row{Unit: unitTime}, values{ours: {2, 2, 2}, theirs: {8, 8, 8}, theirsBBR: {3, 3, 3}},
+			"2.00 ms|8.00 ms|4.00|||, Postfix on BBR|2.00 ms|3.00 ms|1.50||"},
 	} {
 		var r results
 		for from, list := range tc.values {
@@ -43,7 +35,8 @@ func TestTableArithmetic(t *testing.T) {
 				r.add(measurement{rows: []row{tc.row}}, from, sample{"": {value: value}}, nil)
 			}
 		}
-		if got := strings.Join(r.summarize()[0].cells(3)[1:], "|"); got != tc.want {
+		cells := slices.Concat(r.summarize()[0].cells(3)...)
+		if got := strings.Join(cells[1:], "|"); got != tc.want {
 			t.Errorf("%s:\n got %s\nwant %s", tc.name, got, tc.want)
 		}
 	}
@@ -59,7 +52,7 @@ func TestMedianIsALowerBoundIfHalfOfTheRunsWereStopped(t *testing.T) {
 			}
 			r.add(measurement{rows: []row{{Unit: unitTime}}}, baseline, sample{"": result}, nil)
 		}
-		if got := r.summarize()[0].cells(3)[6]; got != want {
+		if got := r.summarize()[0].cells(3)[0][4]; got != want {
 			t.Errorf("%d of 3 runs stopped: got %q, want %q", stopped, got, want)
 		}
 	}
@@ -83,19 +76,19 @@ func TestLinesAreSelectedByLineOrRow(t *testing.T) {
 
 func TestWrongResultsEarnNoRatio(t *testing.T) {
 	var r results
-	search := measurement{group: groupFolder, rows: []row{{Work: "SEARCH", Unit: unitTime, Target: 1}}}
+	search := measurement{group: groupFolder, rows: []row{{Work: "SEARCH", Unit: unitTime}}}
 	r.add(search, theirs, sample{"": {value: 100, answer: "7 hits"}}, nil)
 	r.add(search, ours, sample{"": {value: 1, answer: "6 hits"}}, nil)
-	fill := measurement{group: groupFill, rows: []row{{Work: "Fill", Unit: unitRate, Target: 1}}}
+	fill := measurement{group: groupFill, rows: []row{{Work: "Fill", Unit: unitRate}}}
 	r.add(fill, theirs, sample{"": {value: 1}}, nil)
 	r.add(fill, ours, sample{"": {value: 2}}, nil)
 	r.add(fill, ours, sample{"": {value: 900}}, errors.New("connection closed"))
 	got := report{Repetitions: 1, Rows: r.summarize()}.markdown()
 	want := `
-| Work | Ours | Theirs | Ratio | Target | Result |
-|---|---|---|---|---|---|
-| Fill | 2.00/s | 1.00/s |  | 1 | failed |
-| SEARCH | 1.00 ms | 100 ms |  | 1 | failed |
+| Work | Ours | Theirs | Ratio |
+|---|---|---|---|
+| Fill | 2.00/s | 1.00/s | failed |
+| SEARCH | 1.00 ms | 100 ms | failed |
 
 - Fill: ours: connection closed
 
@@ -157,8 +150,9 @@ func TestRowNamesAreUnique(t *testing.T) {
 	for _, w := range lineWorks() {
 		lines = append(lines, w.measurement())
 	}
-	for _, m := range slices.Concat(folderMeasurements(targetMessages), trafficMeasurements(), lines,
-		[]measurement{fillMeasurement(targetMessages), idleMeasurement(0), openMailboxesMeasurement(targetMessages)}) {
+	for _, m := range slices.Concat(folderMeasurements(defaultMessages), trafficMeasurements(), lines,
+		officeMeasurements(nil, officeUsers), officeMeasurements(nil, officeUsers/10),
+		[]measurement{fillMeasurement(defaultMessages), idleMeasurement(0), openMailboxesMeasurement(defaultMessages)}) {
 		for _, r := range m.rows {
 			if seen[r.Work] {
 				t.Errorf("two rows are named %q", r.Work)

@@ -46,8 +46,10 @@ func officeName(site int) string { return fmt.Sprintf("office%d", site+1) }
 func (r *rig) dataDir(site int) string { return filepath.Join(r.dir, officeName(site)) }
 
 // waitFor calls f every 200 ms until it succeeds, and returns its last error after the limit.
-func waitFor(limit time.Duration, f func() error) error {
-	for end := time.Now().Add(limit); ; time.Sleep(200 * time.Millisecond) {
+func waitFor(limit time.Duration, f func() error) error { return poll(200*time.Millisecond, limit, f) }
+
+func poll(interval, limit time.Duration, f func() error) error {
+	for end := time.Now().Add(limit); ; time.Sleep(interval) {
 		if err := f(); err == nil || time.Now().After(end) {
 			return err
 		}

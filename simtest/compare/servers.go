@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 )
 
 // side says which software a server runs.
@@ -18,6 +19,8 @@ const (
 	ours     side = "ours"
 	theirs   side = "theirs"
 	baseline side = "baseline"
+	// theirsBBR is Postfix with the congestion control BBR instead of CUBIC.
+	theirsBBR side = "theirs-bbr"
 )
 
 const (
@@ -43,6 +46,8 @@ type server struct {
 	acceptDomain string
 	// Each list names the roots of process trees.
 	imapPIDs, homePIDs, allPIDs []int
+	// Only Posthouse has these.
+	homeHTTPS, homeSocket, homeData string
 }
 
 // startOffices starts two Posthouse offices in dir.
@@ -59,7 +64,8 @@ func startOffices(program, dir string, users int) (*server, error) {
 		Nodes [2]struct {
 			PID     int
 			Address string
-			Ports   struct{ SMTP, IMAPS int }
+			Ports   struct{ SMTP, IMAPS, HTTPS int }
+			Data    string
 			Socket  string `json:"control_socket"`
 		}
 		Outside struct{ PID int }
@@ -87,6 +93,9 @@ func startOffices(program, dir string, users int) (*server, error) {
 		homeSMTP:     hostPort(home.Address, home.Ports.SMTP),
 		entrySMTP:    hostPort(entry.Address, entry.Ports.SMTP),
 		imapTLS:      hostPort(home.Address, home.Ports.IMAPS),
+		homeHTTPS:    hostPort(home.Address, home.Ports.HTTPS),
+		homeSocket:   home.Socket,
+		homeData:     home.Data,
 		acceptDomain: mailDomain,
 		imapPIDs:     []int{home.PID},
 		homePIDs:     []int{home.PID},
@@ -130,6 +139,21 @@ func startPeers(sandbox string, number, users int, n *network) (*server, error) 
 		homePIDs:     []int{dovecot, home},
 		allPIDs:      []int{dovecot, home, entry},
 	}, nil
+}
+
+//go:embed fulltext.sh
+var fullTextScript string
+
+// indexLargeFolder gives Dovecot a full-text index. Posthouse builds its own in the background.
+func indexLargeFolder(sandbox string, servers []*server) error {
+	for _, s := range servers {
+		if s.side == theirs {
+			dir := strings.TrimPrefix(s.dir, debianRoot(sandbox))
+			_, err := output(inDebian(sandbox, fullTextScript, dir, userAddress(0, mailDomain), largeFolder))
+			return err
+		}
+	}
+	return nil
 }
 
 func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -191,4 +192,16 @@ func describeMachine(dir string) machine {
 		}
 	}
 	return m
+}
+
+// diskBytes returns the space that a directory takes, as du counts it.
+func diskBytes(dir string) (sum float64) {
+	filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		var stat unix.Stat_t
+		if unix.Lstat(path, &stat) == nil { // a temporary file may be gone
+			sum += float64(stat.Blocks) * 512
+		}
+		return nil
+	})
+	return sum
 }

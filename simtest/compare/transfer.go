@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -59,7 +58,7 @@ func (t transfer) disturbed(r *rig, measure func() error) error {
 func (t transfer) measureCold(r *rig, record func(sample)) error {
 	const attempts = 4
 	for range attempts {
-		if r.side != theirs {
+		if r.program != "" {
 			if err := r.restartEntry(); err != nil {
 				return err
 			}
@@ -77,12 +76,13 @@ func (t transfer) measureCold(r *rig, record func(sample)) error {
 
 func (t transfer) measureWarm(r *rig, record func(sample)) error {
 	for range t.warmRuns {
+		before := r.counters().bytes
 		result, hasConnected, err := t.measure(r)
 		if err == nil && hasConnected && !t.mayConnect {
 			return errors.New("a warm run opened a connection")
 		}
 		if err == nil || result.isLowerBound {
-			record(sample{"warm": result})
+			record(sample{"warm": result, "bytes": {value: float64(r.counters().bytes-before) / kib}})
 		}
 		if err != nil {
 			return err
@@ -108,7 +108,15 @@ func compete(n *network) (stop func(), err error) {
 	uplink := n.sites[0].uplink
 	before := uplink.counters()
 	var running sync.WaitGroup
-	running.Go(func() { io.Copy(io.Discard, server) })
+	running.Go(func() {
+		for data := make([]byte, 64*kib); ; {
+			size, err := server.Read(data)
+			if err != nil {
+				return
+			}
+			n.competingBytes.Add(int64(size))
+		}
+	})
 	running.Go(func() {
 		for data := make([]byte, 64*kib); ; {
 			if _, err := client.Write(data); err != nil {
@@ -132,6 +140,23 @@ func compete(n *network) (stop func(), err error) {
 		stop()
 	}
 	return stop, err
+}
+
+// measureTCPShare measures how much of the line a TCP transfer keeps while a message that outlasts the measurement is sent.
+func measureTCPShare(r *rig, record func(sample)) error {
+	const duration = 30 * time.Second
+	message := r.compose(newGenerator(rand.Uint64()).message, envelopeSender, 0, withAttachment(15e6))
+	if _, err := r.submit(1, message); err != nil {
+		return err
+	}
+	time.Sleep(3 * time.Second) // the mail has the whole line first
+	return transfer{disturb: compete}.disturbed(r, func() error {
+		before := r.competingBytes.Load()
+		time.Sleep(duration)
+		bits := 8 * float64(r.competingBytes.Load()-before)
+		record(sample{"share": {value: 100 * bits / duration.Seconds() / r.sites[0].uplink.line.bitsPerSecond}})
+		return nil
+	})
 }
 
 // lengthen returns a disturbance that raises the round trip.
