@@ -21,7 +21,7 @@ import (
 
 // BenchmarkUsers measures the cost of a company's size at each of three offices, with replicas, the archive and backups on. The company
 // grows through the sizes in USERS. If USERS_DEMO is set, the benchmark continues with the running demo in that directory, which must
-// have the offices hq, plzen and praha and those features on. See "Many users" in docs/performance.md for the method.
+// have the offices hq, plzen and praha and those features on. See "Many users" in simtest/bench/README.md for the method.
 func BenchmarkUsers(b *testing.B) {
 	m := &Mesh{tb: b, Dir: os.Getenv("USERS_DEMO"), bin: Binary(b)}
 	if m.Dir == "" {
