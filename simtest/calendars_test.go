@@ -303,9 +303,10 @@ func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 			t.Errorf("the own calendar says %s", a)
 		}
 		w.Until("the organiser has the answer", time.Minute, func() bool { return hq.answer("lunch", me) == "ACCEPTED" })
-		if n, all := hq.invitationCounts("lunch"); n+all != 0 {
-			t.Errorf("the organiser has %d mails about it", all)
-		}
+		w.Until("the organizer has the message", time.Minute, func() bool {
+			_, all := hq.invitationCounts("lunch")
+			return all == 1
+		})
 	})
 }
 

@@ -99,6 +99,7 @@ func (c *company) deliver(m queued, isCalendar bool) {
 	st, err := mime.Parse(bytes.NewReader(m.Text), int64(len(m.Text)))
 	c.ok(err)
 	from := calendars.Sender{Address: c.primary[m.sender], Is: func(a string) bool { return c.owners[a] == m.sender }, IsCalendar: isCalendar}
+	from.IsGenerated = true
 	_, err = c.store.Arrived(c.Context(), mailboxOf(m.recipient), st, text(m.Text), from, true)
 	c.ok(err)
 }

@@ -15,8 +15,8 @@ import (
 )
 
 // Arrived applies the calendar part of a message, if it has one; see Invite. It reports whether the
-// message is for the calendar only. Invitations and cancellations are mail too, even if they are
-// delivered again, because the mailbox stores a message once.
+// message may skip the mailbox, which only one that a calendar has generated ever does. Invitations and
+// cancellations are mail too, even if they are delivered again, because the mailbox stores a message once.
 func (s *Store) Arrived(
 	ctx context.Context, m mesh.MailboxID, st *mime.Structure, body transport.Body, from Sender, known bool,
 ) (silent bool, err error) {
@@ -60,15 +60,25 @@ func (s *Store) Arrived(
 		_, err := s.Invite(ctx, m, impliedReply, from, known, false)
 		return false, err
 	}
-	quiet := false
-	for f := range mime.Fields(h) {
-		quiet = quiet || known && f.Is(QuietField)
-	}
+	quiet := known && isQuiet(h, from)
 	applied, err := s.Invite(ctx, m, data, from, known, quiet)
 	if !applied && err == nil { // such as an invitation that a colleague has forwarded
 		err = s.recordInvitation(ctx, m, data)
 	}
-	return applied && (quiet || !s.isDeliveredAsMail(m, data)), err
+	if !applied || !from.IsGenerated {
+		return false, err
+	}
+	return quiet || !s.isDeliveredAsMail(m, data), err
+}
+
+// isQuiet reports whether a calendar has marked its message as an update that notifies nobody.
+func isQuiet(header []byte, from Sender) bool {
+	for f := range mime.Fields(header) {
+		if f.Is(QuietField) {
+			return from.IsGenerated
+		}
+	}
+	return false
 }
 
 // inviteFromOutside applies an external organizer's invitation, update or cancellation if its sender
@@ -142,10 +152,19 @@ func read(part *mime.Part, body transport.Body) (data *ical.Component, header []
 	return data, header, nil
 }
 
-// isDeliveredAsMail reports whether a message that the calendar has applied also goes to the inbox.
+// isDeliveredAsMail reports whether a generated message that the calendar has applied also goes to the inbox.
 func (s *Store) isDeliveredAsMail(m mesh.MailboxID, data *ical.Component) bool {
 	p, ok := s.d.Person(m)
-	return ok && p.Room == nil && !p.Silent && (method(data) == "REQUEST" || method(data) == "CANCEL")
+	if !ok || p.Room != nil {
+		return false
+	}
+	if method(data) == "REQUEST" {
+		return !p.Silent
+	}
+
+	// An event holds at most the start of each guest's latest comment, and not the reason for its cancellation.
+	hasComment := slices.ContainsFunc(data.Events(), func(e *ical.Component) bool { return schedule.CommentOf(e) != "" })
+	return hasComment || method(data) == "CANCEL" && !p.Silent
 }
 
 func isCalendarPart(p *mime.Part) bool { return p.Type == "text" && p.Subtype == "calendar" }

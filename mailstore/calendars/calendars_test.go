@@ -44,7 +44,8 @@ type office struct {
 	later time.Duration
 	had   map[transport.MessageID]bool
 
-	panicsFor mesh.MailboxID // looking up its owner panics
+	panicsFor      mesh.MailboxID // looking up its owner panics
+	isCalendarOnly bool           // the users have turned off mail for invitations
 }
 
 type text string
@@ -95,7 +96,7 @@ func (w *office) open() {
 						panic("bug")
 					}
 					p := calendars.Person{Mailbox: m, Address: a, Name: strings.ToUpper(a[:1]) + a[1:3], Mine: func(x string) bool { return x == a },
-						Zone: time.UTC}
+						Zone: time.UTC, Silent: w.isCalendarOnly}
 					if a == "room@x" {
 						p.Room = &schedule.Room{Horizon: 90 * 24 * time.Hour, Hours: freebusy.Office(time.UTC)}
 						p.MayBook = func(x string) bool { return x != "thief@x" }
@@ -163,7 +164,7 @@ func (w *office) deliver(m calendars.Mail) {
 	}
 	silent := false
 	if box, ok := people[m.To]; ok {
-		from := calendars.Sender{Address: m.From, Is: func(a string) bool { return a == m.From }}
+		from := calendars.Sender{Address: m.From, Is: func(a string) bool { return a == m.From }, IsGenerated: true}
 		silent, err = w.s.Arrived(w.Context(), box, st, text(m.Text), from, true)
 	}
 	if err != nil {

@@ -136,14 +136,13 @@ func (s *Store) copyToDelegates(ctx context.Context, m mesh.MailboxID, data *ica
 	if !ok || organizer == "" || p.Mine(organizer) || !known && s.d.Ours(organizer) { // the last is forged
 		return nil
 	}
-	isQuiet, isSensitive := false, false
+	isSensitive := false
 	for f := range mime.Fields(header) {
-		isQuiet = isQuiet || known && f.Is(QuietField)
 		if f.Is("Sensitivity") { // RFC 2156 section 5.3.4
 			isSensitive = !strings.EqualFold(strings.TrimSpace(string(f.Value)), "Normal")
 		}
 	}
-	if isQuiet && !data.HasPrivate() {
+	if known && isQuiet(header, from) && !data.HasPrivate() {
 		return nil
 	}
 	isVerified := known && from.Is(organizer) || !known && from.Proven != nil && slices.Contains(from.Proven(header), organizer)

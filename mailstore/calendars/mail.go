@@ -19,7 +19,7 @@ import (
 )
 
 // QuietField is the header field of messages that update a colleague's calendar without a notification. It is honored
-// only if the sender was authenticated.
+// only if a calendar has generated the message for an authenticated sender.
 const QuietField = "X-Posthouse-Quiet"
 
 // mark is the prefix of the IDs of the messages that this package sends. It is checked for every delivery on the

@@ -92,7 +92,7 @@ func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 		}
 	}
 	w.check("jan@x", "1 ACCEPTED")
-	if !w.arrives("eva@x", "jan@x", mail, true) || w.accepted("eva@x", "1") != 1 {
+	if w.arrives("eva@x", "jan@x", mail, true) || w.accepted("eva@x", "1") != 1 {
 		t.Error("the organiser's calendar does not have it")
 	}
 	w.accept("jan@x", "1") // the calendar client sends the same reply
@@ -130,8 +130,8 @@ func TestRepliesFromExternalClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newOffice(t)
 			w.must(w.write(anna, "1.ics", w.file("meeting.ics")))
-			if !w.arrives(anna, x.returned, w.file(name), false) {
-				t.Error("the answer stays mail")
+			if w.arrives(anna, x.returned, w.file(name), false) {
+				t.Error("the reply skips the mailbox")
 			}
 			o, err := w.s.Object(people[anna], "calendar", "1.ics")
 			if err != nil {

@@ -470,6 +470,9 @@ type Sender struct {
 	Proven func(header []byte) []string
 	// IsCalendar is true if the Store of an office wrote the message, so that no user can have forged it.
 	IsCalendar bool
+	// IsGenerated is like IsCalendar, but is also true if the envelope does not identify the user, as with release 1.1 and
+	// earlier. It must never depend on the message's header.
+	IsGenerated bool
 }
 
 // Invite applies a scheduling message (RFC 5546) that came by mail to its recipient's calendars. known is true if the

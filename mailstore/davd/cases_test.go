@@ -138,7 +138,7 @@ func (c *offices) deliver(ctx context.Context, m calendars.Mail) error {
 	}
 	silent := false
 	if p, ok := by(func(p Principal) bool { return p.Address == m.To }); ok {
-		from := calendars.Sender{Address: m.From, Is: func(a string) bool { return a == m.From }}
+		from := calendars.Sender{Address: m.From, Is: func(a string) bool { return a == m.From }, IsGenerated: true}
 		_, known := by(func(p Principal) bool { return p.Address == m.From })
 		if silent, err = c.at[p.Mailbox].store.Arrived(ctx, p.Mailbox, st, memory(m.Text), from, known); err != nil {
 			return err

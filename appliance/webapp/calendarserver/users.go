@@ -48,6 +48,12 @@ func (calendarUsers) IsDeleted(address string) bool { return binding.IsPlacehold
 // ID follows, because the sender's address may change while the message is queued.
 const calendarSenderPrefix = "calendar-"
 
+// isGenerated reports whether an office's calendar store wrote a message. No sender can choose the origin or the ID,
+// and all releases set both in this way.
+func isGenerated(env *transport.Envelope) bool {
+	return env.Origin == transport.OriginLocal && calendars.Ours(env.ID)
+}
+
 // schedulingSender returns the signed-in user who sent a message, or nil. isCalendar reports whether
 // an office's calendar store wrote the message, rather than a mail client.
 func (p *Service) schedulingSender(env *transport.Envelope) (sender *domain.User, isCalendar bool) {
@@ -57,7 +63,7 @@ func (p *Service) schedulingSender(env *transport.Envelope) (sender *domain.User
 	login, isKnown := p.state.Login(env.Login)
 	text, hasID := strings.CutPrefix(env.EnvID, calendarSenderPrefix)
 	id, err := mesh.ParseID(text)
-	if !hasID || err != nil || env.Origin != transport.OriginLocal || !calendars.Ours(env.ID) {
+	if !hasID || err != nil || !isGenerated(env) {
 		return login, false
 	}
 	// The relay keeps Login only if the sending office is a master candidate or hosts that address. The
