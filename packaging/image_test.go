@@ -21,6 +21,10 @@ const (
 	// dhcpCard is the only network card that is offered an address.
 	dhcpCard      = "52:54:00:00:00:99"
 	imagePassword = "correct horse"
+	// searchDomain is given to every machine, by DHCP or with its fixed address. dc1 is in it, and nas in another .local domain.
+	searchDomain = "company.local"
+	dc1Address   = "10.76.0.201"
+	nasAddress   = "10.76.0.202"
 )
 
 // TestImageFormsAMesh builds the image, or takes the output of make vm from the folder IMAGE_DIST, and boots it on a closed network.
@@ -38,7 +42,7 @@ func TestImageFormsAMesh(t *testing.T) {
 	}
 	if dist == "" {
 		repo := newRepository(t, "file:/srv/dist/apt")
-		repo.publish("1.4~1")
+		repo.publish("1.5~1")
 		repo.run(nil, "./vm")
 		dist = repo.dist
 	}
@@ -79,6 +83,8 @@ resolver = "`+hostAddress+`:53"
 END`)
 	startProcess(t, "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--local=/test/", "--leasefile-ro",
 		"--host-record=hq.company.test,"+hostAddress, "--host-record=tang.company.com,"+hostAddress, "--local=/company.com/",
+		"--local=/local/", "--host-record=dc1."+searchDomain+","+dc1Address, "--host-record=nas.other.local,"+nasAddress,
+		"--dhcp-option=option:domain-name,"+searchDomain,
 		"--dhcp-range=10.76.0.0,static", "--dhcp-host="+dhcpCard+",10.76.0.99", "--quiet-dhcp")
 	startProcess(t, n.dir+"/usr/bin/posthouse", "serve", "-c", n.dir+"/hq.toml")
 	n.await(t, "echo '"+imagePassword+"' | posthouse init company.test --admin anna")
@@ -121,6 +127,7 @@ func (n *closedNetwork) checkMachine(vm *virtualMachine, others ...string) {
 	t := vm.t
 	vm.await("test -e /etc/cloud/cloud-init.disabled")
 	wantText(t, vm.shell("ip route"), "default via "+hostAddress)
+	checkNameResolution(vm)
 	for line := range strings.Lines(vm.shell("ss -Hlnp --tcp --udp --vsock")) {
 		isLoopback := regexp.MustCompile(` (127\.|\[::1\])`).MatchString(line)
 		program := find(t, line, `users:\(\("([^"]+)`)
@@ -142,6 +149,22 @@ posthouse status --json | grep -m 1 '"code"'`)
 	}
 }
 
+// checkNameResolution looks up names through /etc/resolv.conf, as the node does.
+func checkNameResolution(vm *virtualMachine) {
+	for name, address := range map[string]string{
+		"dc1":                 dc1Address,
+		"dc1." + searchDomain: dc1Address,
+		"nas.other.local":     nasAddress,
+		"hq.company.test":     hostAddress,
+	} {
+		answer := vm.shell("getent hosts " + name + " || true")
+		if !slices.Contains(strings.Fields(answer), address) {
+			settings := vm.shell("cat /etc/resolv.conf; resolvectl status || true")
+			vm.t.Errorf("%s resolves to %q, want %s\n%s", name, answer, address, settings)
+		}
+	}
+}
+
 // find returns the first group of a pattern that must match.
 func find(t *testing.T, text, pattern string) string {
 	t.Helper()
@@ -157,7 +180,8 @@ func (n *closedNetwork) testSettingsDisk(t *testing.T) {
 	t.Parallel()
 	const address = "10.76.0.3"
 	n.host(t, `posthouse office expect brno --from ''
-posthouse office files brno --address `+address+`/24 --gateway `+hostAddress+` --dns `+hostAddress+` --ssh-key "$(cat key.pub)"
+posthouse office files brno --address `+address+`/24 --gateway `+hostAddress+` --dns `+hostAddress+` \
+  --search-domain `+searchDomain+` --ssh-key "$(cat key.pub)"
 truncate -s 16G data.img`)
 	vm := newVM(t, n.image, "brno", "-device", "e1000,netdev=net,mac=52:54:00:00:00:03", "-cdrom", n.dir+"/brno-cidata.iso",
 		"-device", "lsi53c895a", "-device", "scsi-hd,drive=disk,bootindex=0", "-drive", "if=virtio,format=raw,file="+n.dir+"/data.img")
@@ -190,6 +214,7 @@ clevis() { printf passphrase | command clevis "$@"; }
 	vm.see("brno is online.", address)
 	wantText(t, vm.shell("findmnt /var/lib/posthouse"), "/dev/mapper/posthouse")
 	vm.shell("test ! -e /run/cloud-init/enabled")
+	checkNameResolution(vm)
 	n.awaitMessage(t, "bara", address, "unencrypted")
 	n.deliver(t, "bara", address, "encrypted-too")
 }

@@ -185,6 +185,7 @@ any address, and its code need not be compared. Earlier files for the office sto
 	flags.StringSliceVar(&r.Addresses, "address", nil, "static address with its prefix length, such as 192.168.1.10/24 (default: DHCP)")
 	flags.StringSliceVar(&r.Gateways, "gateway", nil, "address of the router")
 	flags.StringSliceVar(&r.DNS, "dns", nil, "addresses of up to three DNS servers")
+	flags.StringSliceVar(&r.SearchDomains, "search-domain", nil, "domain that completes short names, such as company.local; needs --address")
 	flags.StringArrayVar(&r.SSHKeys, "ssh-key", nil, "public SSH key for the disk, as the line of a .pub file")
 	return c
 }

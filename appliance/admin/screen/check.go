@@ -61,17 +61,23 @@ func (s *screen) checkNetwork(ctx context.Context, name string, wanted []string)
 		rows = append(rows, row)
 	}
 	for _, server := range card.Current.DNS {
-		rows = append(rows, s.checkDNS(card.Name, server))
+		rows = append(rows, s.checkDNS(ctx, card.Name, server))
 	}
 	return rows, nil
 }
 
-func (s *screen) checkDNS(card, server string) form.Row {
+func (s *screen) checkDNS(ctx context.Context, card, server string) form.Row {
 	responds, knowsInternet := s.machine.ProbeDNS(card, server)
-	switch {
-	case !responds:
+	if !responds {
 		return problem(s.T("The DNS server %s does not respond. Check its address and the Internet line.", server))
-	case !knowsInternet: // a branch on a private network needs no more
+	}
+
+	if name := s.machine.FindBlockedName(ctx, card, server); name != "" {
+		return problem(s.T("The DNS server %s responds, but this machine does not use it for names such as %s. Restart the machine.",
+			server, name))
+	}
+
+	if !knowsInternet { // a branch on a private network needs no more
 		return pending(s.T("The DNS server %s responds, but finds no Internet names. If it should, check the router.", server))
 	}
 	return passed(s.T("The DNS server %s responds.", server))

@@ -35,6 +35,7 @@ type fakeMachine struct {
 	ssh                        system.SSH
 	status                     *apitypes.Status // nil while the node is down
 	answer                     apitypes.JoinAnswer
+	blockedName                string
 	actions                    []string
 }
 
@@ -56,6 +57,8 @@ func (m *fakeMachine) ShutDown(context.Context) error                    { retur
 func (m *fakeMachine) Zones(context.Context) ([]string, error)           { return []string{"Etc/UTC"}, nil }
 func (m *fakeMachine) ProbeNeighbor(_ context.Context, _, a string) bool { return a == router }
 func (m *fakeMachine) ProbeDNS(_, a string) (bool, bool)                 { return a == router, true }
+
+func (m *fakeMachine) FindBlockedName(context.Context, string, string) string { return m.blockedName }
 
 func (m *fakeMachine) CheckPassword(_ context.Context, typed string) (bool, error) {
 	return typed == m.password, nil

@@ -20,13 +20,14 @@ type networkAnswers struct {
 	isFixed bool
 	// addresses and gateways hold IPv4 and then IPv6.
 	addresses, gateways [2]string
-	dns                 string
+	dns, searchDomains  string
 }
 
-// answersFor returns a card's settings. The gateway and DNS servers from DHCP are a good start for a fixed address.
+// answersFor returns a card's settings. The gateway and DNS settings from DHCP are a good start for a fixed address.
 func answersFor(card system.Card) networkAnswers {
 	a := networkAnswers{card: card.Name, isFixed: len(card.Fixed.Addresses) > 0, dns: strings.Join(card.Current.DNS, " "),
 		addresses: byVersion(card.Fixed.Addresses), gateways: byVersion(card.Fixed.Gateways)}
+	a.searchDomains = strings.Join(card.Current.SearchDomains, " ")
 	if !a.isFixed {
 		a.gateways[0] = byVersion(card.Current.Gateways)[0]
 	}
@@ -50,7 +51,7 @@ func (a networkAnswers) network() unattended.Network {
 		return unattended.Network{}
 	}
 	return unattended.Network{Addresses: splitList(withPrefixLength(a.addresses[0]), a.addresses[1]),
-		Gateways: splitList(a.gateways[:]...), DNS: splitList(a.dns)}
+		Gateways: splitList(a.gateways[:]...), DNS: splitList(a.dns), SearchDomains: splitList(a.searchDomains)}
 }
 
 func splitList(texts ...string) []string {
@@ -121,6 +122,7 @@ func (p *networkPage) describeForm() form.Page {
 		form.Row{Label: p.T("IPv4 address"), Input: &a.addresses[0], Text: p.T("for example, %s", "192.168.1.10/24")},
 		form.Row{Label: p.T("IPv4 gateway"), Input: &a.gateways[0], Text: p.T("the router's address")},
 		form.Row{Label: p.T("DNS servers"), Input: &a.dns, Text: p.T("often the same as the gateway")},
+		form.Row{Label: p.T("Search domain"), Input: &a.searchDomains, Text: p.T("optional; for example, %s", "company.local")},
 		form.Row{Label: p.T("IPv6 address"), Input: &a.addresses[1], Text: p.T("optional")},
 		form.Row{Label: p.T("IPv6 gateway"), Input: &a.gateways[1], Text: p.T("optional")})
 	return p.dialog(p.T("Network"), rows, p.back, button(p.T("Continue"), p.try))

@@ -41,6 +41,7 @@ type Machine interface {
 	UndoNetwork(context.Context) error
 	ProbeNeighbor(ctx context.Context, card, address string) bool
 	ProbeDNS(card, server string) (responds, knowsInternet bool)
+	FindBlockedName(ctx context.Context, card, server string) string
 
 	Locale() system.Locale
 	SetLanguage(ctx context.Context, language, keyboard string) error

@@ -166,6 +166,36 @@ func TestNetworkChangeIsUndoneUnlessKept(t *testing.T) {
 	})
 }
 
+func TestSearchDomainIsCheckedAndKept(t *testing.T) {
+	inEachLanguage(t, func(t *testing.T, m *fakeMachine) {
+		u := inMenu(t, m)
+		u.chooses("Network")
+		u.sees("Search domain")
+		u.enters("192.0.2.5/24", router, router, "company..local")
+		u.sees("company..local")
+
+		u.enters("192.0.2.5/24", router, router, "company.local, company.test")
+		u.chooses("Keep these settings")
+		u.chooses("Network")
+		u.enters("192.0.2.6/24")
+		u.chooses("Keep these settings")
+		if want := []string{"company.local", "company.test"}; !slices.Equal(m.network.SearchDomains, want) {
+			t.Errorf("the search domains are %q, want %q", m.network.SearchDomains, want)
+		}
+	})
+}
+
+func TestDNSCheckFailsIfTheNodeCannotUseTheServer(t *testing.T) {
+	inEachLanguage(t, func(t *testing.T, m *fakeMachine) {
+		m.blockedName = "company.local"
+		u := inMenu(t, m)
+		u.chooses("Back")
+		u.chooses("Connection check")
+		u.sees("The DNS server %s responds, but this machine does not use it for names such as %s. Restart the machine.", router, m.blockedName)
+		u.doesNotSee(u.T("The DNS server %s responds.", router))
+	})
+}
+
 func TestStatusIsGreenOnlyIfVerifiedAndNamesNoUser(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, m *fakeMachine) {
 		u := inMenu(t, m)

@@ -81,7 +81,8 @@ func (f *fakeOffices) routes() []api.Route {
 			return nil
 		})),
 		api.CreateSetupFiles.Handle(func(_ context.Context, r apitypes.SetupFilesRequest) (apitypes.SetupFiles, error) {
-			return apitypes.SetupFiles{Preseed: strings.Join(r.DNS, "|"), Disk: []byte(r.Name + " " + strings.Join(r.SSHKeys, "|"))}, nil
+			preseed := strings.Join(append(r.DNS, r.SearchDomains...), "|")
+			return apitypes.SetupFiles{Preseed: preseed, Disk: []byte(r.Name + " " + strings.Join(r.SSHKeys, "|"))}, nil
 		}),
 		api.OfficeHealth.Handle(func(_ context.Context, name string) (apitypes.OfficeHealth, error) {
 			return apitypes.OfficeHealth{Diagnosis: name + " is online, but some of its mail is delayed.", NextStep: evil, AsOf: time.Now(),
@@ -218,8 +219,12 @@ func TestSetupFilesAreDownloads(t *testing.T) {
 	s, _ := newServer(t)
 	h := s.PublicHandler()
 	cookie := login(t, h)
-	for kind, want := range map[string]string{"preseed": "cheb.preseed 192.0.2.1|192.0.2.2", "disk": "cheb-cidata.iso cheb ssh-rsa A"} {
-		response := browser(h, "POST", "/act/office-files", "name=cheb&dns=192.0.2.1,+192.0.2.2&ssh_key=ssh-rsa+A&kind="+kind, cookie)
+	for kind, want := range map[string]string{
+		"preseed": "cheb.preseed 192.0.2.1|192.0.2.2|company.local",
+		"disk":    "cheb-cidata.iso cheb ssh-rsa A",
+	} {
+		const form = "name=cheb&dns=192.0.2.1,+192.0.2.2&search_domain=company.local&ssh_key=ssh-rsa+A&kind="
+		response := browser(h, "POST", "/act/office-files", form+kind, cookie)
 		body, _ := io.ReadAll(response.Body)
 		if got := response.Header.Get("Content-Disposition") + " " + string(body); got != "attachment; filename="+want {
 			t.Errorf("%s: got %q", kind, got)

@@ -112,7 +112,12 @@ func (n network) config() object {
 			routes = append(routes, object{"to": everywhere, "via": a.gateway.String()})
 		}
 	}
-	card := object{"match": object{"name": "e*"}, "dhcp4": usesDHCP, "addresses": addresses, "routes": routes,
-		"nameservers": object{"addresses": n.dns}}
+
+	nameservers := object{"addresses": n.dns}
+	if len(n.searchDomains) > 0 {
+		nameservers["search"] = n.searchDomains
+	}
+
+	card := object{"match": object{"name": "e*"}, "dhcp4": usesDHCP, "addresses": addresses, "routes": routes, "nameservers": nameservers}
 	return object{"version": 2, "ethernets": object{"office": card}}
 }

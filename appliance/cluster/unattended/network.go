@@ -8,8 +8,12 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// maxDNSServers is the number that the C library and the Debian installer use.
-const maxDNSServers = 3
+const (
+	// maxDNSServers is the number that the C library and the Debian installer use.
+	maxDNSServers = 3
+	// maxSearchDomains bounds the lookups for one short name.
+	maxSearchDomains = 6
+)
 
 // Network holds the static settings of a machine with one network card, as an administrator entered them. If any is
 // set, an address, a gateway and a DNS server are required. An IP version without an address is configured automatically.
@@ -20,6 +24,8 @@ type Network struct {
 	Gateways []string
 	// DNS has the addresses of up to three DNS servers.
 	DNS []string
+	// SearchDomains has up to six domains that complete short names, such as "company.local". It is optional.
+	SearchDomains []string
 }
 
 // Check returns an error that explains the first invalid setting.
@@ -30,8 +36,9 @@ func (n Network) Check() error {
 
 // network is a validated Network. It has no addresses if the machine uses DHCP.
 type network struct {
-	addresses []staticAddress // those with a gateway first, and then IPv4 first
-	dns       []string
+	addresses     []staticAddress // those with a gateway first, and then IPv4 first
+	dns           []string
+	searchDomains []string
 }
 
 type staticAddress struct {
@@ -42,6 +49,10 @@ type staticAddress struct {
 func (n Network) parse() (network, error) {
 	var out network
 	if len(n.Addresses)+len(n.Gateways)+len(n.DNS) == 0 {
+		if len(n.SearchDomains) > 0 {
+			return out, apitypes.Errorf(apitypes.Usage, "unattended.search_domain",
+				"A search domain needs static network settings. With DHCP, the machine uses the domain from the DHCP server.")
+		}
 		return out, nil
 	}
 	for _, text := range n.Addresses {
@@ -70,6 +81,9 @@ func (n Network) parse() (network, error) {
 				"%q is not a valid DNS server. Enter an IP address such as 192.0.2.1.", text)
 		}
 		out.dns = append(out.dns, server.String())
+	}
+	if err := out.addSearchDomains(n.SearchDomains); err != nil {
+		return out, err
 	}
 	first := out.addresses[0]
 	last := out.addresses[len(out.addresses)-1]
@@ -106,6 +120,23 @@ func (n *network) addGateway(text string) error {
 		return apitypes.Errorf(apitypes.Usage, "unattended.gateway", "Enter at most one IPv4 and one IPv6 gateway.")
 	}
 	address.gateway = gateway
+	return nil
+}
+
+func (n *network) addSearchDomains(texts []string) error {
+	if len(texts) > maxSearchDomains {
+		return apitypes.Errorf(apitypes.Usage, "unattended.search_domain", "Enter at most %d search domains.", maxSearchDomains)
+	}
+
+	for _, text := range texts {
+		domain := strings.TrimSuffix(strings.ToLower(strings.TrimSpace(text)), ".")
+		shortestHost := "a." + domain
+		if len(shortestHost) > maxHostBytes || !hostPattern.MatchString(shortestHost) {
+			return apitypes.Errorf(apitypes.Usage, "unattended.search_domain",
+				"%q is not a valid search domain. Enter a name such as company.local.", text)
+		}
+		n.searchDomains = append(n.searchDomains, domain)
+	}
 	return nil
 }
 

@@ -51,6 +51,9 @@ func (s settings) installerAnswers() string {
 			fmt.Fprintf(&b, "# The installer sets only one address. Add %s after the installation.\n", other.prefix)
 		}
 	}
+	if domains := s.network.searchDomains; len(domains) > 0 { // the installer searches only the host's domain
+		fmt.Fprintf(&b, "# This file cannot carry search domains. Add %s after the installation.\n", strings.Join(domains, " "))
+	}
 	if len(s.sshKeys) > 0 {
 		b.WriteString("# This file cannot carry SSH keys. Add them after the installation.\n")
 	}

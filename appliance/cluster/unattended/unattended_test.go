@@ -34,7 +34,7 @@ func sampleOffice(t testing.TB) Office {
 		Token: identity.Token{Pins: []identity.Pin{{1}}}.Encode(),
 		At:    "hq.company.test,[2001:db8::1]:7000,https://hq.company.test:8443",
 		Network: Network{Addresses: []string{"2001:db8::10/64", " 192.0.2.10/24"}, Gateways: []string{"192.0.2.1", "fe80::1"},
-			DNS: []string{"192.0.2.2", "2001:db8::2"}},
+			DNS: []string{"192.0.2.2", "2001:db8::2"}, SearchDomains: []string{" Company.local.", "lan"}},
 		SSHKeys:   []string{strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))) + ` Jiří's "laptop": $(id) #1`},
 		AptSource: "Types: deb\nURIs: https://packages.company.test\nSuites: stable\nComponents: main\n",
 	}
@@ -60,6 +60,7 @@ d-i netcfg/get_gateway string 192.0.2.1
 d-i netcfg/get_nameservers string 192.0.2.2 2001:db8::2
 d-i netcfg/confirm_static boolean true
 # The installer sets only one address. Add 2001:db8::10/64 after the installation.
+# This file cannot carry search domains. Add company.local lan after the installation.
 # This file cannot carry SSH keys. Add them after the installation.
 `
 	if err != nil || string(got) != want {
@@ -129,7 +130,7 @@ func TestDisk(t *testing.T) {
 	var got bytes.Buffer
 	err := json.Compact(&got, files["network-config"])
 	want := `{"ethernets":{"office":{"addresses":["192.0.2.10/24","2001:db8::10/64"],"dhcp4":false,"match":{"name":"e*"},` +
-		`"nameservers":{"addresses":["192.0.2.2","2001:db8::2"]},` +
+		`"nameservers":{"addresses":["192.0.2.2","2001:db8::2"],"search":["company.local","lan"]},` +
 		`"routes":[{"to":"0.0.0.0/0","via":"192.0.2.1"},{"to":"::/0","via":"fe80::1"}]}},"version":2}`
 	if err != nil || got.String() != want {
 		t.Errorf("network-config: %v\n%s", err, &got)
@@ -205,6 +206,9 @@ func TestInvalidInput(t *testing.T) {
 			[]string{"router", "192.0.3.1", "192.0.2.10", "192.0.2.255", "2001:db9::1", "fe80::1%a\nb", "192.0.2.1|192.0.2.2"}},
 		{"dns", func(o *Office, v string) { o.Network.DNS = list(v) },
 			[]string{"dns.test", "0.0.0.0", "2001:db8::2%a\nb", tooMany("192.0.2.2", maxDNSServers)}},
+		{"search_domain", func(o *Office, v string) { o.Network.SearchDomains = list(v) },
+			[]string{"~local", ".", "a b", "a..b", "a\nDNS=192.0.2.9", "192.0.2.1", strings.Repeat("a.", 127) + "a", tooMany("lan", maxSearchDomains)}},
+		{"search_domain", func(o *Office, v string) { o.Network = Network{SearchDomains: list(v)} }, []string{"company.local"}},
 		{"ssh_key", func(o *Office, v string) { o.SSHKeys = list(v) }, []string{key[:40], key + "\n" + key, `command="id" ` + key,
 			key + "\u0085x", "-----BEGIN OPENSSH PRIVATE KEY-----", tooMany(key, maxSSHKeys)}},
 		{"apt_source", func(o *Office, v string) { o.AptSource = v }, []string{strings.Repeat("#", maxAptSourceBytes+1)}},
@@ -232,7 +236,7 @@ func TestInvalidInput(t *testing.T) {
 
 // FuzzValuesStayText inserts a text into one field of a valid office.
 func FuzzValuesStayText(f *testing.F) {
-	const fields = 8
+	const fields = 9
 	for field := range uint8(fields) {
 		for _, text := range []string{"", "a", "\n", "\r", "\\", "\nd-i preseed/late_command string id", `", "runcmd": ["id"], "`, "$(id)",
 			"%a\nb", "\u0085", "\u2028", "\x7f", "\xff", "\x00"} {
@@ -244,7 +248,8 @@ func FuzzValuesStayText(f *testing.F) {
 	f.Fuzz(func(t *testing.T, field, fromEnd uint8, text string) {
 		o := sampleOffice(t)
 		n := o.Network
-		value := [fields]*string{&o.Host, &o.Token, &o.At, &n.Addresses[0], &n.Gateways[1], &n.DNS[1], &o.SSHKeys[0], &o.AptSource}[field%fields]
+		value := [fields]*string{&o.Host, &o.Token, &o.At, &n.Addresses[0], &n.Gateways[1], &n.DNS[1], &o.SSHKeys[0], &o.AptSource,
+			&n.SearchDomains[1]}[field%fields]
 		at := max(0, len(*value)-int(fromEnd))
 		*value = (*value)[:at] + text + (*value)[at:]
 		s, err := o.parse()
@@ -252,7 +257,7 @@ func FuzzValuesStayText(f *testing.F) {
 			return
 		}
 		lines := strings.Split(s.packageAnswers()+s.installerAnswers(), "\n")
-		if len(lines) != 19 || slices.ContainsFunc(lines, func(line string) bool { return !answer.MatchString(line) }) {
+		if len(lines) != 20 || slices.ContainsFunc(lines, func(line string) bool { return !answer.MatchString(line) }) {
 			t.Errorf("the preseed file has the lines %q", lines)
 		}
 		files, err := s.cloudInitFiles(rand.Reader)

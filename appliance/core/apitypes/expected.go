@@ -73,6 +73,8 @@ type SetupFilesRequest struct {
 	SSHKeys []string `json:"ssh_keys,omitempty"`
 	// DNS lists the addresses of the DNS servers.
 	DNS []string `json:"dns,omitempty"`
+	// SearchDomains lists up to six domains that complete short names, such as "company.local". It needs a static address.
+	SearchDomains []string `json:"search_domains,omitempty"`
 }
 
 // SetupFiles set up an announced office. Both contain the same single-use join token.

@@ -86,9 +86,12 @@ func (s *System) Cards(ctx context.Context) (cards []Card, err error) {
 				card.Fixed.Gateways = append(card.Fixed.Gateways, r.Gateway)
 			}
 		}
-		card.Current.DNS = strings.Fields(s.value(fmt.Sprintf("/run/systemd/netif/links/%d", link.IfIndex), "DNS="))
+		stateFile := fmt.Sprintf("/run/systemd/netif/links/%d", link.IfIndex)
+		card.Current.DNS = strings.Fields(s.value(stateFile, "DNS="))
+		card.Current.SearchDomains = strings.Fields(s.value(stateFile, "DOMAINS="))
 		if len(card.Fixed.Addresses) > 0 {
 			card.Fixed.DNS = card.Current.DNS
+			card.Fixed.SearchDomains = card.Current.SearchDomains
 		}
 		cards = append(cards, card)
 	}
@@ -96,7 +99,7 @@ func (s *System) Cards(ctx context.Context) (cards []Card, err error) {
 	return cards, nil
 }
 
-// networkFile returns a file for networkd; see systemd.network(5).
+// networkFile returns a file for networkd; see systemd.network(5). The package's configure-dns adds the route for .local.
 func networkFile(card string, n unattended.Network) string {
 	isIPv4 := func(address string) bool { return !strings.Contains(address, ":") }
 	var b strings.Builder
@@ -112,6 +115,9 @@ func networkFile(card string, n unattended.Network) string {
 	}
 	for _, server := range n.DNS {
 		fmt.Fprintf(&b, "DNS=%s\n", server)
+	}
+	for _, domain := range n.SearchDomains {
+		fmt.Fprintf(&b, "Domains=%s\n", domain)
 	}
 	for _, address := range n.Addresses {
 		fmt.Fprintf(&b, "Address=%s\n", address)

@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -39,20 +40,54 @@ func (s *System) ProbeNeighbor(ctx context.Context, card, address string) bool {
 
 // ProbeDNS asks a DNS server for the root zone's servers. knowsInternet is true if it has an answer.
 func (s *System) ProbeDNS(card, server string) (responds, knowsInternet bool) {
+	code, responds := queryServer(card, server, ".", dnsmessage.TypeNS)
+	return responds, responds && code == dnsmessage.RCodeSuccess
+}
+
+// FindBlockedName returns a name for which a DNS server has an answer that does not reach the node, or "" if it finds none.
+// That a name does not exist is an answer too. The node uses the resolver in /etc/resolv.conf, which decides by a name's
+// domain whether to forward a query, and treats .local separately.
+func (s *System) FindBlockedName(ctx context.Context, card, server string) string {
+	for _, name := range []string{"example.com", "company.local"} {
+		code, responds := queryServer(card, server, name+".", dnsmessage.TypeA)
+		hasAnswer := responds && (code == dnsmessage.RCodeSuccess || code == dnsmessage.RCodeNameError)
+		if hasAnswer && !isAnsweredByResolver(ctx, name+".") {
+			return name
+		}
+	}
+	return ""
+}
+
+// isAnsweredByResolver looks up a name with the same resolver as environment.System.
+func isAnsweredByResolver(ctx context.Context, name string) bool {
+	resolver := &net.Resolver{PreferGo: true}
+	for range 2 { // systemd-resolved may not have read new settings yet, or may still be waiting for another server
+		_, err := resolver.LookupNetIP(ctx, "ip4", name)
+		dnsErr, isDNSError := errors.AsType[*net.DNSError](err)
+		if err == nil || isDNSError && dnsErr.IsNotFound {
+			return true
+		}
+		time.Sleep(time.Second)
+	}
+	return false
+}
+
+// queryServer sends a query for a valid absolute name directly to a DNS server, and returns the response code.
+func queryServer(card, server, name string, kind dnsmessage.Type) (code dnsmessage.RCode, responds bool) {
 	ip, err := netip.ParseAddr(server)
 	if err != nil {
-		return false, false
+		return 0, false
 	}
 	if ip.IsLinkLocalUnicast() {
 		ip = ip.WithZone(card)
 	}
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 53)))
 	if err != nil {
-		return false, false
+		return 0, false
 	}
 	defer conn.Close()
 	query := dnsmessage.Message{Header: dnsmessage.Header{ID: uint16(rand.Uint32()), RecursionDesired: true},
-		Questions: []dnsmessage.Question{{Name: dnsmessage.MustNewName("."), Type: dnsmessage.TypeNS, Class: dnsmessage.ClassINET}}}
+		Questions: []dnsmessage.Question{{Name: dnsmessage.MustNewName(name), Type: kind, Class: dnsmessage.ClassINET}}}
 	packet, _ := query.Pack() // the message is valid
 	answer := make([]byte, 512)
 	for range probeAttempts {
@@ -61,8 +96,8 @@ func (s *System) ProbeDNS(card, server string) (responds, knowsInternet bool) {
 		size, _ := conn.Read(answer) // after an error, there is nothing to parse
 		header, err := new(dnsmessage.Parser).Start(answer[:size])
 		if err == nil && header.Response && header.ID == query.ID {
-			return true, header.RCode == dnsmessage.RCodeSuccess
+			return header.RCode, true
 		}
 	}
-	return false, false
+	return 0, false
 }

@@ -39,6 +39,25 @@ func TestOnlySettingsOnTrialCanBeKept(t *testing.T) {
 	}
 }
 
+func TestSearchDomainsReachNetworkdAndReturn(t *testing.T) {
+	s, _ := newSystem(t, "")
+	fixed := unattended.Network{Addresses: []string{"192.0.2.5/24"}, Gateways: []string{"192.0.2.1"}, DNS: []string{"192.0.2.1"},
+		SearchDomains: []string{"company.local", "lan"}}
+	err := s.TryNetwork(t.Context(), "ens18", fixed)
+	if err != nil || s.value(trialFile, "Domains=") != "company.local lan" {
+		t.Errorf("%v\n%s", err, s.read(trialFile))
+	}
+
+	s.write("/run/systemd/netif/links/2", "DNS=192.0.2.1\nDOMAINS=company.local lan\nROUTE_DOMAINS=local\n")
+	s.execute = func(context.Context, string, ...string) (string, error) {
+		return `[{"ifindex": 2, "ifname": "ens18", "link_type": "ether"}]`, nil
+	}
+	cards, err := s.Cards(t.Context())
+	if err != nil || !slices.Equal(cards[0].Current.SearchDomains, fixed.SearchDomains) {
+		t.Errorf("%v: %+v", err, cards)
+	}
+}
+
 func TestNoTrialStartsWithoutItsUndoTimer(t *testing.T) {
 	s, _ := newSystem(t, "systemd-run")
 	if s.TryNetwork(t.Context(), "ens18", unattended.Network{}) == nil || s.exists(trialFile) {
