@@ -16,7 +16,7 @@ import (
 // written by that release:
 //
 //	fields    one command of each kind and one record of each kind, with every field set
-//	log       the commands of a small company
+//	log       the commands of a small company, which from 1.4 on ends by finalizing
 //	snapshot  the state that these commands made
 //
 // All files but the snapshot are sequences of a 4-byte big-endian length and bytes. A record begins with its kind.
@@ -120,7 +120,7 @@ func writeFixtures(t *testing.T, dir string) {
 		add(&fields, append([]byte{byte(kind)}, mustEncode(record)...))
 	}
 	m := NewMachine()
-	for i, b := range smallCompany() {
+	for i, b := range append(smallCompany(), &Finalize{}) {
 		c := Command{ID: id(500 + i), Actor: "anna", Via: founder, At: Time(1_800_000_000_000 + 1000*i), Body: b}
 		add(&log, c.Encode())
 		if r, err := m.ApplyResult(uint64(i+1), 1, c.Encode()); err != nil || r.Code != OK {

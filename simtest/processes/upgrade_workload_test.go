@@ -38,12 +38,22 @@ type features struct {
 	routes         bool // posthouse route
 	buckets        bool // backups to S3
 	repairs        bool // an office returns its copy of a damaged message
+	companyRules   bool // posthouse mail-rule
+	collecting     bool // posthouse collect
+	activeSync     bool // posthouse user phone
+	finalizing     bool // posthouse update finalize
 }
 
 // featuresOf returns the features of a release in packaging/released.
 func featuresOf(t *testing.T, number string) (has features) {
 	t.Helper()
 	switch number {
+	case "1.4":
+		has.companyRules = true
+		has.collecting = true
+		has.activeSync = true
+		has.finalizing = true
+		fallthrough
 	case "1.3":
 		has.routes = true
 		has.buckets = true
@@ -154,6 +164,10 @@ func newWorkload(t *testing.T, m *Mesh, has features, mover *demo.User) *workloa
 	if has.routes { // no mail is sent to this domain
 		m.typed("hq", "relay password\n", "route", "add", "partner.test", "--host", "relay.partner.test:587", "--user", "company")
 		w.listings["route list"] = w.listing("hq", "route list")
+	}
+	if has.companyRules { // no message matches this rule
+		m.commands("mail-rule add Macros --direction incoming --if attachment=docm,xlsm --if subject=urgent --action quarantine --yes")
+		w.listings["mail-rule list"] = w.listing("hq", "mail-rule list")
 	}
 	w.deliver("hq")
 	w.checkMailboxes("hq")

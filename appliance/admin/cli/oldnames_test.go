@@ -42,7 +42,7 @@ func TestReleasedNamesStillResolve(t *testing.T) {
 			}
 		}
 	}
-	if commands < 357 {
+	if commands < 391 {
 		t.Errorf("only %d commands are listed", commands)
 	}
 }
