@@ -1,6 +1,7 @@
 package mailinglists
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,7 +24,7 @@ const (
 	// HeldFolder is the name of the folder for posts that are waiting for a moderator.
 	HeldFolder = "Held"
 	// NotSentFolder is the name of the folder for messages that the list will not distribute. Examples are
-	// rejected posts, expired posts, looping messages and automatic replies.
+	// rejected posts, expired posts, looping messages, automatic replies, commands and bounces.
 	NotSentFolder = "Not sent"
 )
 
@@ -105,13 +106,10 @@ func (s *Service) arrive(ctx context.Context, a *part.Arrival) error {
 			}
 		}
 		a.IsFinal = true
-		if row.Folder == "" {
-			a.Place = mailstore.Place{Done: true}
-			return nil
-		}
+		folder := cmp.Or(row.Folder, NotSentFolder)
 		// An unread message could be recalled, which would tell its author that no one has it.
-		a.Place = mailstore.Place{Folders: []string{row.Folder}, Flags: []mailstore.Flag{mailstore.Seen}}
-		_, err = mailbox.EnsureFolder(ctx, row.Folder, "")
+		a.Place = mailstore.Place{Folders: []string{folder}, Flags: []mailstore.Flag{mailstore.Seen}}
+		_, err = mailbox.EnsureFolder(ctx, folder, "")
 		return err
 	})
 }
@@ -122,22 +120,22 @@ func (s *Service) handle(ctx context.Context, t *rows.Tx, l List, m *message, ta
 	case tag == bouncesTag:
 		return NotSentFolder, nil
 	case strings.HasPrefix(tag, bouncePrefix):
-		return s.handleBounce(t, l, m, tag[len(bouncePrefix):])
+		return NotSentFolder, s.handleBounce(t, l, m, tag[len(bouncePrefix):])
 	case strings.HasPrefix(tag, unsubscribePrefix): // this address is only in List-Unsubscribe, which no vacation reply uses
 		key, row, err := memberBySecret(t, l, tag[len(unsubscribePrefix):])
 		if row == nil {
 			return NotSentFolder, err
 		}
-		return "", optOut(t, l, key, row, s.h.Company.Now().Unix())
+		return NotSentFolder, optOut(t, l, key, row, s.h.Company.Now().Unix())
 	case tag == unsubscribeTag && m.isFromUnsubscribeButton():
-		return s.handleUnsubscribe(ctx, t, l, m)
+		return NotSentFolder, s.handleUnsubscribe(ctx, t, l, m)
 	case m.isAutomaticReply() || m.hasLooped(l):
 		s.h.Log.Info("an automatic reply or a loop is not sent to a mailing list", "mailbox", l.Address, "msg_id", m.env.ID)
 		return NotSentFolder, nil
 	case tag == unsubscribeTag:
-		return s.handleUnsubscribe(ctx, t, l, m)
+		return NotSentFolder, s.handleUnsubscribe(ctx, t, l, m)
 	case tag == subscribeTag:
-		return s.handleSubscribe(ctx, t, l, m)
+		return NotSentFolder, s.handleSubscribe(ctx, t, l, m)
 	case tag == ownerTag:
 		return NotSentFolder, s.forwardToModerators(ctx, l, m)
 	}
@@ -317,29 +315,29 @@ func lastTakeover(r rows.Reader, l List) (time.Time, error) {
 }
 
 // handleSubscribe answers a message to +subscribe with a confirmation link, if its sender is proven.
-func (s *Service) handleSubscribe(ctx context.Context, t *rows.Tx, l List, m *message) (folder string, err error) {
+func (s *Service) handleSubscribe(ctx context.Context, t *rows.Tx, l List, m *message) error {
 	if !m.mayNotify() {
-		return NotSentFolder, nil
+		return nil
 	}
 	refusal := s.checkRequest(l, m.from)
 	if refusal == nil {
 		if refusal = s.request(ctx, t, l, m.env.ID, m.from); !errors.Is(refusal, ErrTooManyRequests) {
-			return "", refusal
+			return refusal
 		}
 	}
-	return NotSentFolder, s.notifyRefused(ctx, t, l, m, refusal)
+	return s.notifyRefused(ctx, t, l, m, refusal)
 }
 
 // handleUnsubscribe removes the proven sender of a message to +unsubscribe. A member whose message is
 // not proven gets the personal link instead.
-func (s *Service) handleUnsubscribe(ctx context.Context, t *rows.Tx, l List, m *message) (folder string, err error) {
+func (s *Service) handleUnsubscribe(ctx context.Context, t *rows.Tx, l List, m *message) error {
 	if m.from == "" {
-		return NotSentFolder, nil
+		return nil
 	}
 	key, row, err := s.findMember(t, l, m.from)
 	switch {
 	case err != nil:
-		return "", err
+		return err
 	case m.mayNotify() || m.isProven && m.isFromUnsubscribeButton():
 		if row != nil {
 			err = optOut(t, l, key, row, s.h.Company.Now().Unix())
@@ -347,13 +345,13 @@ func (s *Service) handleUnsubscribe(ctx context.Context, t *rows.Tx, l List, m *
 			err = s.optOutStranger(t, l, m.from)
 		}
 		if err != nil {
-			return "", err
+			return err
 		}
-		return "", s.notifyUnsubscribed(ctx, t, l, m)
+		return s.notifyUnsubscribed(ctx, t, l, m)
 	case row != nil && row.Secret != "":
-		return "", s.sendUnsubscribeLink(ctx, t, l, m, row)
+		return s.sendUnsubscribeLink(ctx, t, l, m, row)
 	}
-	return NotSentFolder, nil
+	return nil
 }
 
 func (s *Service) isCompanyHost(name string) bool { return routing.IsCompanyHost(s.state, name) }

@@ -17,27 +17,24 @@ const (
 
 // handleBounce handles a message to a member's bounce address. Only the member's mail system knows the secret in
 // it, so the addresses that the report names are ignored.
-func (s *Service) handleBounce(t *rows.Tx, l List, m *message, secret string) (folder string, err error) {
+func (s *Service) handleBounce(t *rows.Tx, l List, m *message, secret string) error {
 	key, row, err := memberBySecret(t, l, secret)
 	if row == nil {
-		return NotSentFolder, err
+		return err
 	}
 	text, err := m.body.Open()
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer text.Close()
 	r, err := bounce.Read(text, m.structure)
-	if err != nil || r.Kind == bounce.NoReport {
-		return NotSentFolder, err
-	}
-	if r.Kind == bounce.NoFailure {
-		return "", nil
+	if err != nil || r.Kind == bounce.NoReport || r.Kind == bounce.NoFailure {
+		return err
 	}
 	if row.recordFailure(r, s.h.Company.Now()) {
 		s.h.Log.Info("a member of a mailing list is suspended after bounces", "mailbox", l.Address, "to", row.Address)
 	}
-	return "", put(t, l.key(memberRows, key), row)
+	return put(t, l.key(memberRows, key), row)
 }
 
 // recordFailure notes a failed delivery and reports whether it suspends the member.

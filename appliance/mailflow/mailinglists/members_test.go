@@ -172,3 +172,21 @@ func TestAddingIsAllOrNothing(t *testing.T) {
 		t.Errorf("added %d: %v", added.Changed, err)
 	}
 }
+
+// A person may write to any of these addresses, and a bounce is recognized by header fields that anyone can set.
+func TestCommandsAndBouncesAreStored(t *testing.T) {
+	const failure, delay = "Subject: Undeliverable\r\n", "From: postmaster@example.net\r\nSubject: Delayed\r\n"
+	for name, message := range map[string]func(*office) *incoming{
+		"subscribe":        func(o *office) *incoming { return o.fromOutside(stranger, "").to(subscribeTag) },
+		"unsubscribe":      func(o *office) *incoming { return o.fromOutside(reader, "").to(unsubscribeTag) },
+		"unproven":         func(o *office) *incoming { return o.fromOutside(reader, "").unproven().to(unsubscribeTag) },
+		"personal address": func(o *office) *incoming { return o.fromOutside(reader, "").to(unsubscribePrefix + o.secretOf(reader)) },
+		"failure":          func(o *office) *incoming { return o.fromOutside(reader, failure).to(bouncePrefix + o.secretOf(reader)) },
+		"delay":            func(o *office) *incoming { return o.fromOutside(reader, delay).to(bouncePrefix + o.secretOf(reader)) },
+	} {
+		o := newOffice(t, PolicyAnyone)
+		if folder := o.deliver(message(o)); folder != NotSentFolder || o.count(NotSentFolder) != 1 {
+			t.Errorf("%s: the message is in %q", name, folder)
+		}
+	}
+}

@@ -77,7 +77,7 @@ type heldRow struct {
 // postRow records that a message was handled, so that a repeated delivery has no effect.
 type postRow struct {
 	Time   int64  `cbor:"1,keyasint"`
-	Folder string `cbor:"2,keyasint,omitempty"` // where the message belongs; "" for no copy
+	Folder string `cbor:"2,keyasint,omitempty"` // where the message belongs; up to release 1.4, "" for a command or bounce
 }
 
 // limitRow counts events until Expires.
