@@ -137,16 +137,19 @@ func CommentBy(attendee *ical.Property) string { return attendee.Param(commented
 
 // Comment returns a text as one line of at most 200 characters.
 func Comment(text string) string {
-	text = strings.Join(strings.Fields(text), " ")
+	text = FullComment(text)
 	if r := []rune(text); len(r) > maxComment {
 		return string(r[:maxComment-1]) + "…"
 	}
 	return text
 }
 
+// FullComment returns a text as one line. A message carries all of it, although an event records only its start.
+func FullComment(text string) string { return strings.Join(strings.Fields(text), " ") }
+
 // comment writes the owner's Comment into an outgoing event. If that is empty, the comment from the owner's app stays.
 func (c *Calendar) comment(event *ical.Component) {
-	if text := Comment(c.Comment); text != "" {
+	if text := FullComment(c.Comment); text != "" {
 		event.Del("COMMENT")
 		event.SetText("COMMENT", text)
 	}

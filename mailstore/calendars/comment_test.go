@@ -103,3 +103,19 @@ func said(t *testing.T, series *ical.Component, comment string) {
 		}
 	}
 }
+
+// A phone does not limit the length of a note.
+func TestLongCommentIsMailedInFull(t *testing.T) {
+	w := newOffice(t)
+	meeting := event("1", 10, "eva@x", "jan@x")
+	w.must(w.write("eva@x", "1.ics", meeting))
+	w.post()
+
+	note := strings.Repeat("And more. ", 50) + "The end."
+	if _, err := w.s.Reply(t.Context(), people["jan@x"], part("REQUEST", meeting), "DECLINED", note); err != nil {
+		t.Fatal(err)
+	}
+	if text, _ := w.reads("eva@x"); !strings.Contains(text, note) {
+		t.Errorf("the message says:\n%s", text)
+	}
+}

@@ -261,7 +261,7 @@ func (x *change) invited(m schedule.Message, e *ical.Component, in Words) (lines
 
 // comment returns a line with the comment on a reply or cancellation, or "".
 func comment(m schedule.Message, e *ical.Component, in Words) string {
-	text := schedule.CommentOf(e)
+	text := schedule.FullComment(e.Text("COMMENT"))
 	if m.Method == "REQUEST" || text == "" {
 		return ""
 	}
