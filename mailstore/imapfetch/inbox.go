@@ -14,7 +14,8 @@ var ErrOversized = errors.New("the message is larger than the maximum message si
 
 // InboxMessage is a message in an Inbox.
 type InboxMessage struct {
-	// UID identifies the message permanently. For IMAP, it includes the UIDVALIDITY.
+	// UID is the server's name for the message. For IMAP, it includes the UIDVALIDITY. RFC 1939 section 7 only discourages
+	// its reuse, and a restored IMAP server may break the ban in RFC 9051 section 2.3.1.1.
 	UID string
 	// SizeBytes is negative if the server does not report it.
 	SizeBytes int64
@@ -31,7 +32,12 @@ type Inbox interface {
 	Fetch(InboxMessage) ([]byte, error)
 	// Delete removes messages, which are in the order of List. It may take effect only at Close.
 	Delete([]InboxMessage) error
+	// Close commits the session. A POP3 server may then also remove every message that was fetched (RFC 1939 section 8).
 	Close() error
+	// Abort ends the session without QUIT, so that a POP3 server removes nothing (RFC 1939 section 6). It may follow Close.
+	Abort()
+	// IsConnected reports whether the session can continue after an error.
+	IsConnected() bool
 }
 
 // IsInboxURL reports whether OpenInbox understands a Source.URL.
@@ -57,6 +63,12 @@ func (f *Fetcher) OpenInbox(ctx context.Context, src Source) (Inbox, error) {
 
 // Host implements Inbox.
 func (c *connection) Host() string { return c.host }
+
+// Abort implements Inbox.
+func (c *connection) Abort() { c.drop() }
+
+// IsConnected implements Inbox.
+func (c *connection) IsConnected() bool { return !c.w.dead }
 
 type imapInbox struct {
 	session

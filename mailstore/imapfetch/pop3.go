@@ -147,14 +147,18 @@ func (in *pop3Inbox) Fetch(m InboxMessage) ([]byte, error) {
 	return text.Bytes(), nil
 }
 
-func (in *pop3Inbox) Delete(messages []InboxMessage) error {
+// Delete continues after a refusal, and returns the first error.
+func (in *pop3Inbox) Delete(messages []InboxMessage) (firstErr error) {
 	for _, m := range messages {
 		in.g.allow(0)
 		if err := in.client.Dele(int(m.number)); err != nil {
-			return in.explain(err)
+			firstErr = cmp.Or(firstErr, in.explain(err))
+		}
+		if !in.IsConnected() {
+			break
 		}
 	}
-	return nil
+	return firstErr
 }
 
 func (in *pop3Inbox) Close() error {
