@@ -1,9 +1,11 @@
 package simtest
 
 import (
+	"fmt"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"posthouse/appliance/core/alerts"
@@ -67,5 +69,35 @@ func TestCollectedMailPassesTheRulesAndNeverBounces(t *testing.T) {
 		s.expectCopies("unwanted", map[string]int{plzenUser: 1})
 		s.expectCopies("forwarded", map[string]int{plzenUser: 0, forwardTarget: 1})
 		s.Until("no report is queued", time.Minute, s.drained)
+	})
+}
+
+// With two offices, the master has the only vote, so its clone is a master too.
+func TestACloneOfTheMasterCollectsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWorld(t, two...)
+		defer w.Close()
+		provider, stop := w.serveProvider(t)
+		defer stop()
+		w.Found()
+		hq := w.Office("hq")
+		provider.AddMessages("shop", "order 0", 1)
+		succeeds(t, api.AddCollectedMailbox.Do(Ctx(), hq.API(), collectedShop("hq@"+Domain)))
+		w.awaitCollection(hq.API(), func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
+
+		for i, start := range []func(string) *Office{w.Clone, w.CloneWithMemory} {
+			provider.AddMessages("shop", fmt.Sprint("order ", i+1), 1)
+			clone := start("hq")
+			time.Sleep(3 * time.Minute)
+			for _, signIn := range provider.SignIns() {
+				if strings.HasPrefix(signIn.From, clone.Addr.String()+":") {
+					t.Errorf("clone %d signed in at %v", i, signIn.At)
+				}
+			}
+
+			w.Discard(clone)
+			w.Until("the original has all mail", 5*time.Minute, func() bool { return w.got("hq", "order", i+2) })
+			w.Until("the original is back", 2*time.Minute, w.isHealthy)
+		}
 	})
 }

@@ -14,8 +14,14 @@ import (
 
 // startProvider serves a mailbox with one message, which stays there.
 func (w *World) startProvider(t *testing.T) (stop func()) {
-	provider := oldservertest.New()
+	provider, stop := w.serveProvider(t)
 	provider.AddMessages("shop", collectedSubject, 1)
+	return stop
+}
+
+// serveProvider starts an IMAP server without mailboxes.
+func (w *World) serveProvider(t *testing.T) (provider *oldservertest.Server, stop func()) {
+	provider = oldservertest.New()
 	w.oldServerRoots = provider.Roots
 	providerAddr := netip.MustParseAddr("198.18.0.1")
 	w.otherHosts = map[string]netip.Addr{oldservertest.Host: providerAddr}
@@ -28,7 +34,7 @@ func (w *World) startProvider(t *testing.T) (stop func()) {
 			servers.Go(func() { provider.Serve(c, address) })
 		}
 	})
-	return func() {
+	return provider, func() {
 		listener.Close()
 		servers.Wait()
 	}

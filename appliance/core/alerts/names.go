@@ -444,6 +444,8 @@ const (
 	CollectionFailing = "collect.failing"
 	// CollectionOversized reports that messages stay at a provider because of their size.
 	CollectionOversized = "collect.oversized"
+	// CollectionUnverified reports that messages are not deleted at a provider, because their delivery cannot be proven.
+	CollectionUnverified = "collect.unverified"
 )
 
 // Rules that restrict sign-ins. Package security/accessrules raises these alerts.

@@ -68,7 +68,8 @@ func (a account) id() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// messageID is the same at every office and in every run.
+// messageID returns the key of a UID, which is also the ID of the first message with that UID. It is the same at every
+// office and in every run.
 func messageID(accountID, uid string) transport.MessageID {
 	sum := sha256.Sum256([]byte("collected\x00" + accountID + "\x00" + uid))
 	return transport.MessageID(sum[:16])
@@ -91,6 +92,8 @@ type Deps struct {
 	MessageIDs func(ctx context.Context, isQuarantined bool) (map[string]bool, error)
 	// IsLive reports whether a mailbox is hosted here and has all of its data.
 	IsLive func(context.Context, mesh.MailboxID) (bool, error)
+	// CheckSingle returns an error while another machine may be running as this office.
+	CheckSingle func() error
 }
 
 // Service collects mail at the master, and keeps the receipts of this office's mailboxes. It is safe for concurrent use.
@@ -120,7 +123,11 @@ func (s *Service) Part() part.Part {
 			api.RemoveCollectedMailbox.HandleWithConfirmation(s.confirmRemoval, api.NoResult(s.remove)),
 			api.CollectNow.Handle(atMaster(s, api.CollectNow, api.NoResult(s.collectNow))),
 		},
-		Calls:       []peer.Endpoint{receiptsCall.Handle(s.h.Offices, s.serveReceipts)},
+		Calls: []peer.Endpoint{
+			receiptsCall.Handle(s.h.Offices, s.serveReceipts),
+			matchCall.Handle(s.h.Offices, s.serveMatch),
+			identifyCall.Handle(s.h.Offices, s.serveIdentify),
+		},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{receiptRows(m)} },
 		References:  &part.References{Kinds: []apitypes.ReferenceKind{apitypes.RefCollectedMailbox}, InCompany: s.references},
 		OnChange:    func(domain.Change) { s.wakeWorkers() },

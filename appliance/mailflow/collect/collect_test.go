@@ -2,7 +2,10 @@ package collect
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -83,4 +86,17 @@ func FuzzReturnPath(f *testing.F) {
 			t.Errorf("got %q", got)
 		}
 	})
+}
+
+// The format is frozen; see docs/stored.md.
+func TestTheFormatOfDigestRows(t *testing.T) {
+	row := digestRow{ID: transport.MessageID{0: 1, 15: 2}, SizeBytes: 3, GoneSince: 4}
+	if got := hex.EncodeToString(row.encode()); got != "01000000000000000000000000000002"+"0000000000000003"+"0000000000000004" {
+		t.Errorf("the row is %s", got)
+	}
+
+	want := fmt.Sprintf("%x", sha256.Sum256([]byte("Subject: a\r\n\r\nStatus: open\r\n")))
+	if got := digestOf([]byte("status: RO\r\nSubject: a\r\nX-Status: A\r\n\r\nStatus: open\r\n")); got != want {
+		t.Errorf("the digest is %s, want %s", got, want)
+	}
 }

@@ -48,22 +48,27 @@ func receiptRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "colle
 
 func accountRows(m mesh.MailboxID, accountID string) string { return receiptRows(m) + accountID + "/" }
 
+// checkLive returns an error unless a mailbox is hosted here and has all of its data.
+func (s *Service) checkLive(ctx context.Context, m mesh.MailboxID) error {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
+		return err
+	}
+	isLive, err := s.d.IsLive(ctx, m)
+	if err == nil && !isLive {
+		return errNotLive
+	}
+	return err
+}
+
 // serveReceipts updates the receipts and returns their states. A receipt follows its message in the log, so both are on
 // disk when it returns.
 func (s *Service) serveReceipts(ctx context.Context, _ peer.Caller, q receiptQuery) (states []byte, _ error) {
-	if err := s.h.Lifecycle.CheckStarted(); err != nil {
+	if err := s.checkLive(ctx, q.Mailbox); err != nil {
 		return nil, err
-	}
-	isLive, err := s.d.IsLive(ctx, q.Mailbox)
-	if err != nil {
-		return nil, err
-	}
-	if !isLive {
-		return nil, errNotLive
 	}
 	prefix := accountRows(q.Mailbox, q.Account)
 	stored := map[string]string{}
-	err = s.h.Store.Rows().Scan(prefix, func(key string, value []byte) bool {
+	err := s.h.Store.Rows().Scan(prefix, func(key string, value []byte) bool {
 		if len(value) > 0 {
 			stored[key] = string(value)
 		}

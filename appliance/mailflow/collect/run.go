@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -19,171 +18,273 @@ import (
 	"posthouse/transport"
 )
 
-// A run ends after this many messages or this long, so that it reports progress and other mailboxes get their turn.
+// A session ends at these limits, so that the run reports progress and other mailboxes get their turn.
 const (
-	messagesPerRun = 1000
-	timePerRun     = time.Minute
+	messagesPerSession = 1000
+	failuresPerSession = 20
+	timePerSession     = time.Minute
 )
 
-var errNoRecipient = errors.New("the user who receives the mail was offboarded or deleted")
+var (
+	errNoRecipient = errors.New("the user who receives the mail was offboarded or deleted")
+	errTwin        = errors.New("two machines are running as this office")
+	errUnwanted    = errors.New("the master or the account has changed")
+)
 
-// run is one session with the provider.
+// run is one attempt to collect a mailbox.
 type run struct {
 	*Service
 	account
-	// failures counts the failed attempts for each UID. Such messages come last, so that they hold up no others.
-	failures map[string]int
+	*memory
 
-	to      *domain.User
-	inbox   imapfetch.Inbox
-	query   receiptQuery
-	result  apitypes.CollectRun
-	fetched int
-	hasMore bool
+	to    *domain.User
+	inbox imapfetch.Inbox // nil between sessions
+	// listed is the listing of the latest session, and messages is what the run knows about those of the first, by UID.
+	listed   []imapfetch.InboxMessage
+	messages map[string]*message
+	// held and queued have the IDs of the messages in this office's quarantine and queue.
+	held, queued map[string]bool
+	query        receiptQuery
+	// isHomeOlder is set if the home runs release 1.4, and so stores no digests.
+	isHomeOlder bool
+
+	result apitypes.CollectRun
+	// unverified counts the messages that would be deleted if their content could be compared.
+	unverified int
+	fetched    int
+	hasMore    bool
 }
 
 // collect deletes what earlier runs have delivered, and fetches new messages.
-func (r *run) collect(ctx context.Context) (err error) {
-	var exists bool
-	r.to, exists = r.state.User(r.To)
-	if !exists || accounts.HasLeft(r.to) {
-		return errNoRecipient
+func (r *run) collect(ctx context.Context) error {
+	defer r.abort()
+
+	if err := r.connect(ctx); err != nil {
+		return ignoreUnwanted(err)
 	}
-	password, err := passwords.For(r.id()).Open(r.state)
-	if err != nil {
+	if err := r.classify(ctx); err != nil {
 		return err
 	}
-	r.inbox, err = r.open(ctx, r.account, string(password))
-	if err != nil {
-		return err
-	}
-	defer func() { err = cmp.Or(err, r.inbox.Close()) }()
-	listed, err := r.inbox.List()
-	if err != nil {
-		return err
-	}
-	fresh, confirmed, err := r.classify(ctx, listed)
-	if err != nil {
-		return err
-	}
-	var deleteErr error
-	if r.Delete && len(confirmed) > 0 && r.isWanted() {
-		deleteErr = r.inbox.Delete(confirmed)
-	}
-	fetchErr := r.fetchAll(ctx, fresh)
-	return cmp.Or(deleteErr, fetchErr)
-}
+	defer r.tally(r.listed)
 
-// isWanted reports whether this office is still the master, and the account is unchanged.
-func (r *run) isWanted() bool {
-	return r.isMaster() && slices.Contains(accountsKey.Get(r.state), r.account)
-}
-
-// classify reads the queue before it asks the home, so that it cannot miss a message that is delivered in between.
-func (r *run) classify(ctx context.Context, listed []imapfetch.InboxMessage) (fresh, confirmed []imapfetch.InboxMessage, _ error) {
-	held, err := r.d.MessageIDs(ctx, true)
-	if err != nil {
-		return nil, nil, err
-	}
-	queued, err := r.d.MessageIDs(ctx, false)
-	if err != nil {
-		return nil, nil, err
-	}
-	r.query = receiptQuery{Mailbox: r.to.Mailbox, Account: r.id(), Quarantined: map[transport.MessageID]bool{}}
-	for _, m := range listed {
-		id := messageID(r.query.Account, m.UID)
-		r.query.Listed = append(r.query.Listed, id)
-		if held[id.String()] {
-			r.query.Quarantined[id] = true
-		}
-	}
-	states, err := r.askHome(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	maxBytes := r.h.Company.MaxMessageBytes()
-	for i, m := range listed {
-		switch {
-		case states[i] == delivered:
-			r.result.Delivered++
-			confirmed = append(confirmed, m)
-		case states[i] == quarantined:
-			r.result.Quarantined++
-		case queued[r.query.Listed[i].String()]:
-			r.result.Pending++
-		case m.SizeBytes > maxBytes:
-			r.result.Oversized++
-		default:
-			r.result.Pending++
-			fresh = append(fresh, m)
-		}
-	}
-	return fresh, confirmed, nil
-}
-
-func (r *run) askHome(ctx context.Context) ([]byte, error) {
-	states, err := receiptsCall.Local(r.serveReceipts).Do(ctx, r.h.Offices, r.to.Home, r.query)
-	if err == nil && len(states) != len(r.query.Listed) {
-		err = errors.New("the response is incomplete")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.state.NodeName(r.to.Home), err)
-	}
-	return states, nil
-}
-
-func (r *run) fetchAll(ctx context.Context, fresh []imapfetch.InboxMessage) (err error) {
-	slices.SortStableFunc(fresh, func(a, b imapfetch.InboxMessage) int { return cmp.Compare(r.failures[a.UID], r.failures[b.UID]) })
-	deadline := time.Now().Add(timePerRun)
 	quarantinedBefore := len(r.query.Quarantined)
-	for _, m := range fresh {
-		if r.fetched == messagesPerRun || time.Now().After(deadline) || !r.isWanted() {
-			r.hasMore = true
-			break
-		}
-		r.failures[m.UID]++ // first, so that a panic counts too
-		if err = r.fetch(ctx, m); err != nil {
-			break
-		}
-	}
+	err := r.processBatches(ctx)
 	if len(r.query.Quarantined) > quarantinedBefore { // another master must not quarantine them again
-		_, homeErr := r.askHome(ctx)
-		return cmp.Or(err, homeErr)
+		_, homeErr := r.askForReceipts(ctx)
+		err = cmp.Or(err, homeErr)
 	}
-	return err
+	return ignoreUnwanted(err)
 }
 
-func (r *run) fetch(ctx context.Context, m imapfetch.InboxMessage) error {
-	text, err := r.inbox.Fetch(m)
-	if err == nil {
-		err = r.accept(ctx, m, mime.WithCRLF(text))
-	}
-	fault, isFault := errors.AsType[*transport.Fault](err)
-	if errors.Is(err, imapfetch.ErrOversized) || isFault && fault.Enhanced == "5.3.4" {
-		r.result.Pending--
-		r.result.Oversized++
+func ignoreUnwanted(err error) error {
+	if errors.Is(err, errUnwanted) {
 		return nil
 	}
 	return err
 }
 
-func (r *run) accept(ctx context.Context, m imapfetch.InboxMessage, text []byte) error {
+// checkWanted returns an error unless this machine alone is the master, and the account is unchanged. It precedes each step
+// that takes mail from the provider, because a twin may be deleted with all that it has collected.
+func (r *run) checkWanted() error {
+	if r.d.CheckSingle() != nil {
+		return errTwin
+	}
+	if !r.isMaster() || !slices.Contains(accountsKey.Get(r.state), r.account) {
+		return errUnwanted
+	}
+	return nil
+}
+
+// connect starts a session and lists the inbox.
+func (r *run) connect(ctx context.Context) error {
+	if err := r.checkWanted(); err != nil {
+		return err
+	}
+	to, exists := r.state.User(r.To)
+	if !exists || accounts.HasLeft(to) {
+		return errNoRecipient
+	}
+	r.to = to
+
+	password, err := passwords.For(r.id()).Open(r.state)
+	if err != nil {
+		return err
+	}
+	inbox, err := r.open(ctx, r.account, string(password))
+	if err != nil {
+		return err
+	}
+	r.inbox = inbox
+
+	r.listed, err = inbox.List()
+	return err
+}
+
+// abort ends the session, if there is one, without committing it.
+func (r *run) abort() {
+	if r.inbox != nil {
+		r.inbox.Abort()
+		r.inbox = nil
+	}
+}
+
+// processBatches gives each batch its own session, so that a failure in one does not undo another. It returns the first error.
+func (r *run) processBatches(ctx context.Context) (firstErr error) {
+	for _, b := range []batch{toDelete, toFetch, toRetry} {
+		if len(r.listedIn(b)) == 0 {
+			continue
+		}
+		if r.inbox == nil {
+			if err := r.connect(ctx); err != nil {
+				return cmp.Or(firstErr, err)
+			}
+		}
+		err := r.processSession(ctx, r.listedIn(b))
+		firstErr = cmp.Or(firstErr, err)
+	}
+
+	if r.inbox != nil { // nothing was retrieved
+		return r.inbox.Close()
+	}
+	return firstErr
+}
+
+// listedIn returns the listed messages of a batch. Those that have failed most often come last.
+func (r *run) listedIn(b batch) (found []imapfetch.InboxMessage) {
+	for _, listed := range r.listed {
+		if m := r.messages[listed.UID]; m != nil && m.batch == b {
+			found = append(found, listed)
+		}
+	}
+	slices.SortStableFunc(found, func(x, y imapfetch.InboxMessage) int { return cmp.Compare(r.failures[x.UID], r.failures[y.UID]) })
+	return found
+}
+
+// processSession retrieves messages, deletes those whose content is delivered, and ends the session. It commits only if
+// none has failed, because Gmail's POP3 server then hides all that were retrieved.
+func (r *run) processSession(ctx context.Context, todo []imapfetch.InboxMessage) (firstErr error) {
+	defer r.abort()
+
+	deadline := time.Now().Add(timePerSession)
+	failed := 0
+	isDelivered := map[imapfetch.InboxMessage]bool{}
+	for i, listed := range todo {
+		if i == messagesPerSession || failed == failuresPerSession || time.Now().After(deadline) {
+			r.hasMore = r.hasMore || i > failed
+			break
+		}
+
+		r.failures[listed.UID]++ // first, so that a panic counts too
+		m := r.messages[listed.UID]
+		err := r.process(ctx, listed, m)
+		switch {
+		case err == nil:
+			delete(r.failures, listed.UID)
+			isDelivered[listed] = m.state == delivered
+		case isOversized(err):
+			failed++
+			m.state = oversized
+		default:
+			failed++
+			firstErr = cmp.Or(firstErr, err)
+		}
+
+		if err := r.checkWanted(); err != nil {
+			return err
+		}
+		if !r.inbox.IsConnected() {
+			return firstErr
+		}
+	}
+
+	proven := slices.DeleteFunc(slices.Clone(r.listed), func(m imapfetch.InboxMessage) bool { return !isDelivered[m] })
+	if r.Delete && len(proven) > 0 {
+		firstErr = cmp.Or(firstErr, r.inbox.Delete(proven))
+	}
+	if failed > 0 {
+		return firstErr
+	}
+	if err := r.checkWanted(); err != nil {
+		return err
+	}
+	return cmp.Or(firstErr, r.inbox.Close())
+}
+
+func isOversized(err error) bool {
+	fault, isFault := errors.AsType[*transport.Fault](err)
+	return errors.Is(err, imapfetch.ErrOversized) || isFault && fault.Enhanced == "5.3.4"
+}
+
+// process retrieves a message, and accepts it unless its content was accepted before. It updates m.state for that content.
+func (r *run) process(ctx context.Context, listed imapfetch.InboxMessage, m *message) error {
+	text, err := r.inbox.Fetch(listed)
+	if err != nil {
+		return err
+	}
+	text = mime.WithCRLF(text)
+
+	found, err := r.identify(ctx, listed, m, digestOf(text))
+	if err != nil {
+		return err
+	}
+	isReplaced := found.ID != m.last.ID
+	if isReplaced {
+		r.query.Listed = append(r.query.Listed, found.ID)
+	}
+	m.state = r.withLocalState(found)
+	m.isKeyUsed = true
+	if m.state != noReceipt {
+		delete(r.replacements, listed.UID)
+		return nil
+	}
+
+	if err := r.accept(ctx, found.ID, text); err != nil {
+		return err
+	}
+	if isReplaced && r.Delete {
+		r.replacements[listed.UID]++
+	}
+	return nil
+}
+
+func (r *run) accept(ctx context.Context, id transport.MessageID, text []byte) error {
+	if err := r.checkWanted(); err != nil {
+		return err
+	}
 	to, exists := r.state.User(r.To) // again, because the address may have passed to someone else
 	if !exists || accounts.HasLeft(to) {
 		return errNoRecipient
 	}
-	env := &transport.Envelope{ID: messageID(r.query.Account, m.UID), From: returnPath(text), Origin: transport.OriginOutside,
+
+	env := &transport.Envelope{ID: id, From: returnPath(text), Origin: transport.OriginOutside,
 		Collected: r.query.Account, Helo: r.inbox.Host(), Body: transport.Body8Bit}
-	isQuarantined, err := r.d.Accept(ctx, env, transport.Recipient{Address: to.Address, Notify: transport.NotifyNever}, bytes.NewReader(text))
+	recipient := transport.Recipient{Address: to.Address, Notify: transport.NotifyNever}
+	isQuarantined, err := r.d.Accept(ctx, env, recipient, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}
+
 	if isQuarantined {
-		r.query.Quarantined[env.ID] = true
+		r.query.Quarantined[id] = true
 	}
-	delete(r.failures, m.UID)
 	r.fetched++
 	return nil
+}
+
+// tally counts the messages of the run's first listing by their state.
+func (r *run) tally(listing []imapfetch.InboxMessage) {
+	for _, listed := range listing {
+		switch r.messages[listed.UID].state {
+		case delivered:
+			r.result.Delivered++
+		case quarantined:
+			r.result.Quarantined++
+		case oversized:
+			r.result.Oversized++
+		default:
+			r.result.Pending++
+		}
+	}
 }
 
 // returnPath returns the envelope sender that the provider has recorded, or else the author, or "".

@@ -27,7 +27,8 @@ type job struct {
 	isRunning       bool
 	last            *apitypes.CollectRun
 	failedRuns      int
-	failures        map[string]int // see run; only the running worker uses it
+	unverified      int     // of the last run
+	memory          *memory // only the running worker uses its fields
 }
 
 func (s *Service) isMaster() bool { return s.h.Offices.Master() == s.h.Offices.Self() }
@@ -51,9 +52,12 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 		id := a.id()
 		isEnabled[id] = true
 		if s.jobs[id] == nil {
-			s.jobs[id] = &job{failures: map[string]int{}}
+			s.jobs[id] = &job{}
 		}
 		j := s.jobs[id]
+		if j.memory == nil || j.account.To != a.To {
+			j.memory = newMemory()
+		}
 		if version := passwords.For(id).Version(s.state); j.account != a || j.passwordVersion != version {
 			j.account = a
 			j.passwordVersion = version
@@ -72,7 +76,7 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 	}
 	next.isRunning = true
 	next.due = time.Now()
-	return next, &run{Service: s, account: next.account, failures: next.failures}, 0
+	return next, &run{Service: s, account: next.account, memory: next.memory}, 0
 }
 
 func (s *Service) step(ctx context.Context) (time.Duration, error) {
@@ -100,6 +104,7 @@ func (s *Service) finish(j *job, r *run, err error) {
 		r.result.Error = err.Error()
 	}
 	j.last = new(r.result)
+	j.unverified = r.unverified
 	j.isRunning = false
 	delay := time.Duration(r.IntervalMinutes) * time.Minute
 	switch {
@@ -109,29 +114,29 @@ func (s *Service) finish(j *job, r *run, err error) {
 		delay = retryDelay
 	case r.fetched > 0 && r.hasMore:
 		delay = 0
-	case r.fetched > 0:
+	case r.fetched > 0 || r.hasMore:
 		delay = confirmDelay
 	}
 	j.due = time.Now().Add(delay)
 }
 
 // lastRun returns nil unless this office is the master and has finished a run.
-func (s *Service) lastRun(a account) (_ *apitypes.CollectRun, failedRuns int) {
+func (s *Service) lastRun(a account) (_ *apitypes.CollectRun, failedRuns, unverified int) {
 	if a.Disabled || !s.isMaster() {
-		return nil, 0
+		return nil, 0, 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.jobs[a.id()]
 	if j == nil {
-		return nil, 0
+		return nil, 0, 0
 	}
-	return j.last, j.failedRuns
+	return j.last, j.failedRuns, j.unverified
 }
 
 func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 	for _, a := range accountsKey.Get(s.state) {
-		last, failedRuns := s.lastRun(a)
+		last, failedRuns, unverified := s.lastRun(a)
 		if failedRuns >= failuresForAlert {
 			add(alerts.Warningf(alerts.CollectionFailing, a.Name, "Mail from the mailbox %s cannot be collected: %s", a.Name, last.Error).
 				WithNext("The mail stays at the provider. Check the settings on the page Collected mailboxes."))
@@ -140,6 +145,11 @@ func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 			add(alerts.Warningf(alerts.CollectionOversized, a.Name,
 				"Messages in the mailbox %s are too large to collect and stay at the provider (%d).", a.Name, last.Oversized).
 				WithNext("Read and delete them at the provider, or raise the maximum message size."))
+		}
+		if unverified > 0 {
+			add(alerts.Warningf(alerts.CollectionUnverified, a.Name,
+				"Messages in the mailbox %s cannot be compared with the collected mail and stay at the provider (%d).", a.Name, unverified).
+				WithNext("Check that they have arrived, and delete them at the provider."))
 		}
 	}
 }

@@ -1,0 +1,256 @@
+package collect
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"posthouse/appliance/core/peer"
+	"posthouse/mailstore/imapfetch"
+	"posthouse/transport"
+)
+
+// At the master, a message has one of these states or that of a receipt.
+const (
+	inQueue   byte = 'w'
+	oversized byte = 'o'
+)
+
+const (
+	// maxReplacements stops the copies of a message that the provider returns differently each time, and that could
+	// therefore never be deleted.
+	maxReplacements = 2
+	// maxRemembered is the number of digests above which a memory drops those of unlisted messages.
+	maxRemembered = 100_000
+)
+
+var errIncomplete = errors.New("the response is incomplete")
+
+// batch is the reason to retrieve a message.
+type batch int
+
+const (
+	toLeave  batch = iota
+	toDelete       // delivered, and to be compared first
+	toFetch        // new, or with a UID that may be reused
+	toRetry        // either of those, after a failure
+)
+
+// message is what a run knows about a UID.
+type message struct {
+	key   transport.MessageID
+	match byte
+	// last is the identity of the content that the UID had before this run.
+	last identity
+	// state is that of the content that the UID has now, as far as it is known.
+	state byte
+	// isKeyUsed is set if a message may have been accepted under key.
+	isKeyUsed bool
+	// rememberedDigest is the digest that belongs to last, if only the master has it.
+	rememberedDigest string
+	batch            batch
+}
+
+// memory is what a run leaves to the next one. Losing it loses no mail.
+type memory struct {
+	// failures counts the failed attempts, by UID.
+	failures map[string]int
+	// replacements counts the comparisons in a row that found new content, by UID.
+	replacements map[string]int
+	// remembered replaces the digest rows of a home that runs release 1.4, by UID.
+	remembered map[string]rememberedContent
+}
+
+type rememberedContent struct {
+	id     transport.MessageID
+	digest string
+	// sizeBytes is unknownSize once the UID has left the provider.
+	sizeBytes int64
+}
+
+func newMemory() *memory {
+	return &memory{failures: map[string]int{}, replacements: map[string]int{}, remembered: map[string]rememberedContent{}}
+}
+
+// forgetUnlisted updates the memory for the UIDs that have left the provider.
+func (mem *memory) forgetUnlisted(listed map[string]*message) {
+	isUnlisted := func(uid string, _ int) bool { return listed[uid] == nil }
+	maps.DeleteFunc(mem.failures, isUnlisted)
+	maps.DeleteFunc(mem.replacements, isUnlisted)
+
+	for uid, content := range mem.remembered {
+		switch {
+		case listed[uid] != nil:
+		case len(mem.remembered) > maxRemembered:
+			delete(mem.remembered, uid)
+		default:
+			content.sizeBytes = unknownSize
+			mem.remembered[uid] = content
+		}
+	}
+}
+
+// classify decides what to do with each listed message. It reads the queue before it asks the home, so that it cannot miss a
+// message that is delivered in between.
+func (r *run) classify(ctx context.Context) (err error) {
+	r.held, err = r.d.MessageIDs(ctx, true)
+	if err != nil {
+		return err
+	}
+	r.queued, err = r.d.MessageIDs(ctx, false)
+	if err != nil {
+		return err
+	}
+
+	if err := r.matchListing(ctx); err != nil {
+		return err
+	}
+	r.forgetUnlisted(r.messages)
+
+	r.query = receiptQuery{Mailbox: r.to.Mailbox, Account: r.id(), Quarantined: map[transport.MessageID]bool{}}
+	var otherKeys []transport.MessageID // their receipts must stay for a master of release 1.4
+	for _, listed := range r.listed {
+		m := r.messages[listed.UID]
+		r.query.Listed = append(r.query.Listed, m.last.ID)
+		if m.last.ID != m.key {
+			otherKeys = append(otherKeys, m.key)
+		}
+		if r.held[m.last.ID.String()] {
+			r.query.Quarantined[m.last.ID] = true
+		}
+	}
+	r.query.Listed = append(r.query.Listed, otherKeys...)
+	states, err := r.askForReceipts(ctx)
+	if err != nil {
+		return err
+	}
+
+	for i, listed := range r.listed {
+		m := r.messages[listed.UID]
+		m.last.State = states[i]
+		m.state = r.withLocalState(m.last)
+		m.isKeyUsed = m.match != noDigest || m.state != noReceipt
+		r.assignBatch(listed, m)
+	}
+	return nil
+}
+
+// matchListing fills r.messages with what the home's digest rows, or else the master's memory, show.
+func (r *run) matchListing(ctx context.Context) error {
+	q := matchQuery{Mailbox: r.to.Mailbox, Account: r.id()}
+	for _, listed := range r.listed {
+		q.Keys = append(q.Keys, messageID(q.Account, listed.UID))
+		q.SizesBytes = append(q.SizesBytes, listed.SizeBytes)
+	}
+
+	result, err := matchCall.Local(r.serveMatch).Do(ctx, r.h.Offices, r.to.Home, q)
+	r.isHomeOlder = errors.Is(err, peer.ErrOlder)
+	switch {
+	case r.isHomeOlder:
+		result.Matches = bytes.Repeat([]byte{noDigest}, len(q.Keys))
+	case err != nil:
+		return r.homeError(err)
+	case len(result.Matches) != len(q.Keys):
+		return r.homeError(errIncomplete)
+	}
+
+	r.messages = map[string]*message{}
+	for i, listed := range r.listed {
+		m := &message{key: q.Keys[i], match: result.Matches[i]}
+		m.last.ID = cmp.Or(result.IDs[i], m.key)
+		r.messages[listed.UID] = m
+
+		content, isRemembered := r.remembered[listed.UID]
+		if !isRemembered || m.match != noDigest {
+			continue
+		}
+		m.last.ID = content.id
+		m.rememberedDigest = content.digest
+		m.match = maybeReused
+		if content.sizeBytes == listed.SizeBytes {
+			m.match = stillListed
+		}
+	}
+	return nil
+}
+
+// assignBatch decides whether and why a message is retrieved.
+func (r *run) assignBatch(listed imapfetch.InboxMessage, m *message) {
+	if m.match == maybeReused {
+		m.state = noReceipt // the receipt may be that of another message
+	}
+	isDeletable := r.Delete && m.state == delivered
+	cannotCompare := isDeletable && m.match == noDigest
+	isUnstable := r.Delete && r.replacements[listed.UID] >= maxReplacements
+
+	switch {
+	case m.state != noReceipt && !isDeletable:
+	case cannotCompare || isUnstable:
+		r.unverified++
+	case listed.SizeBytes > r.h.Company.MaxMessageBytes():
+		m.state = oversized
+	case r.failures[listed.UID] > 0:
+		m.batch = toRetry
+	case isDeletable:
+		m.batch = toDelete
+	default:
+		m.batch = toFetch
+	}
+}
+
+// withLocalState returns the state of a receipt, or else that of the message at this office.
+func (r *run) withLocalState(found identity) byte {
+	switch {
+	case found.State != noReceipt:
+		return found.State
+	case r.held[found.ID.String()]:
+		return quarantined
+	case r.queued[found.ID.String()]:
+		return inQueue
+	}
+	return noReceipt
+}
+
+// identify returns the ID that belongs to the content of a retrieved message.
+func (r *run) identify(ctx context.Context, listed imapfetch.InboxMessage, m *message, digest string) (identity, error) {
+	q := identifyQuery{
+		Mailbox:   r.query.Mailbox,
+		Account:   r.query.Account,
+		Key:       m.key,
+		Digest:    digest,
+		SizeBytes: listed.SizeBytes,
+		IsKeyUsed: m.isKeyUsed,
+	}
+
+	var found identity
+	switch {
+	case digest == m.rememberedDigest:
+		found = m.last
+	case r.isHomeOlder:
+		found = identity{q.newID(), noReceipt}
+	default:
+		found, err := identifyCall.Local(r.serveIdentify).Do(ctx, r.h.Offices, r.to.Home, q)
+		return found, r.homeError(err)
+	}
+	r.remembered[listed.UID] = rememberedContent{found.ID, digest, listed.SizeBytes}
+	return found, nil
+}
+
+func (r *run) askForReceipts(ctx context.Context) ([]byte, error) {
+	states, err := receiptsCall.Local(r.serveReceipts).Do(ctx, r.h.Offices, r.to.Home, r.query)
+	if err == nil && len(states) != len(r.query.Listed) {
+		err = errIncomplete
+	}
+	return states, r.homeError(err)
+}
+
+// homeError adds the home's name to an error, which may be nil.
+func (r *run) homeError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", r.state.NodeName(r.to.Home), err)
+}
