@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"posthouse/appliance/core/spelling"
 )
@@ -67,6 +68,9 @@ Some checks also use these exit codes:
 func setHelp(root *cobra.Command) {
 	standard := root.HelpFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
+		restore := hideSwitchValues(c)
+		defer restore()
+
 		if c != root {
 			defer func(oldNames []string) { c.Aliases = oldNames }(c.Aliases)
 			c.Aliases = nil
@@ -83,6 +87,29 @@ func setHelp(root *cobra.Command) {
 		}
 		fmt.Fprintf(out, "\nFlags:\n%s\n%s\n", root.LocalFlags().FlagUsages(), generalHelp)
 	})
+}
+
+// plainValue hides a value's optional methods.
+type plainValue struct{ pflag.Value }
+
+// hideSwitchValues keeps pflag from printing "[=true|false]" after each of a command's switches, until restore is called.
+// pflag has no option for that, and recognizes a switch by the optional method IsBoolFlag.
+func hideSwitchValues(c *cobra.Command) (restore func()) {
+	originals := map[*pflag.Flag]pflag.Value{}
+	for _, flags := range []*pflag.FlagSet{c.LocalFlags(), c.InheritedFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				originals[f] = f.Value
+				f.Value = plainValue{f.Value}
+			}
+		})
+	}
+
+	return func() {
+		for f, value := range originals {
+			f.Value = value
+		}
+	}
 }
 
 // synonyms maps other programs' verbs to commands, the likeliest first.

@@ -80,12 +80,18 @@ func writeFlags(b *strings.Builder, flags *pflag.FlagSet) {
 		if f.Hidden {
 			return
 		}
-		value, text := pflag.UnquoteUsage(f)
+		_, text := pflag.UnquoteUsage(f)
 		switch f.DefValue {
 		case "", "false", "0", "0s", "[]":
 		default:
 			text += " (default: " + f.DefValue + ")"
 		}
-		fmt.Fprintf(b, "| `%s` | %s |\n", strings.TrimSpace("--"+f.Name+" "+value), strings.NewReplacer("|", `\|`, "\n", " ").Replace(text))
+		fmt.Fprintf(b, "| `%s` | %s |\n", flagSynopsis(f), strings.NewReplacer("|", `\|`, "\n", " ").Replace(text))
 	})
+}
+
+// flagSynopsis returns a flag's name with the name of its value, such as "--office string".
+func flagSynopsis(f *pflag.Flag) string {
+	value, _ := pflag.UnquoteUsage(f)
+	return strings.TrimSpace("--" + f.Name + " " + value)
 }
