@@ -55,7 +55,7 @@ import (
 //	office.tar.gz  the folder, without the index
 //	backup.key     opens the backups of the other offices in it
 //
-// To create the fixture of a new release, install rclone with .ci/tools parts, and run the upgrade test:
+// To create the fixture of a new release, install rclone and Dovecot with .ci/tools parts, and run the upgrade test as root:
 //
 //	go test ./simtest/processes -run 'TestUpgrade$/COMMIT/.*updated' -write-release ../../appliance/testdata/released
 type released struct {
@@ -72,6 +72,8 @@ type released struct {
 	arrivals map[mesh.MailboxID]arrival.Record
 	// hasBucket means that praha copies the backups to a bucket, and therefore stores its own too.
 	hasBucket bool
+	// isFinalized means that the company has finalized its update.
+	isFinalized bool
 }
 
 func (r *released) isReplica(m mesh.MailboxID) bool {
@@ -163,6 +165,7 @@ func TestReleasedDataIsReadable(t *testing.T) {
 		t.Run(number, func(t *testing.T) {
 			r := openReleased(t, filepath.Join("testdata", "released", commit))
 			r.hasBucket = slices.Contains(numbers, "1.3")
+			r.isFinalized = slices.Contains(numbers, "1.4")
 			t.Run("mail", r.mail)
 			t.Run("calendars", r.calendars)
 			t.Run("rules", r.rules)
@@ -178,6 +181,12 @@ func TestReleasedDataIsReadable(t *testing.T) {
 				t.Run("bucket and routes", r.bucketAndRoutes)
 				t.Run("audit log", r.auditLog)
 				t.Run("timeline", r.timeline)
+			}
+			if slices.Contains(numbers, "1.4") {
+				t.Run("finalization", r.finalization)
+				t.Run("company rules", r.companyRules)
+				t.Run("collected mail", r.collectedMail)
+				t.Run("phones", r.phones)
 			}
 			t.Run("moves", r.moves)
 			t.Run("history", r.history)
@@ -548,10 +557,7 @@ func (r *released) auditLog(t *testing.T) {
 
 // timeline reads the history of the mesh, in which all offices have been online.
 func (r *released) timeline(t *testing.T) {
-	o := parttest.NewOffice(t)
-	o.State = r.state(t)
-	o.ID = r.node.Get().Node
-	o.Rows = r.Rows
+	o := r.office(t)
 	o.Env.Now = func() time.Time { return r.now }
 	s := timeline.New(o.Host(), timeline.Deps{Starts: func() uint64 { return 0 }, UserCounts: func() map[mesh.NodeID]int { return nil }})
 	stopped, stop := context.WithCancel(t.Context())
@@ -571,8 +577,13 @@ func (r *released) timeline(t *testing.T) {
 }
 
 func (r *released) peers(t *testing.T) {
+	wantPeers := 3
+	if r.isFinalized { // the list no longer comes from the join, and leaves out the office itself
+		wantPeers = 2
+	}
+
 	x := r.node.Get()
-	if !x.Member || len(x.Peers) != 3 || len(x.PeerPositions) != 2 {
+	if !x.Member || len(x.Peers) != wantPeers || len(x.PeerPositions) != 2 {
 		t.Errorf("%+v", x)
 	}
 	for id, s := range x.PeerPositions {

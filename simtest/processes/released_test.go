@@ -125,6 +125,32 @@ func (m *Mesh) replace(office, program string) {
 	m.Start(office)
 }
 
+// addFixtureData gives praha the data that only fixtures include: collecting needs Dovecot, and finalizing cannot be undone.
+func (w *workload) addFixtureData() {
+	w.t.Helper()
+	u := demo.User{Address: "mobile@company.test", Password: "seven green boats", Home: "praha"}
+	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
+
+	if w.has.collecting {
+		provider := newMailProvider(w.Mesh)
+		provider.collect("imaps", u.Address, []string{Text(NewID(), Friend, u.Address), Text(NewID(), Friend, u.Address)})
+		provider.awaitLeft("hq", 0, "imaps")
+	}
+
+	if w.has.activeSync {
+		w.typed("hq", "", "settings", "set", "--activesync", "on")
+		w.agree(30*time.Second, three...)
+		w.phone(u, u.Home, "Kept").Open("Inbox")
+		w.phone(u, u.Home, "Lost").Open("Inbox")
+		w.typed(u.Home, "", "user", "phone", "block", u.Address, "Lost", "--yes")
+	}
+
+	if w.has.finalizing {
+		w.typed("hq", "", "update", "finalize", "--yes")
+		w.agree(30*time.Second, three...)
+	}
+}
+
 // backUpToBucket has praha copy the backups of all offices to a bucket. Only fixtures include this, because it needs rclone.
 func (m *Mesh) backUpToBucket(t *testing.T) {
 	t.Helper()
