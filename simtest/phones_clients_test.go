@@ -201,6 +201,33 @@ func (s phoneStory) iOSResendsInvitations(p *phonetest.Phone) {
 		time.Sleep(time.Minute)
 		s.want(fmt.Sprint(uid, s.w.timesSent("Phone: "+uid)+s.w.timesSent("Accepted: "+uid)), uid+"1")
 	}
+
+	// The calendar's own message lacks what the user has written or attached.
+	for _, x := range []struct {
+		name, method, part string
+		copies             int
+	}{
+		{"description", "REQUEST", "\r\nThe  agenda", 0},
+		{"attachment", "REQUEST", "Content-Type: application/pdf\r\n\r\nfigures", 1},
+		{"empty page", "CANCEL", "Content-Type: text/html\r\n\r\n<html><body></body></html>", 0},
+		{"reason", "CANCEL", "Content-Type: text/html\r\n\r\n<p>The agenda</p>", 1},
+		{"note", "REPLY", "\r\nI will be late.", 1},
+	} {
+		uid, organizer, attendee, to := "synced-first", plzenUser, ":mailto:"+guest, guest
+		if x.method == "REPLY" {
+			uid, organizer, attendee, to = "responded-first", outsider, ";PARTSTAT=ACCEPTED:mailto:"+plzenUser, outsider
+		}
+		_, event, _ := strings.Cut(schedulingMessage(x.method, uid, organizer, attendee+"\nDESCRIPTION:The agenda", to), "\r\n\r\n")
+		body := "--b\r\n" + x.part + "\r\n--b\r\nContent-Type: text/calendar; method=" + x.method + "\r\n\r\n" + event + "--b--"
+		s.must(p.SendMail(x.name, "Content-Type: multipart/mixed; boundary=b\r\n"+phoneMessage(to, x.name, body)))
+		time.Sleep(time.Minute)
+
+		if to == outsider {
+			s.want(fmt.Sprint(x.name, s.w.timesSent(x.name)), fmt.Sprint(x.name, x.copies))
+		} else {
+			s.wantMail("praha", "INBOX", x.name, x.copies)
+		}
+	}
 }
 
 func (s phoneStory) phonesGetTheTimeOfDayWrong(p *phonetest.Phone) {

@@ -188,8 +188,42 @@ func schedulingPart(text []byte) *ical.Component {
 	return nil
 }
 
-// sendScheduling sends a device's own scheduling message to those whom the calendar store does not notify. Each of them gets
-// a version of an invitation once, however often the device repeats it.
+// hasOwnContent reports whether a device's scheduling message has an attachment or a text that the calendar store's message
+// would lack. object is its calendar part.
+func hasOwnContent(object *ical.Component, text []byte) bool {
+	structure, err := mime.Parse(bytes.NewReader(text), int64(len(text)))
+	if err != nil {
+		return true
+	}
+
+	description := ""
+	if methodOf(object) == "REQUEST" {
+		description = oneLine(object.Events()[0].Text("DESCRIPTION"))
+	}
+
+	for parts := []*mime.Part{structure.Root}; len(parts) > 0; parts = parts[1:] {
+		p := parts[0]
+		switch {
+		case p.Type == "multipart":
+			parts = append(parts, p.Children...)
+		case p.Type != "text" || p.Disposition == "attachment":
+			return true
+		case p.Subtype != "calendar":
+			reader := p.Text(bytes.NewReader(text[p.Body:p.End]))
+			if p.Subtype == "html" {
+				reader = access.HTMLText(reader)
+			}
+			written, err := io.ReadAll(reader)
+			if note := oneLine(string(written)); err != nil || note != "" && note != description {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// sendScheduling sends a device's own scheduling message to those whom the calendar store does not notify, or to all its
+// recipients if it has content of its own. Each of them gets a version of an invitation once, however often the device repeats it.
 func (r *request) sendScheduling(object *ical.Component, text []byte, choices outbox.ClientOptions) error {
 	recipients, _, err := compose.ParseRecipientsOf(text)
 	if err != nil || len(recipients) == 0 || len(recipients) > outbox.MaxRecipients {
@@ -204,9 +238,10 @@ func (r *request) sendScheduling(object *ical.Component, text []byte, choices ou
 	if methodOf(object) == "REPLY" { // the user may return to an earlier response
 		version = digest(version, r.body.Text("ClientId"))
 	}
+	isRedundant := !hasOwnContent(object, text)
 	var failure error
 	for _, to := range recipients {
-		if slices.Contains(notified, strings.ToLower(to)) {
+		if isRedundant && slices.Contains(notified, strings.ToLower(to)) {
 			continue
 		}
 		m := outbox.Message{DraftID: digest(version, strings.ToLower(to)), To: []string{to}}

@@ -22,7 +22,9 @@ func FuzzRequestTexts(f *testing.F) {
 		r.parseBase64Query(text)
 		parseQuery(text)
 		message := r.completeHeader(text, "id@company.test", true)
-		schedulingPart(message)
+		if object := schedulingPart(message); object != nil {
+			hasOwnContent(object, message)
+		}
 		if !bytes.Contains(message, []byte("Message-ID: <id@company.test>\r\n\r\n")) {
 			t.Errorf("no ID in %q", message)
 		}
