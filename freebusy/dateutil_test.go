@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 // rules generates random daily or coarser recurrence rules, like those that calendar apps write.
@@ -59,9 +61,7 @@ func rules(n int) (out []string) {
 // TestPartRecurrenceMatchesDateutil compares 200 rules with python3-dateutil.
 func TestPartRecurrenceMatchesDateutil(t *testing.T) {
 	const python, dates = "/usr/bin/python3", 60
-	if exec.Command(python, "-c", "import dateutil").Run() != nil {
-		t.Skip("needs python3-dateutil; make parts installs it when run as root")
-	}
+	need.PythonModules(t, "dateutil")
 	start := time.Date(2027, 1, 4, 10, 0, 0, 0, time.UTC)
 	all := rules(200)
 	in, err := json.Marshal(all)

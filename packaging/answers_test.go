@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"posthouse/simtest/need"
 )
 
 // fakeProgram replaces posthouse for the installer's scripts. Package cli tests the real commands.
@@ -95,7 +97,7 @@ func (r scriptRoot) answer(database, question string) string {
 
 func TestInstallerQuestions(t *testing.T) {
 	if _, err := os.Stat("/usr/share/debconf/frontend"); err != nil {
-		t.Skip("debconf is not installed")
+		need.Missing(t, "debconf")
 	}
 	const joins = "posthouse posthouse/mesh select join\n"
 	token := "PH1-" + strings.Repeat("A", 70)

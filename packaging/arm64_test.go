@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"posthouse/simtest/need"
 )
 
 // emulatorRule tells the kernel to run arm64 programs with qemu-user. It is a file of the package qemu-user-static.
@@ -73,14 +75,8 @@ func emulate(t *testing.T, moreNamespaces uintptr, script string, args ...string
 // TestReleaseForBothArchitectures publishes a release into the repository of the latest one. An amd64 office of that release
 // updates from it, and an arm64 system installs from it and carries a message under qemu-user.
 func TestReleaseForBothArchitectures(t *testing.T) {
-	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "curl", "qemu-aarch64-static"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: run make arm64 as root", tool)
-		}
-	}
-	if os.Getuid() != 0 {
-		t.Skip("only root can boot machines")
-	}
+	need.Programs(t, "mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "curl", "qemu-aarch64-static")
+	need.Root(t)
 	repo := newRepository(t, "file:/srv/dist/release")
 	commit, _ := latestRelease(t)
 	released := repo.publishReleased(commit)

@@ -2,10 +2,10 @@ package packaging
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
+
+	"posthouse/simtest/need"
 )
 
 // company is a closed network with a master, hq at 10.77.0.1, and bare machines for branches. hq also runs the DNS server.
@@ -17,14 +17,8 @@ type company struct {
 // newCompany boots hq and the branches, which get the addresses from 10.77.0.2 on, and installs hq. All machines have short
 // names, as Debian's installer leaves them.
 func newCompany(t *testing.T, branches ...string) *company {
-	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: run make heavy-parts as root", tool)
-		}
-	}
-	if os.Getuid() != 0 {
-		t.Skip("only root can boot machines")
-	}
+	need.Programs(t, "mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive")
+	need.Root(t)
 	repo := newRepository(t, "file:/srv/dist/apt")
 	repo.publish("0.1~1")
 	tar := debian(t, "trixie", "systemd-sysv,dbus,iproute2,adduser,ca-certificates,hostname,dnsmasq-base,curl")

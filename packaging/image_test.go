@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"posthouse/simtest/need"
 )
 
 const (
@@ -29,9 +31,8 @@ const (
 
 // TestImageFormsAMesh builds the image, or takes the output of make vm from the folder IMAGE_DIST, and boots it on a closed network.
 func TestImageFormsAMesh(t *testing.T) {
-	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil || os.Getuid() != 0 {
-		t.Skip("run make images as root")
-	}
+	need.Root(t)
+	need.Programs(t, "qemu-system-x86_64")
 	dist := os.Getenv("IMAGE_DIST")
 	if os.Getenv("IMAGE_NETWORK") == "closed" {
 		n := newClosedNetwork(t, dist)

@@ -3,12 +3,13 @@
 package packaging
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 // TestPartPackageInstallsAndUpgrades installs the package from its repository with preseeded
@@ -16,14 +17,8 @@ import (
 // them, also after apt has updated both.
 func TestPartPackageInstallsAndUpgrades(t *testing.T) {
 	t.Parallel()
-	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "lintian"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: run make parts as root", tool)
-		}
-	}
-	if os.Getuid() != 0 {
-		t.Skip("only root can boot machines")
-	}
+	need.Programs(t, "mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "lintian")
+	need.Root(t)
 	repo := newRepository(t, "file:/srv/dist/apt")
 	dist := repo.dist
 	repo.publish("0.1~1")

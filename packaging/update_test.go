@@ -2,7 +2,6 @@ package packaging
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 // serveRepository serves an APT repository over HTTP on port 8000 of a machine.
@@ -65,14 +66,8 @@ WantedBy=multi-user.target
 // With -short, only the update with apt is made.
 func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	t.Parallel()
-	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "python3"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: run make parts as root", tool)
-		}
-	}
-	if os.Getuid() != 0 {
-		t.Skip("only root can boot machines")
-	}
+	need.Programs(t, "mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "python3")
+	need.Root(t)
 	began := time.Now()
 	step := func(format string, args ...any) {
 		t.Logf("%4.0f s: %s", time.Since(began).Seconds(), fmt.Sprintf(format, args...))

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"posthouse/simtest/need"
 )
 
 // commitPlaceholders is the content of the file commit in a clone.
@@ -38,11 +40,7 @@ func versionOf(t *testing.T, source string, args ...string) string {
 // The function git runs a command in it.
 func newVersionedSource(t *testing.T) (source string, git func(args ...string) string) {
 	t.Helper()
-	for _, tool := range []string{"dpkg", "git"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed", tool)
-		}
-	}
+	need.Programs(t, "dpkg", "git")
 
 	source = t.TempDir()
 	git = func(args ...string) string {

@@ -18,6 +18,7 @@ import (
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/recurrence"
+	"posthouse/simtest/need"
 )
 
 const layout = "20060102T150405"
@@ -140,9 +141,7 @@ func randomMove(t *testing.T, r *rand.Rand, zones []*time.Location) move {
 // TestPartMovesAgreeWithDateutil checks random moves of random series. POSTHOUSE_CASES and POSTHOUSE_SEED select a longer run.
 func TestPartMovesAgreeWithDateutil(t *testing.T) {
 	const python = "/usr/bin/python3"
-	if exec.Command(python, "-c", "import dateutil").Run() != nil {
-		t.Skip("needs python3-dateutil; make parts installs it when run as root")
-	}
+	need.PythonModules(t, "dateutil")
 	seed, err1 := strconv.ParseUint(cmp.Or(os.Getenv("POSTHOUSE_SEED"), "1"), 10, 64)
 	n, err2 := strconv.Atoi(cmp.Or(os.Getenv("POSTHOUSE_CASES"), "400"))
 	if err := errors.Join(err1, err2); err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"posthouse/freebusy/ical"
+	"posthouse/simtest/need"
 )
 
 // occurrences lists the times in a user's copy of event 1.
@@ -75,9 +76,7 @@ func checkRewrite(t *testing.T, original, rewritten, verdict string) error {
 // TestPartRewritesAgreeWithDateutil checks random rewrites of random series. POSTHOUSE_CASES and POSTHOUSE_SEED select a longer run.
 func TestPartRewritesAgreeWithDateutil(t *testing.T) {
 	const python = "/usr/bin/python3"
-	if exec.Command(python, "-c", "import dateutil").Run() != nil {
-		t.Skip("needs python3-dateutil; make parts installs it when run as root")
-	}
+	need.PythonModules(t, "dateutil")
 	seed := cmp.Or(os.Getenv("POSTHOUSE_SEED"), "1")
 	command := exec.Command(python, "testdata/rewrites.py", seed, cmp.Or(os.Getenv("POSTHOUSE_CASES"), "150"))
 	command.Stderr = os.Stderr

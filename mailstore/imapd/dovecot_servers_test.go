@@ -21,6 +21,7 @@ import (
 	"posthouse/mailstore/imapd"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mesh"
+	"posthouse/simtest/need"
 	"posthouse/simtest/testcert"
 )
 
@@ -141,7 +142,7 @@ func startDovecot(t *testing.T) *dovecotServer {
 	const program = "/usr/sbin/dovecot"
 	version, err := exec.Command(program, "--version").Output()
 	if err != nil || os.Getuid() != 0 {
-		t.Skip("needs Dovecot and root; make parts installs it when run as root")
+		need.Missing(t, "Dovecot and root")
 	}
 	dir, err := os.MkdirTemp("", "dovecot-") // Dovecot's users cannot enter t.TempDir
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"posthouse/simtest/need"
 )
 
 // TestPartImapflowResynchronizesCheaply has imapflow reopen a large folder with QRESYNC (RFC 7162 section 3.2.5).
@@ -19,7 +21,7 @@ func TestPartImapflowResynchronizesCheaply(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(modules, "imapflow")); err != nil {
-		t.Skip("needs imapflow; make parts installs it")
+		need.Missing(t, "imapflow")
 	}
 	server := startPosthouse(t)
 	other := server.addUser(t, "user")()

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"posthouse/mailstore/kv"
+	"posthouse/simtest/need"
 )
 
 // TestMain turns the test binary into the process that the tests below kill
@@ -302,7 +303,7 @@ func small(t *testing.T, size int) string {
 		{"mount", "-o", "loop", img, dir},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("cannot mount a small disk: %s: %v: %s", args[0], err, out)
+			need.Missing(t, fmt.Sprintf("a small disk (%s: %v: %s)", args[0], err, out))
 		}
 	}
 	t.Cleanup(func() {

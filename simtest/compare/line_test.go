@@ -3,12 +3,12 @@ package main
 import (
 	"context"
 	"io"
-	"os"
-	"os/exec"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 // arrivals runs send in virtual time, and returns when each packet arrived, in milliseconds.
@@ -84,9 +84,8 @@ func TestLineLosesItsShareOfPackets(t *testing.T) {
 }
 
 func TestPartTCPCrossesTheNetworkInPacketsOfTheMTU(t *testing.T) {
-	if _, err := exec.LookPath("ip"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and iproute2; make parts installs it")
-	}
+	need.Root(t)
+	need.Programs(t, "ip")
 	n, err := newNetwork(line{bitsPerSecond: 1e8, roundTrip: 2 * time.Millisecond, buffer: time.Second}, 2, "cubic")
 	if err != nil {
 		t.Fatal(err)

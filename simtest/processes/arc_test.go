@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 // arcVerifier prints dkimpy's verdicts on the ARC chain and the DKIM signatures of the message at its standard input.
@@ -39,9 +40,7 @@ func (m *Mesh) waitUntilKeysSign() []apitypes.DNSRecord {
 // such as "arc=pass sets=1 dkim=2/2".
 func (m *Mesh) dkimpyVerifier(t *testing.T) func(message []byte) string {
 	const python = "/usr/bin/python3"
-	if exec.Command(python, "-c", "import dkim, nacl").Run() != nil {
-		t.Skip("needs python3-dkim; make parts installs it when run as root")
-	}
+	need.PythonModules(t, "dkim", "nacl")
 	records := m.waitUntilKeysSign()
 	values := map[string]string{}
 	for _, r := range records {

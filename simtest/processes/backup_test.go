@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // An office and its disk are destroyed.
@@ -202,7 +203,7 @@ func TestIntegrationDestroyedOfficeIsRestoredAtAnother(t *testing.T) {
 	// The same with a backup directory on another disk, from which one message is restored.
 	disk, err := os.MkdirTemp("/dev/shm", "posthouse-backup-")
 	if err != nil {
-		t.Skip("this machine has no second disk: ", err)
+		need.Missing(t, "a second disk ("+err.Error()+")")
 	}
 	defer os.RemoveAll(disk)
 	if b, err := api.ChangeBackup.Call(ctx, m.API("hq"), apitypes.BackupChange{To: disk}); err != nil || b.Key != "" {

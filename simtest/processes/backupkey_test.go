@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 // remembers reports whether a process's memory contains a text.
@@ -28,7 +29,7 @@ func remembers(t *testing.T, pid int, text string) bool {
 	defer maps.Close()
 	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if errors.Is(err, os.ErrPermission) {
-		t.Skip("this machine does not let tests look into processes: ", err)
+		need.Missing(t, "access to the memory of its processes ("+err.Error()+")")
 	}
 	if err != nil {
 		t.Fatal(err)

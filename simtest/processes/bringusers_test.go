@@ -12,13 +12,12 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 func TestPartMbsyncDownloadsNothingAgainAfterItsServerHasJoined(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("mbsync"); err != nil {
-		t.Skip("needs mbsync; make parts installs it when run as root")
-	}
+	need.Programs(t, "mbsync")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // dav sends a CalDAV request for a user's calendars, or a CardDAV request if the path begins with contacts/.
@@ -231,9 +232,8 @@ func TestRoomIsBookedFromAnotherOfficeAcrossCut(t *testing.T) {
 func TestPartCalendarClientsWorkAtAnyOffice(t *testing.T) {
 	t.Parallel()
 	const python = "/usr/bin/python3" // Debian's Python, which has Debian's modules
-	if _, err := exec.LookPath("vdirsyncer"); err != nil || exec.Command(python, "-c", "import caldav").Run() != nil {
-		t.Skip("needs vdirsyncer and python3-caldav; make parts installs them when run as root")
-	}
+	need.Programs(t, "vdirsyncer")
+	need.PythonModules(t, "caldav")
 	m := Up(t, "hq", "plzen")
 	u, ca := m.User("plzen", 0), m.State().CAFile
 	dir := t.TempDir()

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 // mailProvider is a Dovecot whose mailboxes a mesh collects.
@@ -24,9 +25,7 @@ type mailProvider struct {
 }
 
 func newMailProvider(m *Mesh) *mailProvider {
-	if os.Getuid() != 0 {
-		m.tb.Skip("only root can start Dovecot: run make parts as root")
-	}
+	need.Root(m.tb)
 	p := &mailProvider{Mesh: m}
 	p.addresses, p.mail = startDovecotWith(m.tb, "provider.example", "imaps", "pop3s", "pop3")
 	m.WaitFor("Dovecot answers", slack, func() bool {

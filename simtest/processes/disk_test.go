@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 // disk is a small ext4 disk that can lose power. Its image is on a separate file system, which is frozen at the cut, so
@@ -183,9 +185,7 @@ func run(t *testing.T, name string, args ...string) string {
 // Tests that call it cannot be parallel, because holdWriteback changes the whole machine.
 func canMountDisks(t *testing.T) bool {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("only root can mount a disk to take its power away: run make parts as root")
-	}
+	need.Root(t)
 	return namespaced(t)
 }
 

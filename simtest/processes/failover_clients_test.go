@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // cachingClients are mbsync, imapflow and vdirsyncer with the local copies of one user's data.
@@ -195,13 +196,9 @@ func TestPartClientsContinueAcrossAFailover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, program := range []string{"mbsync", "vdirsyncer", "node"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", program)
-		}
-	}
+	need.Programs(t, "mbsync", "vdirsyncer", "node")
 	if _, err := os.Stat(filepath.Join(modules, "imapflow")); err != nil {
-		t.Skip("needs imapflow; make parts installs it")
+		need.Missing(t, "imapflow")
 	}
 	m := Up(t, "hq", "plzen")
 	c := &cachingClients{t: t, m: m, user: m.User("plzen", 0), dir: t.TempDir(), modules: modules}

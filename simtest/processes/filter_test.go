@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/smtp"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // The harmless spam and virus test strings, split so that this file does not trigger a filter.
@@ -97,11 +97,7 @@ func (m *Mesh) learnt(symbol string) (n int) {
 // filtered starts a demo mesh with mail filtering on.
 func filtered(t testing.TB, offices ...string) *Mesh {
 	t.Helper()
-	for _, p := range []string{"rspamd", "clamd"} {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skip("needs rspamd and clamav-daemon; make parts installs them when run as root")
-		}
-	}
+	need.Programs(t, "rspamd", "clamd")
 	return up(t, offices, "--filter")
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // maildir returns the messages of each folder that mbsync has written, without the header field that mbsync adds.
@@ -99,11 +100,7 @@ SyncState *
 // Third-party mail clients read and send for a user of plzen, both at plzen and at hq.
 func TestPartMailClientsWorkAtAnyOffice(t *testing.T) {
 	t.Parallel()
-	for _, p := range []string{"mbsync", "curl", "swaks"} {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", p)
-		}
-	}
+	need.Programs(t, "mbsync", "curl", "swaks")
 	m := Up(t, "hq", "plzen")
 	u, colleague, ca := m.User("plzen", 0), m.User("hq", 0), m.State().CAFile
 	run := func(program string, args ...string) string {

@@ -18,15 +18,15 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
+
+	"posthouse/simtest/need"
 )
 
 // BenchmarkImport copies one folder from Dovecot over TLS: with posthouse import, and with mbsync to a local Maildir.
 // IMPORT_MESSAGES sets the number of messages, which have about 4 KiB each. IMPORT_TO_IMAP=1 adds mbsync to another Dovecot
 // account, which is much slower for a large folder. Run it as root with -benchtime 1x.
 func BenchmarkImport(b *testing.B) {
-	if os.Getuid() != 0 {
-		b.Skip("only root can start Dovecot")
-	}
+	need.Root(b)
 	count, err := strconv.Atoi(os.Getenv("IMPORT_MESSAGES"))
 	if err != nil {
 		count = 10_000

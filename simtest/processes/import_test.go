@@ -18,6 +18,7 @@ import (
 	"github.com/emersion/go-imap/v2/imapclient"
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/simtest/need"
 	"posthouse/simtest/testcert"
 )
 
@@ -150,9 +151,7 @@ service imap-login {
 func TestPartImportFromDovecotIsIdempotent(t *testing.T) {
 	t.Parallel()
 	const messages = 1000
-	if os.Getuid() != 0 {
-		t.Skip("only root can start Dovecot: run make parts as root")
-	}
+	need.Root(t)
 	m := Up(t, "hq", "plzen")
 	address := dovecot(t)
 	eva := m.User("plzen", 0)

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/api/apitest"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // migration is a company that moves from Dovecot and Radicale to the demo.
@@ -259,9 +260,7 @@ func (m *migration) collections(u *migrant) map[string]string {
 
 func TestPartMigrationFromDovecotAndRadicale(t *testing.T) {
 	t.Parallel()
-	if os.Getuid() != 0 {
-		t.Skip("only root can start Dovecot: run make parts as root")
-	}
+	need.Root(t)
 	if Full() {
 		t.Run("reliable", func(t *testing.T) { testMigration(t, 40, false) })
 	}

@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // moves returns the progress of a user's last move.
@@ -225,9 +226,7 @@ func (m *Mesh) idle(ctx context.Context, u demo.User, heard *atomic.Int64) {
 // mbsync also copies the mailbox before and after the move, and must recognize its messages.
 func TestPartALargeMailboxMovesWhileItIsUsed(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("mbsync"); err != nil {
-		t.Skip("needs mbsync; make parts installs it when run as root")
-	}
+	need.Programs(t, "mbsync")
 	m := Up(t, "hq", "plzen", "praha")
 	eva := m.User("plzen", 0)
 	l := NewLedger()

@@ -3,12 +3,12 @@ package processes
 import (
 	"html"
 	"net/url"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/simtest/need"
 )
 
 // datesInThunderbird lists the occurrences of the events with the given titles as Thunderbird has
@@ -36,11 +36,7 @@ func hasAlert(page string) bool {
 // and reads a meeting that a delegate has sent.
 func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	t.Parallel()
-	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", p)
-		}
-	}
+	need.Programs(t, "thunderbird", "Xvfb", "ip", "nft", "unshare")
 	if !namespaced(t) {
 		return
 	}

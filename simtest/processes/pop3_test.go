@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 // poplibScript checks each message against LIST and TOP, and deletes the one with the subject "dots".
@@ -38,11 +39,7 @@ c.quit()
 
 func TestPartPOP3ClientsFetchThroughAnotherOffice(t *testing.T) {
 	t.Parallel()
-	for _, program := range []string{"mpop", "python3"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", program)
-		}
-	}
+	need.Programs(t, "mpop", "python3")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

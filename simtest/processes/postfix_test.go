@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 const (
@@ -74,10 +76,10 @@ postlog unix-dgram n - n - 1 postlogd
 // postfixRoot returns the directory into which .ci/tools has unpacked Debian's Postfix, or skips the test.
 func postfixRoot(t *testing.T) string {
 	t.Helper()
-	cache, _ := os.UserCacheDir() // without one, the test is skipped
+	cache, _ := os.UserCacheDir() // without one, the program is missing
 	root := filepath.Join(cache, "posthouse", "postfix")
 	if _, err := os.Stat(filepath.Join(root, "usr/lib/postfix/sbin/master")); err != nil {
-		t.Skip("needs Debian's Postfix; make parts unpacks it")
+		need.Missing(t, "Debian's Postfix")
 	}
 	return root
 }
@@ -85,11 +87,8 @@ func postfixRoot(t *testing.T) string {
 // internetWithPostfix returns nil outside the test's namespace, after the test has run in it.
 func internetWithPostfix(t *testing.T) *internet {
 	t.Helper()
-	for _, tool := range []string{"ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
-			t.Skip("needs root and nftables; make parts installs it")
-		}
-	}
+	need.Root(t)
+	need.Programs(t, "ip", "nft", "unshare")
 	root := postfixRoot(t)
 	if !namespaced(t) {
 		return nil

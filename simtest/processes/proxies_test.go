@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/demo"
 	"posthouse/docs"
+	"posthouse/simtest/need"
 )
 
 // Addresses on the loopback interface of the test's network namespace.
@@ -263,11 +264,8 @@ func (f *proxyFixture) proxyWarnings() (all []string) {
 // HAProxy and nginx run with the manual's configurations. The user's home is not the office that the client reaches.
 func TestPartProxiesFromTheManual(t *testing.T) {
 	t.Parallel()
-	for _, program := range []string{"haproxy", "nginx", "openssl", "ip"} {
-		if _, err := exec.LookPath(program); err != nil || os.Geteuid() != 0 {
-			t.Skipf("needs root and %s; make parts installs it", program)
-		}
-	}
+	need.Root(t)
+	need.Programs(t, "haproxy", "nginx", "openssl", "ip")
 	if !namespaced(t) {
 		return
 	}

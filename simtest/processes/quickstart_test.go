@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"posthouse/appliance/core/api"
+	"posthouse/simtest/need"
 )
 
 // The test runs each command that docs/quick-start.md shows after a prompt, and compares the output below it.
@@ -72,7 +73,7 @@ func enterClosedNetwork(t *testing.T, addresses ...string) {
 	}
 	runtime.LockOSThread() // never unlocked, so that no other goroutine gets the thread
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Skipf("needs root for a network namespace: %v", err)
+		need.Missing(t, "root for a network namespace ("+err.Error()+")")
 	}
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	check(err)

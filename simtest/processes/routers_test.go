@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/demo/outside"
+	"posthouse/simtest/need"
 )
 
 // internet is this test's network namespace, which connects offices in namespaces of their own. All of them disappear
@@ -368,11 +369,8 @@ func (in *internet) movesAround(u demo.User, offices []string) {
 // connect directly, even at ports that only hq can observe.
 func TestPartOfficesBehindRouters(t *testing.T) {
 	t.Parallel()
-	for _, tool := range []string{"ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
-			t.Skip("needs root and nftables; make parts installs it")
-		}
-	}
+	need.Root(t)
+	need.Programs(t, "ip", "nft", "unshare")
 	if !namespaced(t) {
 		return
 	}

@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 // The real listeners are checked against their policy: who may send what, as whom, to whom, and on which port.
@@ -245,7 +246,7 @@ func TestPartSwaksSends(t *testing.T) {
 	t.Parallel()
 	swaks, err := exec.LookPath("swaks")
 	if err != nil {
-		t.Skip("needs swaks and libnet-ssleay-perl; make parts installs them when run as root")
+		need.Missing(t, "swaks and libnet-ssleay-perl")
 	}
 	m := Up(t, "hq", "plzen")
 	from, n := m.User("hq", 0), m.Node("hq")

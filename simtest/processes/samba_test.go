@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/demo"
 	"posthouse/mesh/directory/slapdtest"
+	"posthouse/simtest/need"
 )
 
 // domainController is a real Samba acting as Active Directory. It binds its ports on every address, so the test runs in
@@ -45,9 +46,11 @@ func (d *domainController) stop() {
 // Users are imported from Samba. The test runs under make prove, on a machine with Debian's samba, samba-dsdb-modules,
 // samba-vfs-modules and samba-ad-provision.
 func TestPartARealDomainController(t *testing.T) {
-	if _, err := exec.LookPath("samba-tool"); err != nil || !Full() || os.Getuid() != 0 {
-		t.Skip("for make prove as root, with samba installed")
+	if !Full() {
+		t.Skip("PROVE=full runs this test")
 	}
+	need.Root(t)
+	need.Programs(t, "samba-tool")
 	if !namespaced(t) {
 		return
 	}

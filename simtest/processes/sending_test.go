@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/demo/outside"
+	"posthouse/simtest/need"
 	"posthouse/simtest/testcert"
 )
 
@@ -70,9 +71,7 @@ for i in range(n):
 func TestPartOurSignaturesVerifyAfterTwoHops(t *testing.T) {
 	t.Parallel()
 	const python = "/usr/bin/python3" // Debian's Python; another would not see Debian's packages
-	if err := exec.Command(python, "-c", "import dkim, nacl").Run(); err != nil {
-		t.Skip("needs python3-dkim; make parts installs it when run as root")
-	}
+	need.PythonModules(t, "dkim", "nacl")
 	m := Up(t, "hq", "plzen", "praha")
 	records, err := api.DomainDNS.Call(t.Context(), m.API("hq"), apitypes.DNSRequest{Check: true})
 	if err != nil {

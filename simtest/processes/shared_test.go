@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // append stores n messages in a folder as a user who has access to it.
@@ -58,11 +58,7 @@ func (m *Mesh) append(t testing.TB, u demo.User, folder string, n int) {
 // is added for it. Thunderbird also reads the ACLs of shared folders, and resynchronizes with and without CONDSTORE.
 func TestPartASharedMailboxInThunderbird(t *testing.T) {
 	t.Parallel()
-	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", p)
-		}
-	}
+	need.Programs(t, "thunderbird", "Xvfb", "ip", "nft", "unshare")
 	if !namespaced(t) {
 		return
 	}

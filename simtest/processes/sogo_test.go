@@ -27,6 +27,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 	"posthouse/mailstore/davclient"
+	"posthouse/simtest/need"
 )
 
 // sogoDefaults overrides every server that /etc/sogo/sogo.conf names.
@@ -195,9 +196,7 @@ func (m *migration) inventory(u *migrant) (all []string) {
 
 func TestPartMigrationFromSOGoWithAMasterLogin(t *testing.T) {
 	t.Parallel()
-	if os.Getuid() != 0 {
-		t.Skip("only root can start Dovecot, and SOGo as its own user: run make parts as root")
-	}
+	need.Root(t)
 	m := &migration{Mesh: Up(t, "hq"), t: t, front: newUnreliableFront(), dovecot: dovecot(t), meetingTime: meetingDay()}
 	m.typed("hq", "", "settings", "set", "--time-zone", apitest.DaytimeZone()) // a nightly run would take the changes of the test's runs
 	sogo := m.startSOGo()

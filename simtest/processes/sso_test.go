@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/simtest/need"
 )
 
 const oidcSecret = "a secret+of/the=client"
@@ -72,7 +73,7 @@ func TestPartSingleSignOnWithOIDCProvider(t *testing.T) {
 	t.Parallel()
 	modules, _ := filepath.Abs("../../.ci/js/node_modules")
 	if _, err := os.Stat(filepath.Join(modules, "oidc-provider")); err != nil {
-		t.Skip("needs oidc-provider; make parts installs it")
+		need.Missing(t, "oidc-provider")
 	}
 	m := Up(t, "hq", "plzen")
 	b := browsertest.StartWithHosts(t,

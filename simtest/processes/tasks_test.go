@@ -3,13 +3,13 @@ package processes
 import (
 	"html"
 	"net/url"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"posthouse/appliance/core/api/apitest"
+	"posthouse/simtest/need"
 )
 
 // inThunderbird completes the task with a title as Thunderbird's task list does; for a recurring task, the next open
@@ -43,11 +43,7 @@ const inThunderbird = `(async title => {
 // A user completes tasks alternately in Thunderbird and in the browser.
 func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
 	t.Parallel()
-	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", p)
-		}
-	}
+	need.Programs(t, "thunderbird", "Xvfb", "ip", "nft", "unshare")
 	if !namespaced(t) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/simtest/need"
 	"posthouse/simtest/phonetest"
 )
 
@@ -52,7 +53,7 @@ func startTbSync(t *testing.T, m *Mesh) *desk {
 func TestPartThunderbirdSyncsByActiveSync(t *testing.T) {
 	t.Parallel()
 	if phonetest.Unpacked("thunderbird-140") == "" {
-		t.Skip("needs TbSync; make heavy-parts installs it")
+		need.Missing(t, "TbSync")
 	}
 	if !namespaced(t) {
 		return

@@ -22,6 +22,7 @@ import (
 
 	"posthouse/appliance/demo"
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/simtest/need"
 )
 
 // desk is a computer that runs Thunderbird. The test reads its windows and presses their buttons through Marionette,
@@ -330,11 +331,7 @@ func (d *desk) picture() string {
 // company's CA.
 func TestPartADayWithThunderbird(t *testing.T) {
 	t.Parallel()
-	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare", "ldapsearch"} {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s; make parts installs it when run as root", p)
-		}
-	}
+	need.Programs(t, "thunderbird", "Xvfb", "ip", "nft", "unshare", "ldapsearch")
 	if !namespaced(t) {
 		return
 	}

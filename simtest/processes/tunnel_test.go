@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -9,16 +8,14 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 // The branch can only dial out, and its router drops all UDP except DNS. The other branch runs a release without tunnels.
 func TestPartOfficeWithoutUDP(t *testing.T) {
 	t.Parallel()
-	for _, tool := range []string{"ip", "nft", "unshare"} {
-		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
-			t.Skip("needs root and nftables; make parts installs it")
-		}
-	}
+	need.Root(t)
+	need.Programs(t, "ip", "nft", "unshare")
 	older := program(t, "1.2")
 	if !namespaced(t) {
 		return

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // restoreWithRelease has a release restore an empty machine from a backup of the current version that includes the archive.
@@ -20,7 +21,7 @@ func restoreWithRelease(t *testing.T, old string) {
 	t.Parallel()
 	disk, err := os.MkdirTemp("/dev/shm", "posthouse-backup-")
 	if err != nil {
-		t.Skip("this machine has no second disk: ", err)
+		need.Missing(t, "a second disk ("+err.Error()+")")
 	}
 	t.Cleanup(func() { os.RemoveAll(disk) })
 	m := Up(t, "hq")

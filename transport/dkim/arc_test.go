@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/simtest/need"
 	"posthouse/transport"
 )
 
@@ -222,9 +223,7 @@ else:
 
 func TestPartDkimpyAndWeContinueEachOthersChains(t *testing.T) {
 	const python = "/usr/bin/python3"
-	if exec.Command(python, "-c", "import dkim, authres").Run() != nil {
-		t.Skip("needs python3-dkim and python3-authres; make parts installs them when run as root")
-	}
+	need.PythonModules(t, "dkim", "authres")
 	s := sealer(t)
 	run := func(text string, args ...string) string {
 		var stderr bytes.Buffer

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/simtest/need"
 )
 
 // startRbldnsd serves datasets, given as "zone:type" and content, on loopback, and returns the address.
@@ -20,7 +21,7 @@ func startRbldnsd(t *testing.T, datasets map[string]string) string {
 	t.Helper()
 	program, err := exec.LookPath("/usr/sbin/rbldnsd")
 	if err != nil {
-		t.Skip("needs rbldnsd; make parts installs it when run as root")
+		need.Missing(t, "rbldnsd")
 	}
 	dir := t.TempDir()
 	check := func(err error) {

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"posthouse/simtest/need"
 )
 
 func TestPointReleaseDoesNotHideASecurityUpdate(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/apt-get"); err != nil {
-		t.Skip("apt is not installed")
+		need.Missing(t, "apt")
 	}
 	entry := func(name, version, fields string) string {
 		return "Package: " + name + "\nVersion: " + version + "\nArchitecture: all\n" + fields + "\n\n"

@@ -24,6 +24,7 @@ import (
 	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/mesh/domain"
+	"posthouse/simtest/need"
 )
 
 // Each case names what the service's documentation requires in the body.
@@ -132,10 +133,10 @@ func TestHeartbeatFollowsOnlyTheAbilityToAcceptMail(t *testing.T) {
 }
 
 func TestPartNtfyShowsTheAlert(t *testing.T) {
-	cache, _ := os.UserCacheDir() // without one, the test is skipped
+	cache, _ := os.UserCacheDir() // without one, the program is missing
 	program, err := exec.LookPath(filepath.Join(cache, "posthouse", "ntfy", "bin", "ntfy"))
 	if err != nil {
-		t.Skip("needs ntfy; make parts installs it")
+		need.Missing(t, "ntfy")
 	}
 	socket := filepath.Join(t.TempDir(), "socket")
 	server := exec.CommandContext(t.Context(), program, "serve", "--listen-http", "-", "--listen-unix", socket)

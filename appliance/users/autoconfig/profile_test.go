@@ -17,6 +17,7 @@ import (
 	"github.com/smallstep/pkcs7"
 
 	"posthouse/appliance/certs/ca"
+	"posthouse/simtest/need"
 )
 
 // company returns an authority's certificate, PEM, and what clients see of a server.
@@ -110,7 +111,7 @@ func TestTheAuthorityIsForWhoHasToTrustIt(t *testing.T) {
 func TestPartOpenSSLBelievesTheProfile(t *testing.T) {
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {
-		t.Skip("openssl is not installed")
+		need.Missing(t, "openssl")
 	}
 	authority, shown := company(t)
 	h, dir := serving(Servers{CACert: authority, Certificate: &shown}), t.TempDir()

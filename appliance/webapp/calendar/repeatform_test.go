@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
+	"posthouse/simtest/need"
 )
 
 // datesOf lists the first occurrences of objects as month and day.
@@ -193,9 +194,7 @@ print(json.dumps([sorted(d for events in group for d in expand(events)) for grou
 // TestPartMovedSeries moves series through the handlers. python3-dateutil must find the expected dates in what was stored.
 func TestPartMovedSeries(t *testing.T) {
 	const python = "/usr/bin/python3"
-	if exec.Command(python, "-c", "import dateutil").Run() != nil {
-		t.Skip("needs python3-dateutil; make parts installs it when run as root")
-	}
+	need.PythonModules(t, "dateutil")
 	prague, err := time.LoadLocation("Europe/Prague")
 	if err != nil {
 		t.Fatal(err)

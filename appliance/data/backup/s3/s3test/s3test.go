@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"posthouse/simtest/need"
 )
 
 // The server's only bucket and credentials.
@@ -34,7 +36,7 @@ func StartAt(tb testing.TB, address string) (endpoint, objects string) {
 		program = "rclone"
 	}
 	if help, _ := exec.Command(program, "serve", "--help").Output(); !strings.Contains(string(help), " s3 ") {
-		tb.Skip("rclone with serve s3 is not installed")
+		need.Missing(tb, "rclone 1.69 or newer")
 	}
 	dir := tb.TempDir()
 	root, logFile := filepath.Join(dir, "buckets"), filepath.Join(dir, "log")
