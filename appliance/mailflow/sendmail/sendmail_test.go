@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -48,8 +49,8 @@ func serve(t *testing.T, got *taken) string {
 		},
 	})
 	server := &http.Server{Handler: s, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-		if ctx = ConnContext(ctx, c); ctx.Value(userKey{}) == "nobody" {
-			t.Error("the kernel did not say whose program it is")
+		if ctx = ConnContext(ctx, c); ctx.Value(userKey{}) != userName(uint32(os.Geteuid())) {
+			t.Errorf("the peer is %q instead of this process's user", ctx.Value(userKey{}))
 		}
 		return context.WithValue(ctx, userKey{}, "root")
 	}}
