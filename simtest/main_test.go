@@ -3,11 +3,16 @@ package simtest
 import (
 	"os"
 	"testing"
-	"time"
+
+	"posthouse/simtest/need"
+	"posthouse/simtest/phonetest"
 )
 
-// TestMain runs the stories in UTC. A simulated company has no time zone of its own, so it would use the machine's.
-func TestMain(m *testing.M) {
-	time.Local = time.UTC
-	os.Exit(m.Run())
+func TestMain(m *testing.M) { os.Exit(RunStories(m)) }
+
+// The stories with a model phone also pass without libwbxml, but then no independent decoder reads the responses.
+func TestLibWBXMLIsAvailable(t *testing.T) {
+	if phonetest.Unpacked("wbxml") == "" {
+		need.Missing(t, "libwbxml")
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"posthouse/simtest"
 )
 
 // words holds the command-line arguments if this binary runs as posthouse-sim.
@@ -14,13 +16,15 @@ var words []string
 
 // TestMain acts as posthouse-sim if the binary has that name, by running only TestPosthouseSim.
 func TestMain(m *testing.M) {
+	if !strings.HasPrefix(filepath.Base(os.Args[0]), "posthouse-sim") {
+		os.Exit(simtest.RunStories(m))
+	}
+
 	time.Local = time.UTC // so that results do not depend on the machine's time zone
-	if strings.HasPrefix(filepath.Base(os.Args[0]), "posthouse-sim") {
-		words = append([]string{}, os.Args[1:]...)
-		os.Args = []string{os.Args[0], "-test.run=^TestPosthouseSim$", "-test.timeout=0"}
-		if os.Getenv("GOGC") == "" {
-			debug.SetGCPercent(400) // memory is cheaper here than time
-		}
+	words = append([]string{}, os.Args[1:]...)
+	os.Args = []string{os.Args[0], "-test.run=^TestPosthouseSim$", "-test.timeout=0"}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400) // memory is cheaper here than time
 	}
 	os.Exit(m.Run())
 }
