@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/demo/outside"
 	"posthouse/appliance/demo/sample"
@@ -253,7 +255,13 @@ func (a *app) serveDemoOffice(c *cobra.Command, _ []string) error {
 		return err
 	}
 	defer stop()
-	return a.serveOn(line.Environment).RunE(c, nil)
+
+	machine := func(dnsServer string, logger *slog.Logger) environment.Environment {
+		env := line.Environment(dnsServer, logger)
+		env.ViewOptions.Statfs = demo.Statfs
+		return env
+	}
+	return a.serveOn(machine).RunE(c, nil)
 }
 
 // findDemo returns the directory for a subcommand without --dir.
