@@ -172,7 +172,7 @@ func TestPrefetchChangesNoResult(t *testing.T) {
 	}
 }
 
-func TestPartContinuesAfterItsExcerpt(t *testing.T) {
+func TestMessagePartContinuesAfterItsExcerpt(t *testing.T) {
 	runWithCache(t, func(t *testing.T, h *home, request func(string) Mail) {
 		body := strings.Repeat("A line of text.\r\n", PreviewBytes/4)
 		ref, mail := mounted(addText(t, h, inbox, "Subject: long\r\n\r\n"+body)), request("")

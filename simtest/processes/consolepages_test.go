@@ -40,6 +40,7 @@ type consoleTour struct {
 	b       *browsertest.Browser
 	pages   []string
 	visited map[string]bool // by kind
+	check   func(*browsertest.Browser)
 }
 
 // kindOf returns the path of a link, with the parameters that select another template.
@@ -95,7 +96,7 @@ func (c *consoleTour) audit() {
 			if dir := os.Getenv("PICTURES"); dir != "" {
 				b.Screenshot(filepath.Join(dir, "console-"+name+"-"+width+".png"))
 			}
-			b.Audit()
+			c.check(b)
 		})
 	}
 }
@@ -150,15 +151,23 @@ func fillConsole(f *pageFixture) []string {
 		"/domain/addresses?name=company.example", "/people/letters?who=" + f.user.Address}
 }
 
-// TestPartEveryConsolePageIsUsable finds the pages by clicking, as an administrator does. PICTURES=directory saves screenshots.
+func TestPartEveryConsolePageOpens(t *testing.T) {
+	tourConsole(t, (*browsertest.Browser).CheckErrors)
+}
+
 func TestPartEveryConsolePageIsUsable(t *testing.T) {
+	tourConsole(t, (*browsertest.Browser).Audit)
+}
+
+// tourConsole finds the pages by clicking, as an administrator does, and calls check on each. PICTURES=directory saves screenshots.
+func tourConsole(t *testing.T, check func(*browsertest.Browser)) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	hq, admin := m.Node("hq"), m.State().Admin
 	f := &pageFixture{Mesh: m, t: t, user: m.User("hq", 0), origin: fmt.Sprintf("https://%s:%d", hq.Address, hq.Ports.HTTPS)}
 	unlinked := fillConsole(f)
 	b := browsertest.Start(t)
-	c := &consoleTour{t: t, b: b, pages: consolePages(t), visited: map[string]bool{}}
+	c := &consoleTour{t: t, b: b, pages: consolePages(t), visited: map[string]bool{}, check: check}
 	b.Open(f.origin + "/login")
 	c.audit()
 	b.Fill("[name=name]", admin.Name)

@@ -11,12 +11,22 @@ import (
 
 var writeRelease = flag.String("write-release", "", "store praha's data folder here once a release has filled it, and skip the update")
 
-// TestUpgrade creates a company with each released version, and updates its offices one by one while mail flows. Then
+func TestUpgrade(t *testing.T) {
+	all := released(t)
+	upgradeFrom(t, all[len(all)-1:])
+}
+
+func TestUpgradeFromOlderReleases(t *testing.T) {
+	all := released(t)
+	upgradeFrom(t, all[:len(all)-1])
+}
+
+// upgradeFrom creates a company with each released version, and updates its offices one by one while mail flows. Then
 // one office is rolled back and updated again. The workload covers shares, rooms, the web pages and rules, as far as
 // featuresOf says that the release has them. Replicas and restore points are on during the rollback, and sign-in
 // security during a second one. If the release has them, they are on from the start.
-func TestUpgrade(t *testing.T) {
-	for _, r := range released(t) {
+func upgradeFrom(t *testing.T, releases []release) {
+	for _, r := range releases {
 		t.Run(r.commit+"-"+r.number, func(t *testing.T) {
 			t.Parallel()
 			has := featuresOf(t, r.number)
@@ -55,6 +65,7 @@ func upgrade(t *testing.T, old, current string, has features) {
 	}
 	step("filled")
 	if *writeRelease != "" {
+		daily.addFixtureData()
 		if has.buckets {
 			m.backUpToBucket(t)
 		}

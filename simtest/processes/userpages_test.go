@@ -257,9 +257,17 @@ func (f *pageFixture) writeFile(name, content string) (path string) {
 	return path
 }
 
-// Each page is checked at 1280 pixels in light colors with a mouse, and at 390 pixels in dark colors
-// with a touch screen. PICTURES=directory saves screenshots.
+func TestPartEveryUserPageOpens(t *testing.T) {
+	tourUserPages(t, (*browsertest.Browser).CheckErrors)
+}
+
 func TestPartEveryUserPageIsUsable(t *testing.T) {
+	tourUserPages(t, (*browsertest.Browser).Audit)
+}
+
+// tourUserPages calls check on each page at 1280 pixels in light colors with a mouse, and at 390 pixels in dark colors
+// with a touch screen. PICTURES=directory saves screenshots.
+func tourUserPages(t *testing.T, check func(*browsertest.Browser)) {
 	t.Parallel()
 	f := newPageFixture(t)
 	day := time.Now().UTC().AddDate(0, 0, 7).Truncate(7*24*time.Hour).AddDate(0, 0, 2) // a Wednesday to come
@@ -286,7 +294,7 @@ func TestPartEveryUserPageIsUsable(t *testing.T) {
 				if dir := os.Getenv("PICTURES"); dir != "" {
 					b.Screenshot(filepath.Join(dir, strings.ReplaceAll(name, " ", "-")+"-"+width+".png"))
 				}
-				t.Run(width, func(t *testing.T) { b.For(t).Audit() })
+				t.Run(width, func(t *testing.T) { check(b.For(t)) })
 			}
 			audit("1280")
 			b.Phone()
