@@ -154,7 +154,7 @@ type view struct {
 
 func newView(now time.Time, deadFor time.Duration, f Facts) *view {
 	by := map[mesh.NodeID]*nodeStatus{}
-	s := &view{}
+	s := &view{voters: countVoters(f.Servers)}
 	candidates := 0
 	at := func(id mesh.NodeID) *nodeStatus {
 		if by[id] == nil {
@@ -174,9 +174,11 @@ func newView(now time.Time, deadFor time.Duration, f Facts) *view {
 	for _, x := range f.Servers {
 		n := at(x.ID)
 		n.server, n.votes = true, x.Voter
-		if x.Voter {
-			s.voters++
-		}
+	}
+
+	allowedLag := uint64(lag)
+	if s.voters%2 == 0 { // the first of two promotions has lengthened the log, which must not prevent the second
+		allowedLag *= 2
 	}
 	for _, c := range f.Contacts {
 		if by[c.ID] == nil {
@@ -185,7 +187,7 @@ func newView(now time.Time, deadFor time.Duration, f Facts) *view {
 		n := by[c.ID]
 		n.live = !c.Last.IsZero() && now.Sub(c.Last) <= liveFor
 		n.dead = now.Sub(c.Last) >= deadFor
-		n.fresh = n.live && c.Index+lag >= f.Commit
+		n.fresh = n.live && c.Index+allowedLag >= f.Commit
 		if n.live {
 			n.since = c.Since
 		}
@@ -200,6 +202,15 @@ func newView(now time.Time, deadFor time.Duration, f Facts) *view {
 		return cmp.Or(boolCmp(a.Voter, b.Voter), cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.ID, b.ID))
 	})
 	return s
+}
+
+func countVoters(servers []Server) (voters int) {
+	for _, s := range servers {
+		if s.Voter {
+			voters++
+		}
+	}
+	return voters
 }
 
 func boolCmp(a, b bool) int {

@@ -281,7 +281,7 @@ func (e *Election) Run(ctx context.Context) error {
 		case <-e.queued:
 			e.runQueued()
 		case <-e.kick:
-			e.decide() // a membership change needs no new poll
+			e.decide(work) // a membership change needs no new poll
 			e.poll(work, &wg)
 		case <-tick.C:
 			e.poll(work, &wg)
@@ -291,7 +291,7 @@ func (e *Election) Run(ctx context.Context) error {
 		case cs := <-e.polled:
 			e.polling = false
 			e.recordContacts(cs)
-			e.decide()
+			e.decide(work)
 			if time.Since(e.added) < pollSoonFor {
 				soon.Reset(pollSoon)
 			}
@@ -403,7 +403,7 @@ func (e *Election) recordContacts(cs []Contact) {
 }
 
 // decide performs the steps that the policy returns, each based on fresh facts.
-func (e *Election) decide() {
+func (e *Election) decide(ctx context.Context) {
 	for range 16 {
 		l := e.current()
 		if l == nil || !l.leads() || e.d.IsDiskHung() {
@@ -422,6 +422,10 @@ func (e *Election) decide() {
 			return
 		}
 		for _, x := range effects {
+			makesVotersEven := x.Action == Promoted && countVoters(f.Servers)%2 == 1
+			if makesVotersEven && !e.confirmLive(ctx, l, x.Node) {
+				return
+			}
 			err := l.perform(x)
 			e.log.Info("election changed", "action", x.Action.String(), "peer", x.Node, "why", x.Why, "err", err)
 			if err != nil || x.Action == Transfer {
@@ -432,6 +436,19 @@ func (e *Election) decide() {
 			}
 		}
 	}
+}
+
+// confirmLive polls a node that is about to get a vote, because its last response may be liveFor old. A node that does not
+// respond stops counting as live at once.
+func (e *Election) confirmLive(ctx context.Context, l *raftInstance, id mesh.NodeID) bool {
+	if !e.ask(ctx, id, l).Last.IsZero() {
+		return true
+	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.contacts[id] = Contact{ID: id, Last: time.Now().Add(-liveFor - 1)}
+	return false
 }
 
 func (e *Election) facts(l *raftInstance) (Facts, bool) {

@@ -29,6 +29,46 @@ func TestVotesGrowWithTheMesh(t *testing.T) {
 	})
 }
 
+// Two voters of which one is dead can never commit again. The way from one voter to three must not end there, whichever spare
+// fails and however close the other is to lagging.
+func TestASpareThatFailsWhileVotesGrowLeavesAMaster(t *testing.T) {
+	for commands := lag / 2; commands <= lag; commands++ {
+		for failsAfter := time.Second; failsAfter <= pollEvery; failsAfter += time.Second {
+			bubble(t, func(t *testing.T, w *world) {
+				a := w.found(2, inMemory)
+				for range 30 {
+					a.say("before")
+				}
+				const silent mesh.NodeID = 9 // it makes each poll last pollTime, so the responses are old when they are used
+				w.net.host(silent)
+				w.net.cut(a.id, silent, true)
+				a.say("admit %s 0", silent)
+				time.Sleep(20 * time.Second)
+
+				a.say("admit %s 0", w.start(3, NewMemStorage()).id)
+				time.Sleep(failsAfter)
+				w.isolate(2, true)
+				for range commands {
+					a.say("during")
+				}
+				time.Sleep(time.Minute)
+				a.say("after")
+			})
+		}
+	}
+}
+
+func TestTheOnlyVoteIsNotSharedWithANodeThatHasJustFailed(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.found(2, inMemory)
+		time.Sleep(2 * pollEvery)
+		w.isolate(2, true)
+		a.say("admit %s -1", a.id) // it is no longer a candidate
+		time.Sleep(time.Minute)
+		a.say("after")
+	})
+}
+
 func TestACutOffMasterIsReplaced(t *testing.T) {
 	for _, count := range []int{3, 5} {
 		t.Run(fmt.Sprintf("%d nodes", count), func(t *testing.T) {
