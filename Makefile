@@ -4,10 +4,12 @@
 #   the packages in STORIES   nodes in virtual time   make stories
 #   TestIntegration…          slow tests              make integration
 #   TestPart…                 third-party programs    make parts, make heavy-parts
-#   TestUpgrade               released versions       make upgrade
+#   TestUpgrade…              released versions       make upgrade
 #   TestImageFormsAMesh       the VM image            make images
 #   TestReleaseForBoth…       the arm64 package       make arm64
 #   all others                                        make test
+#
+# .ci/groups.toml divides all but the last into the core of CI and the groups that make check runs.
 SHELL := /bin/bash
 GO    ?= go
 VERSION ?= $(shell packaging/version 2>/dev/null)
@@ -19,23 +21,25 @@ export GO
 # More flags for go test, such as -count=1 to ignore cached results.
 TESTFLAGS ?=
 GOTEST = .ci/gotest $@
+CHECKS = $(GO) run ./simtest/checks
 # The seed of property tests and random faults; 0 picks a new one.
 export RAPID_SEED ?= 1
 
 # Tests that need more than Go, and those together with the slow ones.
+UPGRADES = ^TestUpgrade(FromOlderReleases)?$$
 ARM64 = ^TestReleaseForBothArchitectures$$
-EXTERNAL = ^TestPart[A-Z]|^TestUpgrade$$|^TestImageFormsAMesh$$|$(ARM64)
+EXTERNAL = ^TestPart[A-Z]|$(UPGRADES)|^TestImageFormsAMesh$$|$(ARM64)
 NOT_QUICK = ^TestIntegration|$(EXTERNAL)
 # packages-with lists the packages that have a test whose name starts with $(1).
-packages-with = $$(git grep --untracked -l '^func $(1)' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+packages-with = $$(grep -rl --include='*_test.go' '^func $(1)' -- */ | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
-.PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts check-all images arm64 upgrade fresh prove sim sim-scenarios posthouse-sim \
-	race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
+.PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts due check check-all images arm64 upgrade fresh prove \
+	sim sim-scenarios posthouse-sim release-gate race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
 
 all: build lint test ## build, lint and test
 
-build quick quick-race test integration stress stories parts heavy-parts images arm64 upgrade prove posthouse-sim race fuzz \
-	lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
+build quick quick-race test integration stress stories parts heavy-parts due check check-all images arm64 upgrade fresh prove \
+	posthouse-sim release-gate race fuzz lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
 
 go: # check the Go version, and install Go if it is missing
 	@GO=$(GO) .ci/go
@@ -77,42 +81,35 @@ stress: ## repeat the tests of the packages changed since BASE, or of PACKAGES, 
 stories: ## run whole nodes in virtual time, including a short version of every built-in scenario
 	$(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
 
-# This test boots three containers, so it runs with the image instead of in CI.
-APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
-# Groups that cost much and rarely find a fault, so that CI leaves them to make check-all.
-PACKAGE = ^TestPart(PackageInstallsAndUpgrades|InstallerAtBranches|AnnouncedBranches|AnnouncementExpires)$$
-MOZILLA = ^TestPart.*(Thunderbird|Firefox)
-ROUTERS = ^TestPart(OfficesBehindRouters|RelayServerForOfficesWithoutOpenPorts|RelayCompanyRecoversFromFires|OfficeWithoutUDP)$$
-TWINS = ^TestPartConsoleChoosesATwin$$
-FROZEN = ^TestPartFrozenMasterIsReplacedAndResumes$$
-HEAVY_PARTS = $(PACKAGE)|$(MOZILLA)|$(ROUTERS)|$(FROZEN)|$(TWINS)
+HEAVY_PARTS = mozilla routers package
 PARTS = ./simtest/processes ./appliance/webapp/webmail $(call packages-with,TestPart[A-Z])
 
 parts: ## run tests with Chromium, other third-party programs and real disks (as root; installs the programs)
 	@.ci/tools parts
-	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)|$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip "$$($(CHECKS) tests $(HEAVY_PARTS) images)" -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
-heavy-parts: ## run the tests with Thunderbird, Firefox, NAT routers, a frozen disk, a clone and the package (as root; installs the programs)
+heavy-parts: ## run the tests with Thunderbird, Firefox, NAT routers and the package (as root; installs the programs)
 	@.ci/tools parts tbsync
-	$(GOTEST) -p 3 -parallel 3 -run '$(HEAVY_PARTS)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
-
-check-all: ## run .ci/run, then the groups that it leaves out: heavy-parts, quick-race and the other upgrades (as root)
-	.ci/run
-	.ci/run rest
-
-images: ## boot the VM image and update offices with apt; run this when packaging/ or updates change (as root)
-	@.ci/tools parts images
-	$(GOTEST) -count=1 -parallel 1 -run '^TestImageFormsAMesh$$|$(APT_UPDATES)' -timeout 90m -- ./packaging
-
-arm64: ## install the arm64 package from a release and send mail under qemu-user, and update an amd64 office from it (as root)
-	@.ci/tools arm64
-	$(GOTEST) -count=1 -run '$(ARM64)' -timeout 60m $(TESTFLAGS) -- ./packaging
+	$(GOTEST) -p 3 -parallel 3 -run "$$($(CHECKS) tests $(HEAVY_PARTS))" -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
 upgrade: ## test a rolling update from each release (or RELEASES='1.0|a489c6a0'), and a rollback of one office
-	$(GOTEST) -count=1 -parallel 6 -run '^TestUpgrade$$/($(RELEASES))' -timeout 30m -- ./simtest/processes
+	$(GOTEST) -count=1 -parallel 6 -run '$(UPGRADES)/($(RELEASES))' -timeout 30m -- ./simtest/processes
 
-fresh: ## test make demo, make test and the package on a bare Debian 12 and a bare Debian 13 (as root)
-	@.ci/fresh
+due: ## list the groups of tests whose folders have changed since their last pass
+	@$(CHECKS) due
+
+check: ## run the due groups, or those in GROUP, and record their passes in .ci/passed (as root)
+	@$(CHECKS) run $(GROUP)
+
+check-all: ## run .ci/run, then every group except fresh, images and arm64 (as root)
+	.ci/run
+	@$(CHECKS) all
+
+images: ## run this group: boot the VM image and update offices with apt (as root)
+arm64: ## run this group: install the arm64 package from a release under qemu-user, and update an amd64 office from it (as root)
+fresh: ## run this group: make demo, make test and the package as a newcomer on a bare Debian 12 and 13 (as root)
+images arm64 fresh:
+	@$(CHECKS) run $@
 
 prove: ## run every power cut, bit flip and kill test on real processes (over an hour; as root)
 	@.ci/tools parts
@@ -181,7 +178,11 @@ compare: build ## measure Posthouse against Debian 13's Postfix and Dovecot (as 
 deb: ## build the packages posthouse and posthouse-sim in dist (SIMULATOR=no omits the second)
 	@packaging/deb
 
-release: ## build the packages for amd64 and arm64, VM image and signed repository in dist/release, to be published at URL (as root)
+# Only a numbered release has to pass the gate. It is not in packaging/release, because the group arm64 calls that.
+release-gate:
+	@$(if $(filter file,$(origin VERSION)),true,$(CHECKS) gate)
+
+release: release-gate ## build the packages for amd64 and arm64, VM image and signed repository in dist/release, to be published at URL (as root)
 	@packaging/release
 
 apt: deb ## build dist/apt, a signed update repository of the packages in dist

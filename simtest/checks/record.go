@@ -1,0 +1,122 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+const (
+	recordFile   = ".ci/passed"
+	recordHeader = "# The last pass of each group: the hash of its folders, the version, and the time that it took. make check writes this file.\n"
+	releasesFile = "packaging/released"
+)
+
+// pass is a line of the record.
+type pass struct{ hash, version, took string }
+
+// record holds the last pass of each group, by name.
+type record map[string]pass
+
+// readRecord ignores the lines that it cannot read, such as the markers of a merge conflict.
+func readRecord(tree fs.FS) (record, error) {
+	text, err := fs.ReadFile(tree, recordFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+
+	r := record{}
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) == 4 && words[0] != "#" {
+			r[words[0]] = pass{words[1], words[2], words[3]}
+		}
+	}
+	return r, nil
+}
+
+func (r record) encode() []byte {
+	text := []byte(recordHeader)
+	for _, name := range slices.Sorted(maps.Keys(r)) {
+		p := r[name]
+		text = fmt.Appendf(text, "%-16s %s %s %s\n", name, p.hash, p.version, p.took)
+	}
+	return text
+}
+
+// dependsOn reports whether a change to file makes the group due: it has one of the group's tests, or is in its folders.
+// In those, Markdown files and the tests of other packages count only if the table names them.
+func (g *group) dependsOn(file string) bool {
+	switch {
+	case slices.Contains(g.Folders, file), slices.ContainsFunc(g.tests, func(t test) bool { return t.file == file }):
+		return true
+	case strings.HasSuffix(file, ".md"):
+		return false
+	case strings.HasSuffix(file, "_test.go") && len(g.tests) > 0 && !slices.Contains(g.packages(), "./"+path.Dir(file)):
+		return false
+	}
+	return slices.ContainsFunc(g.Folders, func(folder string) bool { return contains(folder, file) })
+}
+
+// hash covers the names of the group's tests and the files that it depends on, whether or not they are committed.
+func (g *group) hash(tree fs.FS, files []string) (string, error) {
+	h := sha256.New()
+	fmt.Fprintln(h, namePattern(g))
+	for _, file := range files {
+		if !g.dependsOn(file) {
+			continue
+		}
+		content, err := fs.ReadFile(tree, file)
+		if err != nil {
+			return "", err
+		}
+		fmt.Fprintln(h, file, len(content))
+		h.Write(content)
+	}
+	return fmt.Sprintf("%.8x", h.Sum(nil)), nil
+}
+
+// dueGroup is a group that has to run, and why.
+type dueGroup struct {
+	*group
+	reason string
+}
+
+// findDue returns the groups that have changed since their last pass. With forRelease, it also returns those that have
+// not passed since the last release.
+func findDue(tree fs.FS, files []string, groups []*group, forRelease bool) (due []dueGroup, err error) {
+	r, err := readRecord(tree)
+	if err != nil {
+		return nil, err
+	}
+	releases, err := fs.ReadFile(tree, releasesFile)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, g := range groups {
+		if g.Core {
+			continue
+		}
+		hash, err := g.hash(tree, files)
+		if err != nil {
+			return nil, err
+		}
+
+		last, hasPassed := r[g.Name]
+		release, _, _ := strings.Cut(last.version, "~") // a prerelease has the number of the release that follows it
+		switch {
+		case !hasPassed:
+			due = append(due, dueGroup{g, "has never passed"})
+		case last.hash != hash:
+			due = append(due, dueGroup{g, fmt.Sprintf("changed since %s, which took %s", last.version, last.took)})
+		case forRelease && strings.Contains(string(releases), " "+release+"\n"):
+			due = append(due, dueGroup{g, "has not passed since release " + release})
+		}
+	}
+	return due, nil
+}
