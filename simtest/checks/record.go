@@ -13,7 +13,7 @@ import (
 
 const (
 	recordFile   = ".ci/passed"
-	recordHeader = "# The last pass of each group: the hash of its folders, the version, and the time that it took. make check writes this file.\n"
+	recordHeader = "# Written by make check. The last pass of each group: the hash of its folders, the version, and the time.\n"
 	releasesFile = "packaging/released"
 )
 
