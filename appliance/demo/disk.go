@@ -7,7 +7,7 @@ import (
 )
 
 // maxUsedBytes is the most that a demo office counts as used on its disk.
-const maxUsedBytes = 4 << 30
+const maxUsedBytes = 1 << 30
 
 // Statfs describes the disk that holds dir for a demo office. An office warns when less than a tenth of its disk is free,
 // but a demo shares a large disk with its user's files. So the disk's size leaves those out, and its free space is real.

@@ -9,9 +9,21 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"posthouse/appliance/demo"
 )
 
+// limitParallelism runs one test at a time if the disk is nearly full, because each office reserves up to 250 MB.
+func limitParallelism() {
+	const plentyBytes = 8 << 30
+	flag.Parse()
+	if disk, err := demo.Statfs(os.TempDir()); err == nil && disk.Free < plentyBytes {
+		flag.Set("test.parallel", "1") // package testing defines this flag
+	}
+}
+
 func TestMain(m *testing.M) {
+	limitParallelism()
 	// Raise the parallelism, because these tests mostly wait.
 	flag.Parse()
 	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
