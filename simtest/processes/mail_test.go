@@ -13,22 +13,17 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// limitParallelism runs one test at a time if the disk is nearly full, because each office reserves up to 250 MB.
-func limitParallelism() {
-	const plentyBytes = 8 << 30
-	flag.Parse()
-	if disk, err := demo.Statfs(os.TempDir()); err == nil && disk.Free < plentyBytes {
-		flag.Set("test.parallel", "1") // package testing defines this flag
-	}
-}
-
 func TestMain(m *testing.M) {
-	limitParallelism()
 	// Raise the parallelism, because these tests mostly wait.
 	flag.Parse()
 	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
 		p.Value.Set("4")
 	}
+	// Run one test at a time on a nearly full disk, because each office reserves up to 250 MB.
+	if disk, err := demo.Statfs(os.TempDir()); err == nil && disk.Free < 8<<30 {
+		flag.Set("test.parallel", "1")
+	}
+
 	os.Unsetenv("GOGC") // the nodes run with the garbage collector's default settings, as in production
 	// A command without --socket must not reach a node that is installed on this machine.
 	os.Setenv("POSTHOUSE_SOCKET", os.DevNull)
