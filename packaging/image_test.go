@@ -32,7 +32,7 @@ const (
 // TestImageFormsAMesh builds the image, or takes the output of make vm from the folder IMAGE_DIST, and boots it on a closed network.
 func TestImageFormsAMesh(t *testing.T) {
 	need.Root(t)
-	need.Programs(t, "qemu-system-x86_64")
+	need.Programs(t, "qemu-system-x86_64", "python3")
 	dist := os.Getenv("IMAGE_DIST")
 	if os.Getenv("IMAGE_NETWORK") == "closed" {
 		n := newClosedNetwork(t, dist)
@@ -42,7 +42,7 @@ func TestImageFormsAMesh(t *testing.T) {
 		return
 	}
 	if dist == "" {
-		repo := newRepository(t, "file:/srv/dist/apt")
+		repo := newRepository(t, "http://hq.company.test:8000")
 		repo.publish("1.5~1")
 		repo.run(nil, "./vm")
 		dist = repo.dist
@@ -87,6 +87,7 @@ END`)
 		"--local=/local/", "--host-record=dc1."+searchDomain+","+dc1Address, "--host-record=nas.other.local,"+nasAddress,
 		"--dhcp-option=option:domain-name,"+searchDomain,
 		"--dhcp-range=10.76.0.0,static", "--dhcp-host="+dhcpCard+",10.76.0.99", "--quiet-dhcp")
+	startProcess(t, "python3", "-m", "http.server", "8000", "--directory", filepath.Join(dist, "apt"))
 	startProcess(t, n.dir+"/usr/bin/posthouse", "serve", "-c", n.dir+"/hq.toml")
 	n.await(t, "echo '"+imagePassword+"' | posthouse init company.test --admin anna")
 	return n
@@ -121,6 +122,16 @@ func (n *closedNetwork) awaitMessage(t *testing.T, user, address, subject string
 func (n *closedNetwork) ssh(t *testing.T, address string) {
 	t.Helper()
 	n.await(t, "ssh -F none -i key -o BatchMode=yes -o UserKnownHostsFile=hosts -o StrictHostKeyChecking=accept-new root@"+address+" true")
+}
+
+// checkForUpdates repeats the daily check, whose first run may have failed before the machine had an address.
+func (n *closedNetwork) checkForUpdates(vm *virtualMachine) {
+	want := "step done"
+	if _, err := os.Stat(filepath.Join(n.dist, "apt")); err != nil {
+		want = "step unconnected"
+	}
+	report := vm.shell("systemctl start posthouse-update || true; cat /run/posthouse-update/look*")
+	wantText(vm.t, report, want)
 }
 
 // checkMachine verifies what must hold for every copy that is set up. others may listen besides Posthouse and DHCP.
@@ -192,6 +203,7 @@ truncate -s 16G data.img`)
 	n.host(t, "posthouse user add bara --home brno --password '"+imagePassword+"'")
 	n.deliver(t, "bara", address, "unencrypted")
 	n.ssh(t, address)
+	n.checkForUpdates(vm)
 	n.checkMachine(vm, "sshd")
 	wantNoText(t, vm.shell("cat /var/log/cloud-init.log"), "169.254.169.254", "[WARNING]")
 
@@ -254,6 +266,7 @@ func (n *closedNetwork) testCredentials(t *testing.T) {
 	}
 	vm.powerOn()
 	vm.see("wien, other.test", "10.76.0.99 (DHCP)", "https://wien.other.test/")
+	n.checkForUpdates(vm)
 	n.checkMachine(vm)
 	vm.shell(`test ! -e /run/cloud-init/enabled
 type fsck.ext4 fsck.vfat mount.nfs mount.cifs nano ping dig vmtoolsd hv_kvp_daemon

@@ -30,6 +30,7 @@ func (n *closedNetwork) testKeyboard(t *testing.T) {
 	eventually(t, "the code disappears", func() bool { return !strings.Contains(vm.see("plzen is online."), "its code") })
 	vm.screenshot("status")
 	vm.useSerialLine("\r", "Enter this machine's password.")
+	n.checkForUpdates(vm)
 	n.checkMachine(vm)
 
 	n.deliver(t, "petr", address, "second")
