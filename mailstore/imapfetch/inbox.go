@@ -1,11 +1,11 @@
 package imapfetch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 )
 
@@ -73,6 +73,8 @@ func (c *connection) IsConnected() bool { return !c.w.dead }
 type imapInbox struct {
 	session
 	validity uint32
+	// sizes is the listing, in bytes by UID.
+	sizes map[uint32]int64
 }
 
 func (in *imapInbox) List() (all []InboxMessage, _ error) {
@@ -86,24 +88,72 @@ func (in *imapInbox) List() (all []InboxMessage, _ error) {
 		return nil, fmt.Errorf("%s does not identify messages permanently; use POP3", in.host)
 	}
 	in.validity = status.Validity
-	_, unreadable, err := in.listOnce(status.Messages, uidsFrom(1), func(m listed) error {
-		if len(all) == maxListed {
-			return fmt.Errorf("the inbox has more than %d messages", maxListed)
-		}
-		all = append(all, InboxMessage{fmt.Sprintf("%d/%d", status.Validity, m.uid), m.size, m.uid})
-		return nil
-	})
+	in.sizes = map[uint32]int64{}
+
+	_, unreadable, err := in.listOnce(status.Messages, uidsFrom(1), in.addListed)
+	if err != nil && in.optional(err) == nil {
+		err = in.listAroundDamage(status.Messages)
+	}
 	if err != nil {
 		return nil, in.failure(err)
 	}
 	if unreadable > 0 {
 		return nil, fmt.Errorf("%s does not identify every message; use POP3", in.host)
 	}
-	// A change of flags repeats a message without its size.
-	slices.SortFunc(all, func(a, b InboxMessage) int {
-		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(b.SizeBytes, a.SizeBytes))
-	})
-	return slices.CompactFunc(all, func(a, b InboxMessage) bool { return a.number == b.number }), nil
+
+	for _, uid := range slices.Sorted(maps.Keys(in.sizes)) {
+		all = append(all, InboxMessage{fmt.Sprintf("%d/%d", status.Validity, uid), in.sizes[uid], uid})
+	}
+	return all, nil
+}
+
+func (in *imapInbox) addListed(m listed) error {
+	size, isRepeated := in.sizes[m.uid] // a change of flags repeats a message without its size
+	if !isRepeated && len(in.sizes) == maxListed {
+		return fmt.Errorf("the inbox has more than %d messages", maxListed)
+	}
+	if !isRepeated || m.size > size {
+		in.sizes[m.uid] = m.size
+	}
+	return nil
+}
+
+// listAroundDamage completes a listing that the server has refused, as it may if it cannot read one message. Only such
+// messages stay without a size.
+func (in *imapInbox) listAroundDamage(count uint32) error {
+	_, _, err := in.listItems(count, uidsFrom(1), "UID", in.addListed)
+	if err != nil {
+		return err
+	}
+
+	for uids := range slices.Chunk(slices.Sorted(maps.Keys(in.sizes)), uidsPerSet) {
+		if err := in.listSizes(uids); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listSizes asks for the missing sizes of up to uidsPerSet messages, and halves a request that the server refuses.
+func (in *imapInbox) listSizes(uids []uint32) error {
+	missing := slices.DeleteFunc(slices.Clone(uids), func(uid uint32) bool { return in.sizes[uid] != unknown })
+	if len(missing) == 0 {
+		return nil
+	}
+
+	_, _, err := in.listOnce(uint32(len(missing)), uidSets(missing)[0], in.addListed)
+	if err == nil || in.optional(err) != nil {
+		return err
+	}
+	if len(missing) == 1 {
+		return nil
+	}
+
+	half := len(missing) / 2
+	if err := in.listSizes(missing[:half]); err != nil {
+		return err
+	}
+	return in.listSizes(missing[half:])
 }
 
 func (in *imapInbox) Fetch(m InboxMessage) ([]byte, error) {

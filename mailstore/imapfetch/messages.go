@@ -107,11 +107,16 @@ func (s *session) list(of uint32, sets []string, wanted func(uid uint32) bool) (
 // listOnce calls each for the messages in a UID set, of which there are up to count. A server may add others, and may repeat a
 // message whose flags change. expunged counts the messages that it reports as expunged meanwhile.
 func (s *session) listOnce(count uint32, set string, each func(listed) error) (expunged, unreadable int, err error) {
-	s.g.allow(int64(min(count, maxListed)) * lineLimit)
 	items := "UID FLAGS INTERNALDATE RFC822.SIZE"
 	if s.isGmail() {
 		items += " X-GM-MSGID"
 	}
+	return s.listItems(count, set, items, each)
+}
+
+// listItems is listOnce for a choice of FETCH items.
+func (s *session) listItems(count uint32, set, items string, each func(listed) error) (expunged, unreadable int, err error) {
+	s.g.allow(int64(min(count, maxListed)) * lineLimit)
 	err = s.w.do(func(a *answer) error {
 		if a.kind == "EXPUNGE" {
 			expunged++
@@ -134,9 +139,12 @@ func (s *session) listOnce(count uint32, set string, each func(listed) error) (e
 // uidsFrom returns the set of all UIDs from one on.
 func uidsFrom(first uint64) string { return strconv.FormatUint(min(first, 1<<32-1), 10) + ":*" }
 
-// uidSets formats ascending UIDs as sequence sets of a few hundred each, because servers refuse long lines.
+// uidsPerSet keeps a command short, because servers refuse long lines.
+const uidsPerSet = 400
+
+// uidSets formats ascending UIDs as sequence sets of up to uidsPerSet each.
 func uidSets(uids []uint32) (out []string) {
-	for part := range slices.Chunk(uids, 400) {
+	for part := range slices.Chunk(uids, uidsPerSet) {
 		var b []byte
 		for i := 0; i < len(part); i++ {
 			from := i

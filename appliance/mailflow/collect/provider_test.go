@@ -37,6 +37,8 @@ type providerMessage struct {
 	failure string
 	// isLocked makes DELE fail.
 	isLocked bool
+	// isUnreadable ends an IMAP listing that asks for more than the message's UID.
+	isUnreadable bool
 }
 
 func (m *providerMessage) text() string {
@@ -156,8 +158,15 @@ func (s *providerSession) respondIMAP(words []string) string {
 		}
 		text := s.retrieve(m)
 		response = fmt.Sprintf("* 1 FETCH (UID %d BODY[] {%d}\r\n%s)\r\n", m.uid, len(text), text)
-	case strings.HasPrefix(command, "UID FETCH"):
+	case strings.HasSuffix(command, "(UID)"):
 		for i, m := range s.messages {
+			response += fmt.Sprintf("* %d FETCH (UID %d)\r\n", i+1, m.uid)
+		}
+	case strings.HasPrefix(command, "UID FETCH"):
+		for i, m := range s.inSet(strings.Replace(words[3], "*", "9999", 1)) {
+			if m.isUnreadable {
+				return response + tag + " NO cannot read a message\r\n"
+			}
 			response += fmt.Sprintf("* %d FETCH (UID %d RFC822.SIZE %d)\r\n", i+1, m.uid, len(m.text()))
 		}
 	}

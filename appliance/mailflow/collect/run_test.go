@@ -525,6 +525,32 @@ func TestAFailingMessageHoldsUpNoOther(t *testing.T) {
 		})
 	}
 
+	forEachProtocol(t, "not listed with its size", true, func(f *fixture) {
+		f.put(1, "a")
+		damaged := f.put(2, "b")
+		damaged.isUnreadable = true
+		damaged.failure = "refuse"
+		f.put(3, "c")
+		f.run(3)
+		f.expect("a c", "b")
+		f.expectAlerts(alerts.CollectionFailing)
+
+		f.put(2, "b")
+		f.run(2)
+		f.expect("a b c", "")
+	})
+
+	forEachProtocol(t, "listed before mail that 1.4 has collected", false, func(f *fixture) {
+		for uid, subject := range strings.Fields("a b c d") {
+			f.put(2+uid, subject)
+		}
+		f.runRelease14()
+		f.run(1)
+		f.put(1, "x").isUnreadable = true
+		f.run(2)
+		f.expect("a b c d x", "a b c d x")
+	})
+
 	t.Run("DELE is refused", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t, "pop3s", true)
