@@ -134,6 +134,10 @@ func (m *fakeMesh) timeline(_ context.Context, r apitypes.HistoryRequest) (apity
 		start, end := m.now.Add(-x.start*time.Minute), m.now.Add(-x.end*time.Minute)
 		spans := []apitypes.Span{{Start: r.Since, End: start, State: "online"}, {Start: start, End: end, State: x.state}}
 		incident := apitypes.Incident{Office: x.office, Start: start, Text: x.text}
+		if x.state == apitypes.AvailabilityDown {
+			incident.Kind = apitypes.IncidentOutage
+			incident.DelayedMessages = 14
+		}
 		if x.end > 0 {
 			spans, incident.End = append(spans, apitypes.Span{Start: end, End: m.now, State: "online"}), end
 		}
@@ -264,12 +268,16 @@ func TestPartOverview(t *testing.T) {
 	for _, n := range sizes {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			s, _, _ := newMeshServer(t, n)
-			b, _ := signedInBrowser(t, s)
+			b, node := signedInBrowser(t, s)
 			auditViews(b, fmt.Sprint("overview-", n))
 			if n == 3 {
 				b.ClickText("#incidents a", "All history")
 				b.WaitVisible("#availability")
 				auditViews(b, "history")
+
+				b.Open(node.URL + "/system/office?name=plzen")
+				b.WaitText("body", "Show the delayed mail")
+				b.Audit()
 			}
 		})
 	}
