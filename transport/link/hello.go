@@ -26,6 +26,8 @@ func (e *Endpoint) ourHello(p *peer, class Class, seq uint64) *hello {
 		h.Era = p.era
 		h.OwnTwins = e.twinsExcept(p)
 		h.IsFenced = p.isFenced()
+		h.Proof = e.proofFor(p)
+		h.YourProofs = p.proofs()
 	}
 	e.mu.Unlock()
 	if e.deps.Facts != nil {

@@ -165,7 +165,7 @@ type Deps struct {
 	HasMark func(Mark) bool
 	// Marked reports a mark that a peer has announced on a connection that Meet has accepted.
 	Marked func(mesh.NodeID, Mark)
-	// IsTrusted reports whether a peer's word that this node has a twin ends this node's connections to all others.
+	// IsTrusted reports whether a peer's word that this node has a twin needs no proof.
 	IsTrusted func(mesh.NodeID) bool
 	// TwinMessage stores what a trusted peer has passed to SendToTwin. It may be called again with the same message.
 	TwinMessage func(from mesh.NodeID, message []byte) error
@@ -252,9 +252,11 @@ type Endpoint struct {
 	nextTurn     time.Time         // for a handshake; see takeTurn
 	witnesses    map[*peer]witness // the peers that see two machines with this node's key
 	lastTwins    []string          // the addresses that a trusted witness last named; nil once a peer has accepted this node again
-	joining      bool              // a JoinListener is open
-	ctx          context.Context   // of Run; nil before
-	wg           *sync.WaitGroup   // of Run; add to it only under mu and before ctx ends
+	evidence     evidence
+	wasTwin      bool            // what isTwin returned at the last event about it
+	joining      bool            // a JoinListener is open
+	ctx          context.Context // of Run; nil before
+	wg           *sync.WaitGroup // of Run; add to it only under mu and before ctx ends
 	tr           *quic.Transport
 	tunneled     *quic.Transport // on Deps.Tunnels
 

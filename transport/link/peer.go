@@ -258,6 +258,9 @@ func (e *Endpoint) establish(s *session) error {
 	}
 	p.noteMachine(s)
 	e.lastTwins = nil
+	if len(e.witnesses) == 0 {
+		e.evidence.forgetIfProven()
+	}
 	var old []*session
 	if s.nonce != p.nonce {
 		// The peer has restarted, so its earlier connections are dead although they have not timed out yet.

@@ -64,14 +64,16 @@ type sighting struct {
 	// isTwin means that the machine says that it has a twin, and reported has the addresses that it names.
 	isTwin   bool
 	reported []string
+	proof    []byte // its latest hello.Proof
 }
 
 // witness is a peer's report that two machines use this node's key.
 type witness struct {
 	addresses []string
 	heard     time.Time
-	isTrusted bool
-	nonce     []byte // of the peer's start
+	// isTrusted means that the peer is trusted, or else needsProof and has it.
+	isTrusted, needsProof bool
+	nonce                 []byte // of the peer's start
 	// hasRestarted means that the peer has forgotten its report, which counts until it is repeated or expires.
 	hasRestarted bool
 }
@@ -364,11 +366,27 @@ func (e *Endpoint) OwnTwins() []string {
 	return nil
 }
 
-// IsTwin reports whether a trusted peer has seen two machines with this node's key, and no peer has accepted this one since.
+// Witness returns a peer that sees this node's key in use at several addresses, or 0.
+func (e *Endpoint) Witness() (id mesh.NodeID) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for p := range e.witnesses {
+		id = max(id, p.id)
+	}
+	return id
+}
+
+// IsTwin reports whether a peer has credibly seen two machines with this node's key, and no peer has accepted this one since.
+// An Event follows each change.
 func (e *Endpoint) IsTwin() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.lastTwins != nil
+	return e.isTwin()
+}
+
+func (e *Endpoint) isTwin() bool {
+	awaitsProof := len(e.witnesses) > 0 && time.Now().Before(e.evidence.graceUntil)
+	return e.lastTwins != nil || awaitsProof
 }
 
 // observeTwins records what a hello says about the peer's twins and about this node's.
@@ -378,7 +396,14 @@ func (e *Endpoint) observeTwins(p *peer, conn *quic.Conn, h *hello) {
 	e.expireTwins(p)
 	wasFenced := e.isFenced(p)
 	if p.isFenced() || len(h.OwnTwins) > 0 {
-		p.sight(sighting{machine: h.machine(), address: twinAddress(conn), heard: time.Now(), isTwin: len(h.OwnTwins) > 0, reported: h.OwnTwins})
+		p.sight(sighting{
+			machine:  h.machine(),
+			address:  twinAddress(conn),
+			heard:    time.Now(),
+			isTwin:   len(h.OwnTwins) > 0,
+			reported: h.OwnTwins,
+			proof:    h.Proof,
+		})
 	}
 	if !p.isFenced() {
 		p.sightings = nil
@@ -386,7 +411,9 @@ func (e *Endpoint) observeTwins(p *peer, conn *quic.Conn, h *hello) {
 	earlier, wasWitness := e.witnesses[p]
 	switch {
 	case len(h.YourTwins) > 0 && !p.removed:
-		e.witnesses[p] = witness{addresses: h.YourTwins, heard: time.Now(), isTrusted: isTrusted, nonce: h.Nonce}
+		w := witness{addresses: h.YourTwins, heard: time.Now(), needsProof: !isTrusted, nonce: h.Nonce}
+		w.isTrusted = isTrusted || e.weighReport(h.YourProofs)
+		e.witnesses[p] = w
 	case wasWitness && earlier.isTrusted && !bytes.Equal(earlier.nonce, h.Nonce):
 		earlier.hasRestarted = true
 		e.witnesses[p] = earlier
@@ -398,7 +425,8 @@ func (e *Endpoint) observeTwins(p *peer, conn *quic.Conn, h *hello) {
 		e.lastTwins = addresses
 	}
 	isFenced := e.isFenced(p)
-	if isFenced != wasFenced || wasWitness != isWitness {
+	if isFenced != wasFenced || wasWitness != isWitness || e.wasTwin != e.isTwin() {
+		e.wasTwin = e.isTwin()
 		e.notify.event(Event{Peer: p.id, Up: p.up && !isFenced})
 	}
 	e.mu.Unlock()

@@ -74,26 +74,94 @@ func TestTwinsAreRefusedUntilOneIsLeft(t *testing.T) {
 	}
 }
 
-func TestOnlyATrustedPeerFencesATwinFromOthers(t *testing.T) {
+func TestOneWitnessFencesATwinFromOthers(t *testing.T) {
 	for _, isTrusted := range []bool{false, true} {
 		run(t, 3, func(t *testing.T, w *world) {
 			a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 			clone := w.clone(c)
 			defer clone.stop()
 			c.deps.IsTrusted = func(mesh.NodeID) bool { return isTrusted }
+			clone.deps.IsTrusted = c.deps.IsTrusted
 			w.startAll()
 			w.connected()
 			w.cutBetween(b, clone)
+
 			clone.start()
-			time.Sleep(2 * twinMemory)
-			if a.up(c.id) || b.up(c.id) == isTrusted || c.IsTwin() != isTrusted || len(c.OwnTwins()) != 2 {
-				t.Errorf("trusted %v: connected %v and %v, told %v", isTrusted, a.up(c.id), b.up(c.id), c.OwnTwins())
+			w.until("both know it", 5*time.Second, func() bool { return c.IsTwin() && clone.IsTwin() })
+			for range 2 * graceInterval / time.Minute {
+				time.Sleep(time.Minute)
+				if a.up(c.id) || b.up(c.id) || !c.IsTwin() || !clone.IsTwin() {
+					t.Fatalf("trusted %v: connected %v and %v, told %v", isTrusted, a.up(c.id), b.up(c.id), c.OwnTwins())
+				}
 			}
-			if got := b.twinsOf(c.id); isTrusted && len(got) != 2 {
+			if got := b.twinsOf(c.id); len(got) != 2 {
 				t.Errorf("the node that cannot see the clone names %v", got)
 			}
+
+			clone.stop()
+			w.until("the original is back", 4*twinMemory, func() bool { return a.up(c.id) && b.up(c.id) && !c.IsTwin() })
 		})
 	}
+}
+
+// The peer reports twins that do not exist, and returns every proof that it has ever been given.
+func TestAFalseReportStopsANodeOnlyBriefly(t *testing.T) {
+	run(t, 3, func(t *testing.T, w *world) {
+		liar, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.startAll()
+		w.connected()
+
+		var proofs [][]byte
+		stopped := 0
+		for second := range 600 {
+			liar.mu.Lock()
+			p := liar.peers[c.id]
+			for _, x := range p.sightings {
+				if x.proof != nil {
+					proofs = append(proofs, x.proof)
+				}
+			}
+			invented := sighting{machine: 1, address: "192.0.2.1:1", heard: time.Now(), proof: make([]byte, proofBytes)}
+			if len(proofs) > 0 && second%2 == 0 {
+				invented.proof = proofs[second%len(proofs)]
+			}
+			p.sight(invented)
+			p.sight(sighting{machine: 2, address: "192.0.2.2:1", heard: time.Now()})
+			liar.mu.Unlock()
+			liar.disconnectFenced()
+
+			time.Sleep(time.Second)
+			if c.IsTwin() {
+				stopped++
+			}
+			if !b.up(c.id) {
+				t.Fatalf("the node lost its other peer after %d s", second)
+			}
+		}
+		if stopped == 0 || stopped > int(proofLife.Seconds())+1 || c.IsTwin() {
+			t.Errorf("the node was stopped for %d s", stopped)
+		}
+		if c.Witness() != liar.id || len(proofs) == 0 {
+			t.Errorf("the witness is %v, and has %d proofs", c.Witness(), len(proofs))
+		}
+	})
+}
+
+func TestAProofCountsOnce(t *testing.T) {
+	run(t, 1, func(t *testing.T, w *world) {
+		a := w.nodes[0]
+		a.evidence.own = challenge{1}
+		answer := [][]byte{a.seal(challenge{2}, challenge{1})}
+		forged := [][]byte{slices.Concat(answer[0][:2*challengeBytes], make([]byte, 16))}
+		reflected := [][]byte{a.seal(challenge{1}, challenge{1})}
+		if a.weighReport(forged) || a.weighReport(reflected) || !a.weighReport(answer) {
+			t.Error("only the other machine's answer is a proof")
+		}
+		time.Sleep(proofLife)
+		if a.weighReport(answer) {
+			t.Error("the proof was replayed")
+		}
+	})
 }
 
 func TestNodeWithoutALineToTheOriginalSendsNothingToTheClone(t *testing.T) {

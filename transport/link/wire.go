@@ -112,6 +112,9 @@ type hello struct {
 	// OwnTwins is set if a third node has seen two machines with the sender's key.
 	OwnTwins []string `cbor:"16,keyasint,omitempty"`
 	Message  []byte   `cbor:"17,keyasint,omitempty"` // from the acceptor; see SendToTwin
+	// Proof is for a peer that has reported twins and is not trusted. It returns those of all the machines in YourProofs.
+	Proof      []byte   `cbor:"18,keyasint,omitempty"`
+	YourProofs [][]byte `cbor:"19,keyasint,omitempty"`
 }
 
 // refuses reports whether the sender will not use the connection.
@@ -179,6 +182,8 @@ func readHello(r io.Reader) (*hello, error) {
 		return nil, errors.New("read hello: lineage too long")
 	case !areTwinAddresses(h.YourTwins) || !areTwinAddresses(h.OwnTwins):
 		return nil, errors.New("read hello: invalid addresses")
+	case !areProofs(h.YourProofs...) || h.Proof != nil && !areProofs(h.Proof):
+		return nil, errors.New("read hello: invalid proof")
 	}
 	return &h, nil
 }
