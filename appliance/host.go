@@ -1,10 +1,12 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
 
+	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/mailstore"
@@ -19,8 +21,26 @@ import (
 
 // host returns the part.Host for the feature that appears in the log under the given name.
 func (n *Node) host(feature string) part.Host {
+	h := n.ungatedHost(feature)
+	env := *n.env
+	env.Dial = h.Gate.Guard(n.env.Dial)
+	h.Env = &env
+	return h
+}
+
+// ungatedHost is host for a feature that connects to other hosts even while the gate is closed. It reports alerts, only
+// reads, or checks the gate itself before each effect.
+func (n *Node) ungatedHost(feature string) part.Host {
 	return part.Host{Company: n.company, Offices: &n.offices, Store: store{n}, Notify: notifier{n}, Alerts: n.alerts, Lifecycle: &n.life,
-		Declared: Declared, Config: n.cfg, Env: n.env, Clock: n.clock, Log: n.logger(feature)}
+		Declared: Declared, Config: n.cfg, Env: n.env, Gate: n.gate(), Clock: n.clock, Log: n.logger(feature)}
+}
+
+// gate returns the node's gate. It looks up its components on each call.
+func (n *Node) gate() gate.Gate {
+	return gate.Gate{
+		Obstacle: func() error { return cmp.Or(n.diskWatch.Err(), n.cluster.CheckMachine()) },
+		Confirm:  func(ctx context.Context) error { return n.cluster.Recovery.ConfirmMachine(ctx) },
+	}
 }
 
 func (n *Node) logger(feature string) *slog.Logger { return n.log.With("part", feature) }

@@ -39,7 +39,7 @@ import (
 
 // newCluster returns the node's membership. meshPart connects it to the features that are built later.
 func newCluster(n *Node) *membership.Cluster {
-	h := n.host("mesh")
+	h := n.ungatedHost("mesh")
 	h.Log = n.log
 	cluster := membership.New(h, n.record, n.version)
 	n.offices.Connect(n.host("api"), offices.Deps{Cluster: cluster, Self: func() mesh.NodeID { return n.record.NodeID },
@@ -171,7 +171,7 @@ func newReconciler(n *Node) *reconcile.Reconciler {
 
 func newReachability(n *Node) *reachability.Service {
 	cl := n.cluster
-	return reachability.NewService(n.host("reach"), reachability.Mesh{
+	return reachability.NewService(n.ungatedHost("reach"), reachability.Mesh{
 		Link: func() *link.Endpoint { return cl.Link },
 		Ask: func(ctx context.Context, to mesh.NodeID, body []byte) ([]byte, error) {
 			return cl.Ask(ctx, to, membership.Call{Method: membership.CallReach, Body: body})

@@ -143,7 +143,7 @@ func (n *Node) ensureMailbox(ctx context.Context, m mesh.MailboxID) (isHere bool
 }
 
 func newRestorer(n *Node) *restore.Restorer {
-	return restore.New(n.host("restore"), restore.Deps{
+	return restore.New(n.ungatedHost("restore"), restore.Deps{
 		Backups: n.backups, Machine: n.cluster.Recovery, Outbox: movingOutbox{n},
 		EnsureMailbox: n.ensureMailbox, References: n.references.List, RetryDeferred: n.space.RetryDeferred,
 		Rules:            func() *rules.Store { return n.mailSettings.Rules() },
@@ -172,8 +172,8 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 }
 
 func newBackups(n *Node) *backup.Backups {
-	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
-		Archives: n.archives, Record: n.record, CheckSingle: n.cluster.CheckSingle})
+	return backup.New(n.ungatedHost("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
+		Archives: n.archives, Record: n.record})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -63,7 +62,7 @@ func historyDeps(n *Node) tracking.Deps {
 }
 
 func newFilter(n *Node) *filtering.Filter {
-	return filtering.New(n.host("filter"), filtering.Deps{CountExternal: n.router.CountExternal, IsNotSpam: n.companyRules.IsNotSpam,
+	return filtering.New(n.ungatedHost("filter"), filtering.Deps{CountExternal: n.router.CountExternal, IsNotSpam: n.companyRules.IsNotSpam,
 		OnReject: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, why *transport.Fault) {
 			n.counters.Filtered(why)
 			n.history.Add(tracking.RejectedMessageStep(env, rcpts, body, why))
@@ -137,7 +136,7 @@ func (n *Node) canAcceptMail() bool {
 	if n.life.CheckReady() != nil {
 		return false
 	}
-	obstacle := errors.Join(listener.CheckOpen(n.alerts.Conditions()), n.diskWatch.Err(), n.cluster.CheckSingle())
+	obstacle := errors.Join(listener.CheckOpen(n.alerts.Conditions()), n.gate().Check())
 	isWithdrawn := n.cluster.Peers.IsRevoked() || maintenance.IsOn(n.state, n.record.NodeID)
 	return obstacle == nil && !isWithdrawn && !n.store.Journal.Full()
 }
@@ -195,9 +194,6 @@ func newRouter(n *Node) *routing.Router {
 		CheckMaintenance: func() error {
 			if maintenance.IsOn(n.state, n.record.NodeID) {
 				return maintenance.ErrNotAccepting
-			}
-			if n.cluster.CheckSingle() != nil { // this machine may be the one that is deleted
-				return transport.Faultf(451, "4.3.2", "Two machines are running as this server, try another MX or try again later")
 			}
 			return nil
 		},
@@ -261,10 +257,9 @@ func newSending(n *Node) *sending {
 	s.reputation = reputation.New(n.host("reputation"), reputation.Deps{IsGateway: func(x *domain.Node) bool { return s.Gateway(x) },
 		SendsDirectly: func() bool { return s.SendsDirectly() }})
 	footer := footers.New(n.host("footers"))
-	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Reroute,
+	s.Sender = outbound.New(n.ungatedHost("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Reroute,
 		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe,
-		CheckMachine: func() error { return cmp.Or(n.diskWatch.Err(), n.cluster.CheckSingle()) },
-		MaxSeverity:  func() alerts.Severity { return s.MaxSeverity() },
+		MaxSeverity: func() alerts.Severity { return s.MaxSeverity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {
 				return mailinglists.WithoutUnsubscribe(leg.Body)
@@ -282,7 +277,7 @@ func newSending(n *Node) *sending {
 			n.cluster.Peers.PublishTags()
 			n.cluster.Peers.NotifyChanged()
 		}})
-	s.Checker = dnscheck.New(n.host("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
+	s.Checker = dnscheck.New(n.ungatedHost("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
 		Peers:      func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		OldServers: func() []string { return migration.ServerHosts(n.state) },
 		Describe: func(x *domain.Node, d *dnsrecords.Server) {
@@ -304,7 +299,7 @@ func newCompanyRules(n *Node) *companyrules.Service {
 }
 
 func collectPart(n *Node) Part {
-	return collect.New(n.host("collect"), collect.Deps{MessageIDs: n.queueAdmin.MessageIDs, CheckSingle: n.cluster.CheckSingle,
+	return collect.New(n.host("collect"), collect.Deps{MessageIDs: n.queueAdmin.MessageIDs,
 		Accept: func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) (isQuarantined bool, err error) {
 			onAccept := func(env *transport.Envelope, bundles []transport.Bundle, quarantine string) {
 				isQuarantined = quarantine != ""

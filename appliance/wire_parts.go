@@ -86,8 +86,8 @@ func makeParts(n *Node) (parts, error) {
 	all := parts{
 		n.status.Part(),
 		n.status.AcknowledgePart(),
-		webhook.New(n.host("webhook"), n.status).Part(),
-		webhook.HeartbeatPart(n.host("heartbeat"), n.canAcceptMail),
+		webhook.New(n.ungatedHost("webhook"), n.status).Part(),
+		webhook.HeartbeatPart(n.ungatedHost("heartbeat"), n.canAcceptMail),
 		logsPart(n),
 		connectionsPart(n),
 		{Name: "proxies", Conditions: n.proxies.Conditions},

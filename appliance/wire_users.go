@@ -62,7 +62,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 }
 
 func newDirectories(n *Node) *ldapsync.Directories {
-	return ldapsync.New(n.host("directories"),
+	return ldapsync.New(n.ungatedHost("directories"),
 		ldapsync.Deps{Accounts: n.accounts, PasswordChecker: n.logins.Checker, LoginLog: n.logger("login")})
 }
 

@@ -102,7 +102,7 @@ func contactsPart(n *Node) (Part, error) {
 }
 
 func feedsPart(n *Node) (Part, error) {
-	f, err := feeds.New(n.host("feeds"))
+	f, err := feeds.New(n.ungatedHost("feeds"))
 	return f.Part(n.webSignIn.Portal()), err
 }
 

@@ -3,12 +3,14 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	markInterval = 10 * time.Second
 	// markFanOut is the number of peers that are told in one interval, so that the traffic does not grow with the mesh.
 	markFanOut = 3
+	// confirmTimeout covers a sync and a few round trips on a slow line.
+	confirmTimeout = 3 * time.Second
 )
 
 func (r *Recovery) progress() rollback.Progress {
@@ -57,6 +61,48 @@ func (r *Recovery) announceMarks(ctx context.Context) error {
 		cancel()
 	}
 	return nil
+}
+
+var errUnconfirmed = errors.New("no other office has accepted this machine")
+
+// ConfirmMachine implements gate.Gate.Confirm. A peer that responds has found no twin, and reports whether it has found a fork.
+func (r *Recovery) ConfirmMachine(ctx context.Context) error {
+	isWitness := func(x *domain.Node) bool { return x.ID != r.cl.id() && !r.cl.state.IsUnverified(x.ID) }
+	if !slices.ContainsFunc(r.cl.state.Members(), isWitness) {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	witness, err := r.shareHistory(ctx, 0)
+	if err != nil {
+		return err
+	}
+	status, err := r.queryStatus(ctx, witness, 0)
+	if err == nil && (status.RolledBack || r.awaitsReadmission()) {
+		return errUnconfirmed
+	}
+	return err
+}
+
+// shareHistory adds a mark after everything that is in the log, and returns a peer that has taken it: the preferred one,
+// if that is connected.
+func (r *Recovery) shareHistory(ctx context.Context, preferred mesh.NodeID) (witness mesh.NodeID, _ error) {
+	for _, p := range r.cl.Link.Peers() {
+		isUsable := p.Connected && !r.cl.state.IsUnverified(p.ID)
+		if isUsable && (witness == 0 || p.ID == preferred) {
+			witness = p.ID
+		}
+	}
+	if witness == 0 {
+		return 0, errUnconfirmed
+	}
+
+	mark, err := r.Trail.Add(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return witness, r.cl.Link.AnnounceMark(ctx, witness, mark)
 }
 
 // ReportFork starts this node's recovery from a rollback, because a peer's replica has a mark that the Trail lacks.

@@ -3,20 +3,17 @@ package membership
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/rollback"
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/iolock"
-	"posthouse/transport"
 	"posthouse/transport/link"
 )
 
@@ -91,6 +88,9 @@ type Recovery struct {
 	forks chan mesh.NodeID
 	// unanswered counts the questions to peers that are open, or that ended with their connection.
 	unanswered atomic.Int64
+	// isRenewing closes the gate during renew, which holds renewing.
+	isRenewing atomic.Bool
+	renewing   iolock.Mutex
 	// checked is closed when a peer has confirmed that this node may serve.
 	checked    chan struct{}
 	setChecked func() // closes checked
@@ -205,36 +205,14 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		return
 	}
 	log := cl.logger("mesh")
-	if !cl.d.Restores.IsRestoredOffice() { // a restore has its own notice
+	if !cl.d.Restores.IsRestoredOffice() {
 		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
-		r.reportRollback(a)
-		if err := cl.d.Backups.NoteRollback(); err != nil {
-			log.Warn("could not record the rollback for the backups", "err", err)
-		}
 	}
-	err := r.whileDiskIsFull(ctx, func(ctx context.Context) error { return cl.Store.Mail().RenewAt(ctx, uint32(a.Incarnation)+1) })
-	if err == nil {
-		err = r.whileDiskIsFull(ctx, cl.Store.Rows().Renew)
-	}
-	if err != nil {
-		if ctx.Err() == nil {
-			cl.Lifecycle.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
-		}
+	if r.renew(ctx, a) != nil {
 		return
 	}
-	r.mu.Lock()
-	cut := r.cutSessions
-	r.mu.Unlock()
-	if cut != nil {
-		cut()
-	}
-	cl.Peers.PublishTags() // announces the rows' new epoch
-	// This waits for the deliveries in progress, so it follows the renewal.
-	if err := r.whileDiskIsFull(ctx, cl.d.Queue.HoldOutbound); err != nil {
-		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
-	}
-	err = r.refetchState(ctx)
+	err := r.refetchState(ctx)
 	if err != nil {
 		log.Warn("could not fetch the domain state again", "err", err)
 	}
@@ -272,32 +250,6 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	r.mu.Lock()
 	r.isRecovering = false
 	r.mu.Unlock()
-}
-
-// whileDiskIsFull repeats a step of the recovery until it succeeds or fails for another reason.
-func (r *Recovery) whileDiskIsFull(ctx context.Context, step func(context.Context) error) error {
-	err := step(ctx)
-	if errors.Is(err, transport.ErrNoSpace) {
-		r.cl.logger("mesh").Error("the recovery from the rollback waits for free disk space", "err", err)
-	}
-	for errors.Is(err, transport.ErrNoSpace) && sleep(ctx, recheckInterval) {
-		err = step(ctx)
-	}
-	return err
-}
-
-// reportRollback starts the report and the alert about this node's rollback, which a peer has described in a.
-func (r *Recovery) reportRollback(a rollback.Status) {
-	lastSeen := r.cl.Lifecycle.Began
-	if a.MarkedAt != 0 {
-		lastSeen = time.Unix(a.MarkedAt, 0)
-	}
-	if err := r.cl.d.Restores.NoteRevert(r.Trail.LastTimeUpTo(lastSeen)); err != nil {
-		r.cl.logger("mesh").Warn("could not store the report about the rollback", "err", err)
-		r.cl.Alerts.Set(alerts.Criticalf(alerts.RolledBack, "", "This office is running on an older copy of its disk. "+
-			"Mail clients will download their mailboxes again. "+
-			"Data stored at this office after the copy was made is missing, but a replica or a newer backup may still have it."))
-	}
 }
 
 // ReportableDamage returns the election's description of damage, or "" if it needs no alert. The

@@ -1,11 +1,11 @@
 package membership
 
 import (
-	"errors"
 	"time"
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mesh"
 )
@@ -17,10 +17,7 @@ func (ms *Members) twinConditions(now time.Time, add func(alerts.Condition)) {
 		return
 	}
 	if addresses := cl.Link.OwnTwins(); addresses != nil {
-		name := cl.state.NodeName(cl.id())
-		c := alerts.Criticalf(alerts.Twins, name, "Two machines are running as the office %s, at %s. This is the one at %s. "+
-			"Mail to and from other offices is queued until only one is left.", name, apitypes.FormatList(addresses), addresses[0])
-		add(cl.withTwinRemedy(c, cl.id()).WithSince(now))
+		add(cl.ownTwinCondition(addresses).WithSince(now))
 	}
 	for _, p := range cl.Link.Peers() {
 		if len(p.Twins) == 0 {
@@ -33,6 +30,22 @@ func (ms *Members) twinConditions(now time.Time, add func(alerts.Condition)) {
 	}
 }
 
+// ownTwinCondition describes this office's twins, and whether the gate has stopped them.
+func (cl *Cluster) ownTwinCondition(addresses []string) alerts.Condition {
+	name := cl.state.NodeName(cl.id())
+	if cl.Link.IsTwin() {
+		c := alerts.Criticalf(alerts.Twins, name, "Two machines are running as the office %s, at %s. This is the one at %s. "+
+			"Mail to and from other offices is queued until only one is left.", name, apitypes.FormatList(addresses), addresses[0])
+		return cl.withTwinRemedy(c, cl.id())
+	}
+
+	witness := cl.state.NodeName(cl.Link.Witness())
+	return alerts.Criticalf(alerts.Twins, name, "%s reports two machines as the office %s, at %s, but has not proved it. "+
+		"They still send and accept Internet mail, so a copy may have mail that the original lacks.",
+		witness, name, apitypes.FormatList(addresses)).
+		WithNext("Switch off the copy, and keep its disk. If there is no copy, report a theft: posthouse office report-stolen %s.", witness)
+}
+
 func (cl *Cluster) withTwinRemedy(c alerts.Condition, office mesh.NodeID) alerts.Condition {
 	c = c.WithNext("Switch off the copy. The other machine then continues by itself within a minute.")
 	if !cl.hasOtherCandidate(office) {
@@ -43,12 +56,16 @@ func (cl *Cluster) withTwinRemedy(c alerts.Condition, office mesh.NodeID) alerts
 	return c.WithNext("%v %v %v", c.NextPhrase(), choose, theft)
 }
 
-var errTwins = errors.New("two machines are running as this office; outgoing mail is queued until only one is left")
-
-// CheckSingle returns an error while another machine may be running as this office, and so has the same queue.
-func (cl *Cluster) CheckSingle() error {
-	if cl.Link.IsTwin() || cl.Members.unchosen.Load() != nil {
-		return errTwins
+// CheckMachine returns an error while another machine may be running as this office, or while this one has yet to put the
+// queue of its older disk on hold. Features use it through part.Host.Gate.
+func (cl *Cluster) CheckMachine() error {
+	switch {
+	case cl.Link == nil: // the node is starting
+		return nil
+	case cl.Link.IsTwin() || cl.Members.unchosen.Load() != nil:
+		return gate.ErrTwins
+	case cl.Recovery.isRenewing.Load():
+		return gate.ErrReverted
 	}
 	return nil
 }

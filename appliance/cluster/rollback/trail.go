@@ -104,7 +104,12 @@ func (t *Trail) LastTimeUpTo(limit time.Time) time.Time {
 
 // Extend returns a mark that is on disk and follows everything that was applied before the call. It writes only if
 // something has changed since the last mark.
-func (t *Trail) Extend(ctx context.Context) (Mark, error) {
+func (t *Trail) Extend(ctx context.Context) (Mark, error) { return t.extend(ctx, false) }
+
+// Add is like Extend, but always writes, so the mark also follows the records that are not applied yet.
+func (t *Trail) Add(ctx context.Context) (Mark, error) { return t.extend(ctx, true) }
+
+func (t *Trail) extend(ctx context.Context, isForced bool) (Mark, error) {
 	select {
 	case t.extending <- struct{}{}:
 		defer func() { <-t.extending }()
@@ -112,7 +117,7 @@ func (t *Trail) Extend(ctx context.Context) (Mark, error) {
 		return Mark{}, context.Cause(ctx)
 	}
 	now := t.progress()
-	if now == t.covered {
+	if now == t.covered && !isForced {
 		return readMark(t.rows(), latestRow)
 	}
 	value := make([]byte, markBytes)

@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/setting"
@@ -41,8 +42,10 @@ type Host struct {
 	Lifecycle *lifecycle.State
 	// Config is this office's configuration file. It must not be modified.
 	Config *config.Config
-	// Env is the only way to reach the network, files and randomness.
+	// Env is the only way to reach the network, files and randomness. It opens no connection while Gate is closed.
 	Env *environment.Environment
+	// Gate must also be checked before each effect on a connection that is already open.
+	Gate gate.Gate
 	// Clock backs TrustedNow. It may be nil in tests.
 	Clock *clock.Guard
 	// Log adds the feature's name to each record.

@@ -80,8 +80,6 @@ type Deps struct {
 	Archives Archives
 	// Record stores the times that reveal a newer backup; see newer.go.
 	Record *record.File
-	// CheckSingle returns an error while a copy of this machine could write to the same backup. It may be nil.
-	CheckSingle func() error
 }
 
 // Backups runs this office's nightly backup and stores the backups of other offices.

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
@@ -122,10 +123,14 @@ func (b *Backups) checkNewer(ctx context.Context) (time.Duration, error) {
 
 // claimDestination must be called before a backup with the given time writes to a destination.
 func (b *Backups) claimDestination(ctx context.Context, at time.Time, dial Dial) error {
-	if b.isTwin() {
+	switch err := b.Gate.Check(); { // a folder or a bucket cannot refuse twins, as an office does
+	case errors.Is(err, gate.ErrTwins):
 		return apitypes.Errorf(apitypes.Conflict, "backup.twins", "Two machines are running as %s.", b.Offices.Name()).
 			WithNext("Switch off the copy. The other machine then continues by itself within a minute.")
+	case err != nil:
+		return err
 	}
+
 	err := b.findNewer(ctx, dial)
 	if err := cmp.Or(b.checkNotHeld(), err); err != nil {
 		return err
@@ -133,9 +138,6 @@ func (b *Backups) claimDestination(ctx context.Context, at time.Time, dial Dial)
 	b.isKnownAssumed.Store(false)
 	return b.markKnown(at)
 }
-
-// isTwin reports whether this machine must not write backups. A folder or a bucket cannot refuse twins, as an office does.
-func (b *Backups) isTwin() bool { return b.CheckSingle != nil && b.CheckSingle() != nil }
 
 // checkNotHeld returns an error while there is a newer backup.
 func (b *Backups) checkNotHeld() error {

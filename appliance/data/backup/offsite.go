@@ -240,7 +240,7 @@ func (b *Backups) updateBucket(ctx context.Context) (time.Duration, error) {
 		return task.UntilWoken, nil
 	} else if wait > 0 {
 		return wait, nil
-	} else if b.isTwin() {
+	} else if b.Gate.Check() != nil {
 		return time.Minute, nil
 	}
 	if current.checks == nil {

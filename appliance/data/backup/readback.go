@@ -189,7 +189,7 @@ func isIntact(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, f bucketFi
 // verifyBucket reads objects back and sends the damaged ones again. It returns nil unless this office is the writer.
 func (b *Backups) verifyBucket(ctx context.Context, progress func(done, total int)) *apitypes.BucketVerification {
 	s, isWriter := b.offsiteSnapshot()
-	if !isWriter || s.checks == nil || b.isTwin() {
+	if !isWriter || s.checks == nil || b.Gate.Check() != nil {
 		return nil
 	}
 	out := new(apitypes.BucketVerification)

@@ -92,8 +92,6 @@ type Deps struct {
 	MessageIDs func(ctx context.Context, isQuarantined bool) (map[string]bool, error)
 	// IsLive reports whether a mailbox is hosted here and has all of its data.
 	IsLive func(context.Context, mesh.MailboxID) (bool, error)
-	// CheckSingle returns an error while another machine may be running as this office.
-	CheckSingle func() error
 }
 
 // Service collects mail at the master, and keeps the receipts of this office's mailboxes. It is safe for concurrent use.

@@ -27,7 +27,6 @@ const (
 
 var (
 	errNoRecipient = errors.New("the user who receives the mail was offboarded or deleted")
-	errTwin        = errors.New("two machines are running as this office")
 	errUnwanted    = errors.New("the master or the account has changed")
 )
 
@@ -86,8 +85,8 @@ func ignoreUnwanted(err error) error {
 // checkWanted returns an error unless this machine alone is the master, and the account is unchanged. It precedes each step
 // that takes mail from the provider, because a twin may be deleted with all that it has collected.
 func (r *run) checkWanted() error {
-	if r.d.CheckSingle() != nil {
-		return errTwin
+	if err := r.h.Gate.Check(); err != nil {
+		return err
 	}
 	if !r.isMaster() || !slices.Contains(accountsKey.Get(r.state), r.account) {
 		return errUnwanted

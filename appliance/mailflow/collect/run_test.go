@@ -2,7 +2,6 @@ package collect
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
@@ -102,7 +102,9 @@ func (f *fixture) must(err error) {
 
 // restartMaster discards what the master has in memory.
 func (f *fixture) restartMaster() {
-	f.service = New(f.master.Host(), Deps{Accept: f.accept, MessageIDs: f.messageIDs, CheckSingle: f.checkSingle})
+	h := f.master.Host()
+	h.Gate.Obstacle = f.checkSingle
+	f.service = New(h, Deps{Accept: f.accept, MessageIDs: f.messageIDs})
 }
 
 // rollBackHome makes the home serve only what release 1.4 serves.
@@ -110,7 +112,7 @@ func (f *fixture) rollBackHome() { f.home.Serve(part.Part{Calls: f.homePart.Call
 
 func (f *fixture) checkSingle() error {
 	if f.isTwin {
-		return errors.New("twins")
+		return gate.ErrTwins
 	}
 	return nil
 }

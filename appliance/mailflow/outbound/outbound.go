@@ -47,8 +47,6 @@ type Deps struct {
 	MaxSeverity func() alerts.Severity
 	// OtherGateway returns the name of another office that can send mail to the Internet, or "".
 	OtherGateway func() string
-	// CheckMachine returns an error while this machine must not send: its disk hangs, or a copy of it has the same queue.
-	CheckMachine func() error
 	// OnLineChange is called when this office loses or regains its Internet connection.
 	OnLineChange func()
 	// OnReply observes the replies of other companies' servers and of smart hosts; see smtpout.Deps.Replied. Optional.
@@ -185,10 +183,10 @@ func (s *Sender) collect(context.Context) error {
 	return nil
 }
 
-// checkStore returns an error while the outcome of a delivery could not be recorded.
+// checkStore returns an error while the gate is closed, or the outcome of a delivery could not be recorded.
 func (s *Sender) checkStore() error {
 	j := s.h.Store.Journal()
-	if err := cmp.Or(j.Err(), s.d.CheckMachine()); err != nil || !j.Full() {
+	if err := cmp.Or(j.Err(), s.h.Gate.Check()); err != nil || !j.Full() {
 		return err
 	}
 	return fmt.Errorf("outgoing mail is queued until disk space is available: %w", transport.ErrNoSpace)

@@ -62,7 +62,6 @@ func run(t *testing.T, story func(*fixture)) {
 		env := f.office.Env
 		env.Resolver, env.SearchResolver, env.PublicResolver, env.Dial, env.OldServerRoots = names{}, names{}, names{}, f.dial, f.providers.Roots
 		f.Sender = New(f.office.Host(), Deps{IsPendingDomain: func(*domain.Machine, string) bool { return false },
-			CheckMachine: func() error { return nil },
 			OtherGateway: func() string { return "" }})
 		f.office.Open(f.Part())
 		story(f)

@@ -27,6 +27,12 @@ type Intake struct {
 // Route decides where to deliver a message for each recipient. If any recipient is no longer acceptable, it defers
 // the whole message.
 func (in Intake) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
+	if env.Origin == transport.OriginOutside { // the gate may have closed during the transfer
+		if fault := in.Router.checkGate(); fault != nil {
+			return nil, fault
+		}
+	}
+
 	p := in.Decide(env, sharing.AddSentCopy(in.Router.state, env, rcpts))
 	for _, f := range p.Faults {
 		// The recipient was accepted at RCPT. When the client tries again, RCPT rejects only that recipient.

@@ -29,7 +29,7 @@ type Deps struct {
 	IsRevoked func() bool
 	// CheckDisk returns the reply to all mail while this office's disk hangs, and otherwise nil.
 	CheckDisk func() error
-	// CheckMaintenance returns the reply to mail from the Internet while this office is in maintenance or has a twin, or nil.
+	// CheckMaintenance returns the reply to mail from the Internet while this office is in maintenance, or nil.
 	CheckMaintenance func() error
 	// IsPendingAddress and IsPendingMailbox report whether an unknown recipient may soon exist, because its office is
 	// joining or returning to the company.

@@ -2,9 +2,11 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 
+	"posthouse/appliance/core/gate"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/users/sizelimit"
 	"posthouse/mesh"
@@ -128,7 +130,21 @@ func (r Senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _
 	if err := r.d.CheckMaintenance(); err != nil {
 		return 0, err
 	}
+	if fault := r.checkGate(); fault != nil {
+		return 0, fault
+	}
 	return transport.OriginOutside, nil
+}
+
+// checkGate returns the reply to mail from the Internet while this machine may be one that is deleted with its mail.
+func (r *Router) checkGate() *transport.Fault {
+	switch err := r.h.Gate.Check(); {
+	case errors.Is(err, gate.ErrTwins):
+		return transport.Faultf(451, "4.3.2", "Two machines are running as this server, try another MX or try again later")
+	case err != nil:
+		return transport.AsFault(err)
+	}
+	return nil
 }
 
 // ErrHome returns the reply to a sign-in while the user's home office is unreachable.

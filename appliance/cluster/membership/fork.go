@@ -1,0 +1,96 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"posthouse/appliance/cluster/rollback"
+	"posthouse/appliance/core/alerts"
+	"posthouse/transport"
+)
+
+// This file has the steps that follow every proof of a fork. rollback.go adds those that readmit the node to the mesh.
+
+// renew reports the revert, renews every UIDVALIDITY and puts external mail on hold. The gate is closed meanwhile.
+// After an error, the node is stopping.
+func (r *Recovery) renew(ctx context.Context, a rollback.Status) error {
+	r.renewing.Lock()
+	defer r.renewing.Unlock()
+	return r.renewLocked(ctx, a)
+}
+
+func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status) error {
+	cl := r.cl
+	log := cl.logger("mesh")
+	r.isRenewing.Store(true)
+	if !cl.d.Restores.IsRestoredOffice() { // a restore has its own notice
+		r.reportRollback(a)
+		if err := cl.d.Backups.NoteRollback(); err != nil {
+			log.Warn("could not record the rollback for the backups", "err", err)
+		}
+	}
+
+	if err := r.renewNumbers(ctx, a.Incarnation); err != nil {
+		if ctx.Err() == nil {
+			cl.Lifecycle.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
+		}
+		return err
+	}
+	// This waits for the deliveries in progress, so it follows the renewal.
+	if err := r.whileDiskIsFull(ctx, cl.d.Queue.HoldOutbound); err != nil {
+		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
+	}
+
+	r.isRenewing.Store(false)
+	cl.Store.Queue().InternetUp() // new mail may have met the closed gate
+	return nil
+}
+
+// renewNumbers makes mail clients and other offices fetch this office's data again.
+func (r *Recovery) renewNumbers(ctx context.Context, incarnation uint64) error {
+	store := r.cl.Store
+	renewMail := func(ctx context.Context) error { return store.Mail().RenewAt(ctx, uint32(incarnation)+1) }
+	if err := r.whileDiskIsFull(ctx, renewMail); err != nil {
+		return err
+	}
+	if err := r.whileDiskIsFull(ctx, store.Rows().Renew); err != nil {
+		return err
+	}
+
+	r.mu.Lock()
+	cut := r.cutSessions
+	r.mu.Unlock()
+	if cut != nil {
+		cut()
+	}
+	r.cl.Peers.PublishTags() // announces the rows' new epoch
+	return nil
+}
+
+// whileDiskIsFull repeats a step of the recovery until it succeeds or fails for another reason.
+func (r *Recovery) whileDiskIsFull(ctx context.Context, step func(context.Context) error) error {
+	err := step(ctx)
+	if errors.Is(err, transport.ErrNoSpace) {
+		r.cl.logger("mesh").Error("the recovery from the rollback waits for free disk space", "err", err)
+	}
+	for errors.Is(err, transport.ErrNoSpace) && sleep(ctx, recheckInterval) {
+		err = step(ctx)
+	}
+	return err
+}
+
+// reportRollback starts the report and the alert about this node's rollback, which a peer may have described in a.
+func (r *Recovery) reportRollback(a rollback.Status) {
+	lastSeen := r.cl.Lifecycle.Began
+	if a.MarkedAt != 0 {
+		lastSeen = time.Unix(a.MarkedAt, 0)
+	}
+	if err := r.cl.d.Restores.NoteRevert(r.Trail.LastTimeUpTo(lastSeen)); err != nil {
+		r.cl.logger("mesh").Warn("could not store the report about the rollback", "err", err)
+		r.cl.Alerts.Set(alerts.Criticalf(alerts.RolledBack, "", "This office is running on an older copy of its disk. "+
+			"Mail clients will download their mailboxes again. "+
+			"Data stored at this office after the copy was made is missing, but a replica or a newer backup may still have it."))
+	}
+}
