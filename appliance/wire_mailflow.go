@@ -119,6 +119,7 @@ func newRelaying(n *Node) *relaying.Service {
 		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) }, // the history is opened during startup
 		IsDowngraded: n.cluster.Peers.IsDowngraded,
 		Disk:         n.diskWatch.Context,
+		Confirm:      n.cluster.Recovery.ConfirmDelivery,
 		Gateways: func() []mesh.NodeID {
 			if n.diskWatch.IsHung() {
 				return nil // this office could not record which gateway has a message

@@ -88,6 +88,9 @@ type Deps struct {
 	// LoggedIn reports whether a peer is trusted to assert that this user authenticated. If not, Envelope.Login is
 	// cleared. If nil, every peer is trusted.
 	LoggedIn func(peer mesh.NodeID, address string) bool
+	// Confirm, if set, makes everything that this node has stored a part of the history that its peers check. It precedes
+	// the last result of a burst, and must return within a few seconds.
+	Confirm  func(ctx context.Context, peer mesh.NodeID)
 	Home     Home
 	Gateway  Gateway
 	NewDraft func() *log.Draft

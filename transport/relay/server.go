@@ -30,6 +30,7 @@ type server struct {
 	cancel context.CancelCauseFunc
 	busy   atomic.Int64
 	wg     sync.WaitGroup
+	burst  burst
 
 	// Used only by the reader.
 	in          *incoming
@@ -249,14 +250,17 @@ func (s *server) end(ctx context.Context) error {
 			s.lastStarted[m] = started
 		}
 	}
-	return s.work(ctx, in.N, len(in.Rcpts), func(ctx context.Context) []transport.Result {
+	return s.work(ctx, in.N, len(in.Rcpts), func(lasting context.Context) (results []transport.Result) {
 		if in.draft != nil {
 			defer in.draft.Discard() // does nothing once the log has the draft
 		}
 		if in.offer {
-			return s.take(in)
+			results = s.take(in)
+		} else {
+			results = s.deliver(lasting, in, before, started)
 		}
-		return s.deliver(ctx, in, before, started)
+		s.confirm(ctx, results)
+		return results
 	})
 }
 

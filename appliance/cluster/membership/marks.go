@@ -85,6 +85,15 @@ func (r *Recovery) ConfirmMachine(ctx context.Context) error {
 	return err
 }
 
+// ConfirmDelivery implements relay.Deps.Confirm. After a failure, the next periodic mark covers the delivery.
+func (r *Recovery) ConfirmDelivery(ctx context.Context, sender mesh.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	if _, err := r.shareHistory(ctx, sender); err != nil {
+		r.cl.logger("mesh").Debug("could not announce a mark after a delivery", "err", err)
+	}
+}
+
 // shareHistory adds a mark after everything that is in the log, and returns a peer that has taken it: the preferred one,
 // if that is connected.
 func (r *Recovery) shareHistory(ctx context.Context, preferred mesh.NodeID) (witness mesh.NodeID, _ error) {

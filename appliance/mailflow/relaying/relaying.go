@@ -30,6 +30,8 @@ type Deps struct {
 	IsDiskFull func(mesh.NodeID) bool
 	// Disk is documented in relay.Deps.
 	Disk func() context.Context
+	// Confirm is documented in relay.Deps.
+	Confirm func(context.Context, mesh.NodeID)
 	// Gateways returns the offices to which external mail is offered, the best first.
 	Gateways func() []mesh.NodeID
 	// IsGateway reports whether this office takes external mail from other offices now.
@@ -62,7 +64,8 @@ func (s *Service) Open() *relay.Relay {
 			u, ok := state.Login(address)
 			return h.Offices.IsCandidate(peer) || ok && u.Home == peer
 		},
-		Home: home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
+		Confirm: s.d.Confirm,
+		Home:    home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
 	return s.relay
 }
 
