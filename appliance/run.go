@@ -125,6 +125,10 @@ func (n *Node) run(ctx context.Context) (err error) {
 		return ignoreCanceled(fmt.Errorf("resume after restoring from a backup: %w", err))
 	}
 
+	if err := n.backups.CheckAtStart(ctx); err != nil {
+		return ignoreCanceled(err)
+	}
+
 	carriers.Go("queue", n.queue.Run)
 	carriers.Go("housekeeping", func(ctx context.Context) error { return n.store.Housekeep(ctx, n.mailboxes.CleanUp) })
 

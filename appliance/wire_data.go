@@ -173,7 +173,7 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 
 func newBackups(n *Node) *backup.Backups {
 	return backup.New(n.ungatedHost("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
-		Archives: n.archives, Record: n.record})
+		Archives: n.archives, Record: n.record, RecoverFromRevert: n.cluster.Recovery.RecoverFromNewerBackup})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {

@@ -6,22 +6,41 @@ import (
 	"fmt"
 	"time"
 
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/appliance/core/alerts"
+	"posthouse/mailstore"
 	"posthouse/transport"
 )
 
 // This file has the steps that follow every proof of a fork. rollback.go adds those that readmit the node to the mesh.
+
+// RecoverFromNewerBackup recovers from the revert that a backup with the given time has revealed, unless that is done. The
+// domain state stays: a peer with a newer one reports the fork itself, and if all offices were reverted, none has one.
+func (r *Recovery) RecoverFromNewerBackup(ctx context.Context, at time.Time) error {
+	cl := r.cl
+	r.renewing.Lock()
+	defer r.renewing.Unlock()
+	if !at.After(cl.Record.Get().RenewedAt) {
+		return nil
+	}
+
+	cl.logger("mesh").Error("this node is running on an older copy of its disk", "backup", at)
+	status := rollback.Status{Incarnation: r.incarnation(cl.id())}
+	// No peer counts this revert, so only the clock can give a second one to the same copy other UIDVALIDITYs.
+	extraEpochs := int(cl.Now().Unix() / 60 % (mailstore.EpochsPerRollback - 1))
+	return r.renewLocked(ctx, status, extraEpochs)
+}
 
 // renew reports the revert, renews every UIDVALIDITY and puts external mail on hold. The gate is closed meanwhile.
 // After an error, the node is stopping.
 func (r *Recovery) renew(ctx context.Context, a rollback.Status) error {
 	r.renewing.Lock()
 	defer r.renewing.Unlock()
-	return r.renewLocked(ctx, a)
+	return r.renewLocked(ctx, a, 0)
 }
 
-func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status) error {
+func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, extraEpochs int) error {
 	cl := r.cl
 	log := cl.logger("mesh")
 	r.isRenewing.Store(true)
@@ -32,7 +51,7 @@ func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status) error {
 		}
 	}
 
-	if err := r.renewNumbers(ctx, a.Incarnation); err != nil {
+	if err := r.renewNumbers(ctx, a.Incarnation, extraEpochs); err != nil {
 		if ctx.Err() == nil {
 			cl.Lifecycle.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
 		}
@@ -43,17 +62,28 @@ func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status) error {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
 
+	err := cl.tryUpdateRecord(func(rec *record.Record) {
+		rec.RenewedAt = cl.Now()
+		if rec.NewerBackup.After(rec.RenewedAt) {
+			rec.RenewedAt = rec.NewerBackup
+		}
+	})
+	if err != nil {
+		log.Warn("could not record the recovery from the rollback", "err", err)
+	}
 	r.isRenewing.Store(false)
 	cl.Store.Queue().InternetUp() // new mail may have met the closed gate
 	return nil
 }
 
 // renewNumbers makes mail clients and other offices fetch this office's data again.
-func (r *Recovery) renewNumbers(ctx context.Context, incarnation uint64) error {
+func (r *Recovery) renewNumbers(ctx context.Context, incarnation uint64, extraEpochs int) error {
 	store := r.cl.Store
 	renewMail := func(ctx context.Context) error { return store.Mail().RenewAt(ctx, uint32(incarnation)+1) }
-	if err := r.whileDiskIsFull(ctx, renewMail); err != nil {
-		return err
+	for range 1 + extraEpochs {
+		if err := r.whileDiskIsFull(ctx, renewMail); err != nil {
+			return err
+		}
 	}
 	if err := r.whileDiskIsFull(ctx, store.Rows().Renew); err != nil {
 		return err

@@ -69,6 +69,8 @@ type Record struct {
 	// beyond it; see package backup. A version that does not maintain these fields drops them when it starts.
 	KnownBackup time.Time `json:"known_backup,omitzero"`
 	NewerBackup time.Time `json:"newer_backup,omitzero"`
+	// RenewedAt is when the node last recovered from a revert. A newer backup from before then proves no further one.
+	RenewedAt time.Time `json:"renewed_at,omitzero"`
 }
 
 // checksum returns the last line of node.json: the first 8 bytes of the SHA-256 of the preceding text, in hexadecimal.

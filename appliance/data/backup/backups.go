@@ -80,6 +80,8 @@ type Deps struct {
 	Archives Archives
 	// Record stores the times that reveal a newer backup; see newer.go.
 	Record *record.File
+	// RecoverFromRevert is called with the time of a newer backup, possibly more than once. It may be nil.
+	RecoverFromRevert func(context.Context, time.Time) error
 }
 
 // Backups runs this office's nightly backup and stores the backups of other offices.

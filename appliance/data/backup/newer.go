@@ -45,7 +45,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// NoteRollback must be called when a peer reports that this office is running on an older copy of its disk. If the disk has
+// NoteRollback must be called when it turns out that this office is running on an older copy of its disk. If the disk has
 // no usable time, any backup then counts as newer.
 func (b *Backups) NoteRollback() error {
 	defer b.newerWake.Notify()
@@ -64,6 +64,7 @@ func (b *Backups) compareLatest(at time.Time) error {
 		return nil
 	}
 	defer b.Lifecycle.Changes.Send()
+	defer b.newerWake.Notify()
 	now := b.Company.Now()
 	return b.Record.Update(func(r *record.Record) {
 		if r.KnownBackup.IsZero() { // the machine is new or restored, or ran a version that stores no time
@@ -103,8 +104,39 @@ func (b *Backups) latestCopied(ctx context.Context) (time.Time, error) {
 	return ix.latest().MadeAt, err
 }
 
-// checkNewer is the step of the task that raises the alert without waiting for the next backup.
+// startCheckLimit is how long a start waits for the destination. checkNewer continues the search.
+const startCheckLimit = 500 * time.Millisecond
+
+// CheckAtStart searches a folder or a bucket for a newer backup, before the office serves its users or sends its queue.
+// An office that stores the backups reports a revert itself.
+func (b *Backups) CheckAtStart(ctx context.Context) error {
+	receiver, _ := Receiver(b.state)
+	_, dial, isOn := b.target(link.Bulk)
+	if !isOn || receiver != 0 && receiver != b.Offices.Self() {
+		return nil
+	}
+
+	limited, cancel := context.WithTimeout(ctx, startCheckLimit)
+	defer cancel()
+	if err := b.findNewer(limited, dial); err != nil {
+		b.Log.Debug("could not search for a newer backup at the start", "err", err)
+	}
+	return b.recoverIfReverted(ctx)
+}
+
+func (b *Backups) recoverIfReverted(ctx context.Context) error {
+	if b.RecoverFromRevert == nil || b.HeldFor().IsZero() {
+		return nil
+	}
+	return b.RecoverFromRevert(ctx, b.HeldFor())
+}
+
+// checkNewer is the step of the task that raises the alert without waiting for the next backup, and starts the recovery.
 func (b *Backups) checkNewer(ctx context.Context) (time.Duration, error) {
+	if err := b.recoverIfReverted(ctx); err != nil {
+		return 0, err
+	}
+
 	to, dial, ok := b.target(link.Bulk)
 	if !ok {
 		return task.UntilWoken, b.compareLatest(time.Time{})
