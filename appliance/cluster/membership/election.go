@@ -235,25 +235,40 @@ func (el *Elections) refusedLeader(id mesh.NodeID) {
 
 // reportVersion stores this node's version and addresses in the domain state, and retries until it succeeds.
 func (el *Elections) reportVersion(ctx context.Context) error {
-	cl := el.cl
 	for {
-		if x, ok := cl.state.Node(cl.id()); ok {
-			var err error
-			if x.Version != cl.version || x.Level != domain.Level {
-				_, err = cl.ProposeAs(ctx, cl.actor(), &domain.ReportVersion{Node: cl.id(), Version: cl.version, Level: domain.Level})
-			}
-			addrs := cl.Members.advertisedAddresses(x.Addresses)
-			if err == nil && len(addrs) > 0 && !slices.Equal(x.Addresses, addrs) {
-				_, err = cl.ProposeAs(ctx, cl.actor(), &domain.UpdateNode{Node: cl.id(), Addresses: &addrs})
-			}
-			if err == nil {
-				return nil
-			}
+		err := el.updateOwnRecord(ctx)
+		if err == nil { // the stored state may lack what an older version has reported since
+			err = el.WaitUntilCaughtUp(ctx)
 		}
-		if !sleep(ctx, 5*time.Second) {
+		if err == nil {
+			err = el.updateOwnRecord(ctx)
+		}
+		if err == nil || !sleep(ctx, 5*time.Second) {
 			return nil
 		}
 	}
+}
+
+// updateOwnRecord proposes the version and the addresses if this node's copy of the domain state has others.
+func (el *Elections) updateOwnRecord(ctx context.Context) error {
+	cl := el.cl
+	x, isKnown := cl.state.Node(cl.id())
+	if !isKnown {
+		return errNoMesh
+	}
+	if x.Version != cl.version || x.Level != domain.Level {
+		_, err := cl.ProposeAs(ctx, cl.actor(), &domain.ReportVersion{Node: cl.id(), Version: cl.version, Level: domain.Level})
+		if err != nil {
+			return err
+		}
+	}
+
+	addrs := cl.Members.advertisedAddresses(x.Addresses)
+	if len(addrs) == 0 || slices.Equal(x.Addresses, addrs) {
+		return nil
+	}
+	_, err := cl.ProposeAs(ctx, cl.actor(), &domain.UpdateNode{Node: cl.id(), Addresses: &addrs})
+	return err
 }
 
 // onMaster calls f if this node is the master, and otherwise sends c to the master. It waits during an election.

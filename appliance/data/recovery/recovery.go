@@ -46,6 +46,8 @@ type Deps struct {
 	IsArchiving func() bool
 	// NewerBackup returns the time of the backup that is newer than a running office's disk, or zero if there is none.
 	NewerBackup func(context.Context, mesh.NodeID) (time.Time, error)
+	// NoteRecovered tells a running office that it has got what its backup and replicas had.
+	NoteRecovered func(context.Context, mesh.NodeID) error
 }
 
 // Service runs one recovery at a time. It is safe for concurrent use.

@@ -58,7 +58,20 @@ func (p *plan) execute(ctx context.Context) error {
 		}
 		p.update(func() { p.StepsDone++ })
 	}
+	p.noteRecovered(ctx)
 	return nil
+}
+
+// noteRecovered updates the alert of an office that was reverted, if nothing was skipped. A failure only leaves its text.
+func (p *plan) noteRecovered(ctx context.Context) {
+	isComplete := false
+	p.update(func() { isComplete = len(p.work) > 0 && len(p.Skipped) == 0 })
+	if !isComplete || !p.Offices.IsReachable(p.lost.ID) {
+		return
+	}
+	if err := p.NoteRecovered(ctx, p.lost.ID); err != nil {
+		p.Log.Warn("could not tell an office that it was recovered", "peer", p.Office, "err", err)
+	}
 }
 
 func (p *plan) advise(text string) { p.update(func() { p.NextSteps = append(p.NextSteps, text) }) }

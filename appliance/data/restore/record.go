@@ -41,6 +41,10 @@ type restoreRecord struct {
 	Recovered         map[mesh.MailboxID]backupSource `json:"recovered,omitempty"`
 	Order             *apitypes.RestoreOrder          `json:"order,omitempty"`
 	DamagedFiles      []string                        `json:"damaged_files,omitempty"`
+	// EarlierCopyTime is the BackupTime of an earlier revert whose record was still on the disk.
+	EarlierCopyTime time.Time `json:"earlier_copy_time,omitzero"`
+	// IsRecovered is set once posthouse recover has added what the backup and the replicas had after a revert.
+	IsRecovered bool `json:"recovered_all,omitempty"`
 }
 
 // backupSource identifies the backup that a mailbox was taken from.

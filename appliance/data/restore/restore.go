@@ -115,6 +115,7 @@ func (rs *Restorer) Part() part.Part {
 		Calls: []peer.Endpoint{
 			peer.Guard(rs.Offices, "GET "+restoredPath, peer.ForUser, http.HandlerFunc(rs.serve)),
 			awaitedCall.Handle(rs.Offices, rs.serveAwaited),
+			recoveredCall.Handle(rs.Offices, rs.serveRecovered),
 		},
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Homes != 0 {

@@ -1,7 +1,9 @@
 package restore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -9,8 +11,10 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -44,13 +48,39 @@ func (rs *Restorer) NoteRevert(copiedAfter time.Time) error {
 	defer rs.Lifecycle.Changes.Send()
 	defer rs.revert.noted.Notify()
 	return rs.revert.records.update(func(earlier []restoreRecord) []restoreRecord {
-		for _, x := range earlier { // it has not been reviewed either
-			if x.BackupTime.Before(r.BackupTime) {
-				r.BackupTime = x.BackupTime
+		for _, x := range earlier { // its acknowledgment may have been lost with this revert
+			if !x.IsRecovered && x.BackupTime.Before(r.BackupTime) {
+				r.EarlierCopyTime = cmp.Or(x.EarlierCopyTime, x.BackupTime)
 			}
 			maps.Copy(r.Mailboxes, x.Mailboxes)
 		}
 		return []restoreRecord{r}
+	})
+}
+
+// recoveredCall tells a reverted office that posthouse recover has completed.
+var recoveredCall = peer.Call[peer.None, peer.None]{Path: "/offices/restore/recovered", From: peer.Candidates, MaxBytes: 1,
+	Timeout: api.OfficeTimeout}
+
+// NoteRecovered makes the alert about an office's revert say that its mail has been added.
+func (rs *Restorer) NoteRecovered(ctx context.Context, office mesh.NodeID) error {
+	_, err := recoveredCall.Local(rs.serveRecovered).Do(ctx, rs.Offices, office, peer.None{})
+	if errors.Is(err, peer.ErrOlder) {
+		return nil
+	}
+	return err
+}
+
+func (rs *Restorer) serveRecovered(context.Context, peer.Caller, peer.None) (peer.None, error) {
+	if len(rs.revert.records.list()) == 0 {
+		return peer.None{}, nil
+	}
+	defer rs.Lifecycle.Changes.Send()
+	return peer.None{}, rs.revert.records.update(func(records []restoreRecord) []restoreRecord {
+		for i := range records {
+			records[i].IsRecovered = true
+		}
+		return records
 	})
 }
 
@@ -95,6 +125,9 @@ func (rs *Restorer) revertConditions(add func(alerts.Condition)) {
 	var next []*phrase.Message
 	if rs.Lifecycle.CheckStarted() == nil {
 		copies := rs.describeNewerCopies()
+		if len(copies) == 0 && records[0].IsRecovered {
+			text[0] = phrase.New("%s was reverted to an older copy of its disk, and has been recovered from its backup or replicas.", report.Office)
+		}
 		text = append(text, copies...)
 		if len(copies) > 0 {
 			next = append(next, phrase.New("To keep that mail, run: posthouse recover %s.", report.Office))
@@ -105,6 +138,10 @@ func (rs *Restorer) revertConditions(add func(alerts.Condition)) {
 			next = append(next, phrase.New("Outgoing external mail that may already have been sent is on hold. "+
 				"Review it with posthouse queue list, then release or delete it."))
 		}
+	}
+	if at := records[0].EarlierCopyTime; !at.IsZero() {
+		text = append(text, phrase.New("That copy was made after an earlier revert, to the state of %s.",
+			apitypes.FormatTime(at, rs.Company.Now())))
 	}
 	if reviewed := rs.revert.reviewed.Load(); reviewed != nil && reviewed.LostAt.Equal(report.LostAt) {
 		text = append(text, describeRecipients(reviewed)...)
