@@ -37,6 +37,7 @@ import (
 	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/monitor/machine"
+	"posthouse/appliance/monitor/olderoffices"
 	"posthouse/appliance/monitor/webhook"
 	"posthouse/appliance/security/accessrules"
 	"posthouse/appliance/security/credentials"
@@ -97,6 +98,7 @@ func makeParts(n *Node) (parts, error) {
 		health.Part(),
 		scenarioPart(n, health),
 		clocks.Part(n.host("clocks")),
+		olderoffices.Part(n.host("status")),
 		server.Part(),
 		n.logo.Part(),
 		manual.Part(n.logger("web")),

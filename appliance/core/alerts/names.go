@@ -467,6 +467,8 @@ const (
 	// SecurityNotEnforced reports that an office runs a version of Posthouse that is too old to
 	// enforce a security feature that the company uses.
 	SecurityNotEnforced = "security.older"
+	// SettingsIgnored reports that an office runs a version of Posthouse that is too old for settings that the company uses.
+	SettingsIgnored = "settings.older"
 	// SSOClientRejected reports that single sign-on fails because the identity provider rejects the
 	// configured client ID or secret.
 	SSOClientRejected = "sso.client"

@@ -25,6 +25,7 @@ var seenByAll = map[string]bool{
 	alerts.DiskFull:             true,
 	alerts.DiskHung:             true,
 	alerts.OfficeDowngraded:     true,
+	alerts.SettingsIgnored:      true,
 	alerts.OfficeRevoked:        true,
 	alerts.OfficeUnverified:     true,
 	alerts.Twins:                true,
