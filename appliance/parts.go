@@ -64,7 +64,7 @@ func (ps parts) run(n *Node, g *lifecycle.Group, early map[string]*link.Listener
 					return err
 				}
 			}
-			g.Go(p.Name, func(ctx context.Context) error { return n.serveStreams(ctx, l, p.Name, s.Serve) })
+			g.Go(p.Name, func(ctx context.Context) error { return n.serveStreams(ctx, l, p.Name, s) })
 		}
 		for _, f := range p.Run {
 			g.Go(p.Name, func(ctx context.Context) error { return runner.Supervise(ctx, p.Name, f) })
@@ -225,8 +225,8 @@ func (n *Node) operations() []api.Route {
 const streamGrace = time.Second
 
 // serveStreams serves the streams of one service concurrently until ctx is done or the link closes, and then waits
-// for them. An error of serve is only logged; the peer sees just the end of the stream.
-func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, serve func(context.Context, *link.Conn) error) error {
+// for them. An error of s.Serve is only logged; the peer sees just the end of the stream.
+func (n *Node) serveStreams(ctx context.Context, l *link.Listener, name string, s part.Service) error {
 	defer l.Close()
 	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
@@ -238,14 +238,18 @@ func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, 
 			}
 			return err
 		}
-		g.Go(part+" stream", func(ctx context.Context) error {
+		if !s.AdmitsUnverified && n.state.IsUnverified(c.Peer()) {
+			c.Reset()
+			continue
+		}
+		g.Go(name+" stream", func(ctx context.Context) error {
 			defer lifecycle.AfterGrace(ctx, streamGrace, c.Reset)()
-			err := panics.Catch(n.logger(part), part, func() error { return serve(ctx, c) })
+			err := panics.Catch(n.logger(name), name, func() error { return s.Serve(ctx, c) })
 			if errors.Is(err, panics.ErrRecovered) {
 				c.Close()
 			}
 			if err != nil {
-				n.logger(part).Debug("stream ended", "peer", n.state.NodeName(c.Peer()), "err", err)
+				n.logger(name).Debug("stream ended", "peer", n.state.NodeName(c.Peer()), "err", err)
 			}
 			return nil
 		})

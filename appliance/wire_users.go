@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/diskwatch"
 	"posthouse/appliance/data/replicas"
@@ -198,6 +199,6 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 			if err != nil {
 				return err
 			}
-			return n.serveStreams(ctx, l, service, serve)
+			return n.serveStreams(ctx, l, service, part.Service{Name: service, Serve: serve})
 		}})
 }

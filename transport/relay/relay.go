@@ -73,6 +73,13 @@ type Gateway interface {
 	Outcomes(by mesh.NodeID, id transport.MessageID, keys []string) ([]transport.Result, error)
 }
 
+// Offer describes a message that a peer is about to send.
+type Offer struct {
+	Peer       mesh.NodeID
+	Envelope   *transport.Envelope
+	Recipients []transport.Recipient
+}
+
 // Deps holds the relay's dependencies.
 type Deps struct {
 	Self mesh.NodeID
@@ -88,6 +95,8 @@ type Deps struct {
 	// LoggedIn reports whether a peer is trusted to assert that this user authenticated. If not, Envelope.Login is
 	// cleared. If nil, every peer is trusted.
 	LoggedIn func(peer mesh.NodeID, address string) bool
+	// Admit, if set, may refuse a valid message before its data is read.
+	Admit func(Offer) *transport.Fault
 	// Confirm, if set, makes everything that this node has stored a part of the history that its peers check. It precedes
 	// the last result of a burst, and must return within a few seconds.
 	Confirm  func(ctx context.Context, peer mesh.NodeID)

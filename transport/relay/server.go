@@ -191,6 +191,9 @@ func (s *server) begin(offer bool, p []byte) error {
 	if in.fault == nil && offer && !s.r.d.IsGateway() {
 		in.fault = transport.Faultf(450, "4.3.2", "%s is not currently a gateway", s.r.d.Name(s.r.d.Self))
 	}
+	if in.fault == nil && s.r.d.Admit != nil {
+		in.fault = s.r.d.Admit(Offer{Peer: s.peer, Envelope: &in.Envelope, Recipients: in.Rcpts})
+	}
 	disk := s.r.d.Disk()
 	if in.fault == nil {
 		in.fault = transport.AsFault(context.Cause(disk))

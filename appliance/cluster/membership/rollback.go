@@ -130,6 +130,9 @@ func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) er
 		case <-ctx.Done():
 			return nil
 		}
+		if r.cl.state.IsUnverified(id) { // a false report would stop the only voter
+			continue
+		}
 		g.Go("standing", func(ctx context.Context) error {
 			for {
 				r.unanswered.Add(1)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -136,9 +137,16 @@ func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	return nil
 }
 
+// isOpenToUnverified reports whether an unverified office needs a method to stay a member and show its code.
+func isOpenToUnverified(method string) bool {
+	return slices.Contains([]string{callHello, callStanding, callState, callCommand, CallSign, CallReach}, method)
+}
+
 func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte, error) {
 	e := cl.Elections.Election()
 	switch {
+	case cl.state.IsUnverified(peer) && !isOpenToUnverified(c.Method):
+		return nil, errors.New("the code of this office has not been compared yet")
 	case c.Method == callHello:
 		return nil, nil
 	case c.Method == callStanding && c.Node != 0:
@@ -222,5 +230,5 @@ func EndWith(ctx context.Context, conn net.Conn) (stop func() bool) {
 
 // Services returns the service that responds to Ask.
 func (cl *Cluster) Services() []part.Service {
-	return []part.Service{{Name: serviceCall, Serve: cl.answer}}
+	return []part.Service{{Name: serviceCall, Serve: cl.answer, AdmitsUnverified: true}}
 }

@@ -106,6 +106,8 @@ type Service struct {
 	// streams wait until the node has started. Streams for other services are rejected during
 	// startup.
 	RegisterEarly bool
+	// AdmitsUnverified also serves an office whose code has not been compared, and which may therefore be anyone's.
+	AdmitsUnverified bool
 }
 
 // Arrival is a message that is about to be stored in one mailbox at this node.

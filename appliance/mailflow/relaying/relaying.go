@@ -5,14 +5,17 @@ package relaying
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/delivery"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/link"
 	"posthouse/transport/relay"
@@ -50,8 +53,8 @@ func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d} }
 
 // Part returns the service that takes mail from other offices.
 func (s *Service) Part() part.Part {
-	return part.Part{Name: "relay", Services: []part.Service{{Name: relay.Service, Serve: s.serve, RegisterEarly: true}},
-		OnPeerUp: func(id mesh.NodeID) { s.relay.PeerUp(id) }}
+	service := part.Service{Name: relay.Service, Serve: s.serve, RegisterEarly: true, AdmitsUnverified: true}
+	return part.Part{Name: "relay", Services: []part.Service{service}, OnPeerUp: func(id mesh.NodeID) { s.relay.PeerUp(id) }}
 }
 
 // Open creates and returns the relay. The node's ID must be known, and its store open.
@@ -64,8 +67,8 @@ func (s *Service) Open() *relay.Relay {
 			u, ok := state.Login(address)
 			return h.Offices.IsCandidate(peer) || ok && u.Home == peer
 		},
-		Confirm: s.d.Confirm,
-		Home:    home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
+		Admit: s.admit, Confirm: s.d.Confirm,
+		Home: home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
 	return s.relay
 }
 
@@ -93,6 +96,33 @@ func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 		return c.Close()
 	}
 	return s.relay.Serve(ctx, c.Peer(), c)
+}
+
+// admit implements relay.Deps.Admit. An unverified office has no users, so it reaches only the postmaster. Its other mail
+// waits for the verification.
+func (s *Service) admit(o relay.Offer) *transport.Fault {
+	state := s.h.Company.State()
+	if !state.IsUnverified(o.Peer) || s.areAllPostmasters(o.Recipients) {
+		return nil
+	}
+	return transport.Faultf(450, "4.7.1", "The code of %s has not been compared yet, so it can write only to the postmaster",
+		state.NodeName(o.Peer))
+}
+
+func (s *Service) areAllPostmasters(recipients []transport.Recipient) bool {
+	address, err := mesh.ParseAddress(officemail.Postmaster(s.h))
+	if err != nil {
+		return false
+	}
+	postmasters := s.h.Company.State().Resolve(address).Recipients
+
+	for _, to := range recipients {
+		isPostmaster := func(p domain.Recipient) bool { return !p.Mailbox.IsZero() && p.Mailbox == to.Mailbox }
+		if !slices.ContainsFunc(postmasters, isPostmaster) {
+			return false
+		}
+	}
+	return true
 }
 
 // home implements relay.Home.

@@ -43,7 +43,7 @@ func Part(h part.Host) part.Part {
 	m := &monitor{h: h}
 	return part.Part{
 		Name: "clocks",
-		Services: []part.Service{{Name: service, Serve: func(_ context.Context, c *link.Conn) error {
+		Services: []part.Service{{Name: service, AdmitsUnverified: true, Serve: func(_ context.Context, c *link.Conn) error {
 			defer c.Close()
 			return binary.Write(c, binary.BigEndian, h.Now().UnixMilli())
 		}}},

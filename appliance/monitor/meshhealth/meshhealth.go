@@ -66,7 +66,7 @@ func (m *Monitor) Part() part.Part {
 	serve := func(ctx context.Context, c *link.Conn) error { return m.serve(ctx, c, c.Peer()) }
 	return part.Part{Name: "mesh", Ops: []api.Route{api.MeshHealth.Handle(m.DescribeMesh), api.OfficeHealth.Handle(m.describeOffice)},
 		// Registering early ensures that only an older version refuses the stream.
-		Services: []part.Service{{Name: service, Serve: serve, RegisterEarly: true}},
+		Services: []part.Service{{Name: service, Serve: serve, RegisterEarly: true, AdmitsUnverified: true}},
 		Run:      []func(context.Context) error{m.runFetches, m.logOutages},
 		// An office that fails while no page is open should still have a last report.
 		Tasks: []task.Task{{Name: "health reports", Delay: time.Minute, Step: task.Every(time.Hour, func(ctx context.Context) error {
