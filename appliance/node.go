@@ -57,6 +57,7 @@ import (
 	"posthouse/appliance/monitor/meshhealth"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/monitor/timeline"
+	"posthouse/appliance/security/withdrawal"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/ldapsync"
@@ -150,6 +151,7 @@ type Node struct {
 	router        *routing.Router
 	sending       *sending
 	space         *freespace.Tracker
+	withdrawals   *withdrawal.Holder
 
 	// wire_security.go
 	certs    *manager.Manager
@@ -214,6 +216,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.mailer = officemail.New(n.host("mail"), n.router)
 	n.localDelivery = newLocalDelivery(n)
 	n.relaying = newRelaying(n)
+	n.withdrawals = withdrawal.NewHolder(n.host("queue"))
 	n.sending = newSending(n)
 	n.filter = newFilter(n)
 	n.certs = newCertificates(n)

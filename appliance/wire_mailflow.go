@@ -160,10 +160,14 @@ func (n *Node) carrier(d transport.Destination) transport.Carrier {
 
 // queueCarrier returns the carrier for the queue, whose mail must not overtake a resend.
 func (n *Node) queueCarrier(d transport.Destination) transport.Carrier {
-	if d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode {
-		return n.resend.Ordered(n.carrier(d))
+	c := n.carrier(d)
+	switch {
+	case c == nil, d.Scope == transport.ScopeGateway && d.Node != 0: // the gateway has the mail already
+		return c
+	case d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode:
+		c = n.resend.Ordered(c)
 	}
-	return n.carrier(d)
+	return n.withdrawals.Guard(c)
 }
 
 // gatewayCarrier passes external mail to a gateway until an office gives up that role.

@@ -108,6 +108,10 @@ type Envelope struct {
 	// Collected identifies the mailbox at a provider from which the message was fetched, or is "". Its client is unknown,
 	// and there is no one to reject it to.
 	Collected string `cbor:"22,keyasint,omitempty"`
+	// StateIndex is the last change of the domain state that the entry node had applied when a user submitted the message,
+	// or 0. CredVersion is that user's at the time.
+	StateIndex  uint64 `cbor:"23,keyasint,omitempty"`
+	CredVersion uint64 `cbor:"24,keyasint,omitempty"`
 }
 
 // Notify is the NOTIFY parameter of RCPT TO, RFC 3461 section 4.1, as a set.

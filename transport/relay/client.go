@@ -135,6 +135,9 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 	}
 	defer body.Close()
 	f := legFrame{Envelope: leg.Envelope, Rcpts: leg.Rcpts, Size: leg.Body.Size()}
+	if leg.Envelope.StateIndex != 0 && s.r.d.StateIndex != nil {
+		f.StateIndex = s.r.d.StateIndex()
+	}
 	f.N = s.call(f.Size, answer)
 	b, err := appendFrame(s.r.newBuffer(), kind, &f)
 	if err != nil {

@@ -48,6 +48,8 @@ type legFrame struct {
 	Envelope transport.Envelope    `cbor:"2,keyasint"`
 	Rcpts    []transport.Recipient `cbor:"3,keyasint"`
 	Size     int64                 `cbor:"4,keyasint"`
+	// StateIndex is Offer.StateIndex.
+	StateIndex uint64 `cbor:"5,keyasint,omitempty"`
 }
 
 type askFrame struct {

@@ -78,6 +78,8 @@ type Offer struct {
 	Peer       mesh.NodeID
 	Envelope   *transport.Envelope
 	Recipients []transport.Recipient
+	// StateIndex is the peer's Deps.StateIndex. It is 0 if the envelope has none, or the peer is older than 1.5.
+	StateIndex uint64
 }
 
 // Deps holds the relay's dependencies.
@@ -95,6 +97,8 @@ type Deps struct {
 	// LoggedIn reports whether a peer is trusted to assert that this user authenticated. If not, Envelope.Login is
 	// cleared. If nil, every peer is trusted.
 	LoggedIn func(peer mesh.NodeID, address string) bool
+	// StateIndex, if set, returns the last change of the domain state that this node has applied.
+	StateIndex func() uint64
 	// Admit, if set, may refuse a valid message before its data is read.
 	Admit func(Offer) *transport.Fault
 	// Confirm, if set, makes everything that this node has stored a part of the history that its peers check. It precedes

@@ -192,7 +192,7 @@ func (s *server) begin(offer bool, p []byte) error {
 		in.fault = transport.Faultf(450, "4.3.2", "%s is not currently a gateway", s.r.d.Name(s.r.d.Self))
 	}
 	if in.fault == nil && s.r.d.Admit != nil {
-		in.fault = s.r.d.Admit(Offer{Peer: s.peer, Envelope: &in.Envelope, Recipients: in.Rcpts})
+		in.fault = s.r.d.Admit(Offer{Peer: s.peer, Envelope: &in.Envelope, Recipients: in.Rcpts, StateIndex: in.StateIndex})
 	}
 	disk := s.r.d.Disk()
 	if in.fault == nil {

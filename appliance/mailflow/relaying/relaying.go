@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/security/withdrawal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/delivery"
 	"posthouse/mailstore/log"
@@ -67,6 +68,10 @@ func (s *Service) Open() *relay.Relay {
 			u, ok := state.Login(address)
 			return h.Offices.IsCandidate(peer) || ok && u.Home == peer
 		},
+		StateIndex: func() uint64 {
+			index, _ := state.Applied()
+			return index
+		},
 		Admit: s.admit, Confirm: s.d.Confirm,
 		Home: home{s}, Gateway: h.Store.Queue(), NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
 	return s.relay
@@ -103,7 +108,7 @@ func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 func (s *Service) admit(o relay.Offer) *transport.Fault {
 	state := s.h.Company.State()
 	if !state.IsUnverified(o.Peer) || s.areAllPostmasters(o.Recipients) {
-		return nil
+		return withdrawal.CheckRelayed(state, o.Envelope, o.StateIndex)
 	}
 	return transport.Faultf(450, "4.7.1", "The code of %s has not been compared yet, so it can write only to the postmaster",
 		state.NodeName(o.Peer))

@@ -1,0 +1,161 @@
+// Package withdrawal holds the mail that a user has submitted at an office that did not know yet that her access was
+// withdrawn. That office decides once it has caught up. Until then, the offices that know defer the mail.
+package withdrawal
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
+	"posthouse/mesh/domain"
+	"posthouse/transport"
+	"posthouse/transport/queue"
+)
+
+// Stamp records in a submitted message what this office knows about its author.
+func Stamp(state *domain.Machine, env *transport.Envelope) {
+	if env.Origin != transport.OriginSubmission || env.StateIndex != 0 {
+		return
+	}
+	index, _ := state.Applied()
+	if u, exists := state.Login(env.Login); exists {
+		env.StateIndex = index
+		env.CredVersion = u.CredVersion
+	}
+}
+
+// hasLostAccess reports whether the author was disabled, deleted or given another password since the message's Stamp.
+func hasLostAccess(state *domain.Machine, env *transport.Envelope) bool {
+	if env.StateIndex == 0 || env.Login == "" || !env.Original.IsZero() {
+		return false
+	}
+	u, exists := state.Login(env.Login)
+	return !exists || u.Disabled || u.CredVersion > env.CredVersion
+}
+
+// hadMissedChanges reports whether the master had made a change that the entry office lacked when it took the message.
+// The journal does not say which change withdrew the access, so any counts.
+func hadMissedChanges(state *domain.Machine, env *transport.Envelope) bool {
+	later, isComplete := state.CommandsSince(env.StateIndex)
+	precedesMessage := func(e domain.Entry) bool { return e.At.Std().Before(env.EntryTime) }
+	return !isComplete || slices.ContainsFunc(later, precedesMessage)
+}
+
+// CheckRelayed returns the reply to a message from an office that has applied the changes up to senderIndex, or nil. An
+// older version reports 0, and would never decide.
+func CheckRelayed(state *domain.Machine, env *transport.Envelope, senderIndex uint64) *transport.Fault {
+	index, _ := state.Applied()
+	isBehind := senderIndex != 0 && senderIndex < index
+	if isBehind && hasLostAccess(state, env) && hadMissedChanges(state, env) {
+		return errWithdrawn
+	}
+	return nil
+}
+
+var errWithdrawn = transport.Faultf(450, "4.7.1", "The message was submitted after its author's access had been withdrawn")
+
+// Holder puts this office's messages on hold. It is safe for concurrent use.
+type Holder struct {
+	h     part.Host
+	found task.Signal
+
+	mu sync.Mutex
+	// pending has the authors of the messages that are to be held.
+	pending map[queue.ID]string
+	// held has the messages that were held since the start. If one is due again, an administrator has released it.
+	held map[queue.ID]bool
+}
+
+// NewHolder returns a Holder.
+func NewHolder(h part.Host) *Holder {
+	return &Holder{h: h, pending: map[queue.ID]string{}, held: map[queue.ID]bool{}}
+}
+
+// Part returns the task that holds the messages which Guard has found.
+func (o *Holder) Part() part.Part {
+	return part.Part{Name: "withdrawal", Tasks: []task.Task{{Name: "hold after withdrawn access", Wake: &o.found, Step: o.hold}}}
+}
+
+func (o *Holder) hold(ctx context.Context) (time.Duration, error) {
+	o.mu.Lock()
+	authors := maps.Clone(o.pending)
+	o.mu.Unlock()
+	if _, err := o.h.Store.Queue().Hold(ctx, slices.Sorted(maps.Keys(authors))...); err != nil {
+		return 0, err
+	}
+
+	o.mu.Lock()
+	for id := range authors {
+		delete(o.pending, id)
+		o.held[id] = true
+	}
+	o.mu.Unlock()
+
+	for _, author := range slices.Compact(slices.Sorted(maps.Values(authors))) {
+		if err := o.notify(ctx, author); err != nil {
+			o.h.Log.Warn("cannot tell the postmaster about held mail", "user", author, "err", err)
+		}
+	}
+	return task.UntilWoken, nil
+}
+
+func (o *Holder) notify(ctx context.Context, author string) error {
+	text := fmt.Sprintf("%s submitted mail at %s before that office had learned that the user's access was withdrawn.",
+		author, o.h.Offices.Name())
+	const next = "The mail is on hold. Review it with posthouse queue list, then release or delete it."
+	return o.h.Notify.Send(ctx, "", "Mail is on hold", text+"\n\n"+next+"\n")
+}
+
+// mustWait reports whether a leg is to be held, and arranges that.
+func (o *Holder) mustWait(leg *transport.Leg) bool {
+	state := o.h.Company.State()
+	env := &leg.Envelope
+	if env.EntryNode != o.h.Offices.Self() || !hasLostAccess(state, env) || !hadMissedChanges(state, env) {
+		return false
+	}
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	id := queue.ID(leg.Seq)
+	if o.held[id] {
+		return false
+	}
+	o.pending[id] = env.Login
+	return true
+}
+
+// Guard returns a carrier that passes c only the mail that need not be held.
+func (o *Holder) Guard(c transport.Carrier) transport.Carrier { return guardedCarrier{c, o} }
+
+type guardedCarrier struct {
+	transport.Carrier
+	o *Holder
+}
+
+// Carry implements transport.Carrier.
+func (c guardedCarrier) Carry(ctx context.Context, dest transport.Destination, src transport.Source) error {
+	return c.Carrier.Carry(ctx, dest, guardedSource{src, c.o})
+}
+
+type guardedSource struct {
+	transport.Source
+	o *Holder
+}
+
+// Next implements transport.Source.
+func (s guardedSource) Next(ctx context.Context) (*transport.Leg, error) {
+	for {
+		leg, err := s.Source.Next(ctx)
+		if err != nil || !s.o.mustWait(leg) {
+			return leg, err
+		}
+		deferral := errWithdrawn.Result(s.o.h.Offices.Name())
+		s.Finish(leg, slices.Repeat([]transport.Result{deferral}, len(leg.Rcpts)))
+		s.o.found.Notify()
+	}
+}
