@@ -253,7 +253,14 @@ func (a *app) on(f func(c *cobra.Command, n *api.Client, args []string) error) f
 		if err != nil {
 			return err
 		}
-		c.SetContext(api.WithConfirmer(c.Context(), func(q apitypes.Confirmation) error {
+		ctx, withdrawals := api.TrackWithdrawals(c.Context())
+		defer func() {
+			if warning := withdrawals.Warning(ctx, n); warning != "" {
+				fmt.Fprintln(a.Err, warning)
+			}
+		}()
+
+		c.SetContext(api.WithConfirmer(ctx, func(q apitypes.Confirmation) error {
 			if err := a.confirmed(q); err != nil {
 				return err
 			}

@@ -48,9 +48,12 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		q := &inquiry{form: r.PostForm, answer: r.PostForm[confirmField], person: pressed(r), called: s.displayName,
 			successor: strings.TrimSpace(r.PostFormValue(successorField)), server: s}
 		var d done
+		warning := ""
 		r, back, err := s.mergeEdit(r, pages) // q.form stays as submitted, so that it is merged again after a confirmation
 		if d.Back = back; err == nil {
-			d, err = f(q.confirming(apitypes.WithActor(r.Context(), apitypes.ActorFromContext(ctx))), r)
+			acting, withdrawals := api.TrackWithdrawals(apitypes.WithActor(r.Context(), apitypes.ActorFromContext(ctx)))
+			d, err = f(q.confirming(acting), r)
+			warning = withdrawals.Warning(acting, s.node)
 		}
 		backURL, _ := r.URL.Parse(cmp.Or(d.Back, "/")) // a path of the console
 		p, shown := errors.AsType[*page](err)
@@ -73,12 +76,13 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 			}
 			pages.ServeHTTP(w, asPageRequest(context.WithValue(r.Context(), undoneKey{}, err), r, backURL))
 		case d.Text == "":
-			if q.person && !d.Quiet {
-				d.Back = s.say(r, d.Back, q.withHandovers(cmp.Or(d.Message, q.done, answer(r.URL.Path))))
+			if q.person && (!d.Quiet || warning != "") {
+				message := q.withHandovers(cmp.Or(d.Message, q.done, answer(r.URL.Path)))
+				d.Back = s.say(r, d.Back, strings.TrimSpace(message+" "+warning))
 			}
 			http.Redirect(w, r, d.Back, http.StatusSeeOther)
 		default:
-			d.Text = q.withHandovers(d.Text)
+			d.Text = strings.TrimSpace(q.withHandovers(d.Text) + " " + warning)
 			s.render(w, r, http.StatusOK, "done", map[string]any{"Title": "Done", "Done": d})
 		}
 	}

@@ -44,7 +44,7 @@ func (ms *Members) Part() part.Part {
 		Name: "mesh",
 		Ops: []api.Route{
 			api.Init.Handle(ms.Init), api.Join.Handle(api.NoResult(ms.Join)), api.ProbeJoinAddress.Handle(ms.ProbeJoinAddress),
-			api.SuggestJoin.Handle(ms.SuggestJoin),
+			api.SuggestJoin.Handle(ms.SuggestJoin), api.OfficesBehind.Handle(cl.officesBehind),
 			api.Tokens.Handle(ms.Tokens), api.CreateToken.Handle(ms.CreateToken), api.RevokeToken.Handle(api.NoResult(ms.RevokeToken)),
 			api.PendingNodes.Handle(ms.PendingNodes), api.ApproveJoin.Handle(api.NoResult(ms.Approve)),
 			api.RejectJoin.Handle(api.NoResult(ms.Reject)),

@@ -136,7 +136,11 @@ func (c *Client) call(ctx context.Context, o Operation, path string, request, re
 	if err := c.confirm(ctx, o, path, request); err != nil {
 		return err
 	}
-	return c.post(ctx, path, request, response)
+	if err := c.post(ctx, path, request, response); err != nil {
+		return err
+	}
+	noteWithdrawal(ctx, o, request)
+	return nil
 }
 
 func (c *Client) post(ctx context.Context, path string, request, response any) error {

@@ -19,6 +19,9 @@ var (
 	// maintenance can be switched off. The request is that office's name. The response covers only
 	// the work at the responding office. Internal: used between offices.
 	OfficeHandover = newOp[string, apitypes.OfficeHandover]("mesh/maintenance/here", companyAdmin, readOnly)
+	// OfficesBehind names the offices that have not applied the latest change within a few seconds. Call it after
+	// withdrawing someone's access, which still works at those offices.
+	OfficesBehind = newRead[[]string]("mesh/behind", domainAdmin|officeAdmin|auditor)
 	// RemoveNode permanently decommissions an office that hosts no mailboxes, after the office has
 	// handed over its remaining data. The request is the office name.
 	RemoveNode = newOp[string, None]("mesh/leave", companyAdmin, destructive)
