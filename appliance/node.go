@@ -253,7 +253,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.outage = outage.New(n.host("outage"), outage.Deps{Portal: n.webSignIn.Portal(), Replicas: n.replicas, Mailboxes: n.mailAccess,
 		IsReadable: replicas.IsReadable})
 	n.folderShares = foldershares.New(n.host("personal"), foldershares.Deps{Accounts: n.accounts, Owners: n.mailSettings})
-	n.sentCopies = sentcopy.New(n.host("personal"), n.mailer)
+	n.sentCopies = sentcopy.New(n.host("personal"), n.mailer, n.outbox)
 	n.roomBookings = roombookings.New(n.host("calendars"), n.mailboxes)
 	if n.calendars, err = newCalendars(n); err != nil {
 		return nil, err

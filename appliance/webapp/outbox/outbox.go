@@ -283,6 +283,36 @@ func (o *Outbox) SendNow(ctx context.Context, who portal.User, m Message, conten
 	return false, asRefusal(o.d.Queue.Submit(ctx, queueID, who, m.From, m.To, o.limitSize(content)))
 }
 
+var errSentElsewhere = transport.Faultf(554, "5.3.0", "You have already sent this message while your office was unreachable.")
+
+// NoteSentElsewhere records that another office has sent a draft by SendNow, so that a repeated request sends nothing here.
+// If that request has arrived first, its message returns to Drafts, because it may have been edited.
+func (o *Outbox) NoteSentElsewhere(ctx context.Context, m mesh.MailboxID, draftID string) error {
+	id := newEntryID(m, draftID)
+	unlock, err := o.lock(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	e, err := o.load(id)
+	if err != nil {
+		return err
+	}
+	if e == nil || e.isFinished() && e.State != Sent {
+		return o.save(ctx, &entry{id: id, State: Sent, DueMs: o.h.Now().UnixMilli()})
+	}
+
+	who, isHosted := o.d.User(m)
+	if !isHosted {
+		return nil
+	}
+	defer o.wake(id)
+	if err := o.reconcile(ctx, who, e); err != nil || e.State != Waiting {
+		return err
+	}
+	return o.setFailed(ctx, e, errSentElsewhere)
+}
+
 // Undo cancels a waiting or scheduled message and restores its draft. If it returns nil or
 // ErrRestorePending, the message will never be sent. It can be repeated.
 func (o *Outbox) Undo(ctx context.Context, who portal.User, draftID string) error {

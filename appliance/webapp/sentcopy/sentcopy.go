@@ -5,11 +5,13 @@ package sentcopy
 import (
 	"context"
 	"crypto/rand"
+	"strings"
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
@@ -23,14 +25,22 @@ type Mailer interface {
 	Submit(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error
 }
 
+// Outbox is the part of outbox.Outbox that learns of the messages that other offices have sent.
+type Outbox interface {
+	NoteSentElsewhere(ctx context.Context, m mesh.MailboxID, draftID string) error
+}
+
 // Service sends copies, and files those that arrive.
 type Service struct {
 	state  *domain.Machine
 	mailer Mailer
+	outbox Outbox
 }
 
 // New returns a Service.
-func New(h part.Host, mailer Mailer) *Service { return &Service{h.Company.State(), mailer} }
+func New(h part.Host, mailer Mailer, outbox Outbox) *Service {
+	return &Service{h.Company.State(), mailer, outbox}
+}
 
 // Part files the copies. It must be registered before the parts that apply users' sender lists and rules.
 func (p *Service) Part() part.Part { return part.Part{Name: "sent copies", OnArrival: p.fileSentCopy} }
@@ -45,7 +55,7 @@ func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text []byt
 
 // fileSentCopy is the delivery hook that files such a copy, or the copy of a message from a shared mailbox, in Sent. It
 // requires an authenticated sender from an office that is trusted for that user, so no one else can add to the folder.
-func (p *Service) fileSentCopy(_ context.Context, a *part.Arrival) error {
+func (p *Service) fileSentCopy(ctx context.Context, a *part.Arrival) error {
 	if a.Envelope.Login == "" {
 		return nil
 	}
@@ -54,6 +64,8 @@ func (p *Service) fileSentCopy(_ context.Context, a *part.Arrival) error {
 	case !ok:
 	case a.Envelope.EnvID == sentCopy && u.Mailbox == a.Recipient.Mailbox:
 		a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
+		draftID := strings.Trim(a.Structure.Envelope.MessageID, "<>")
+		return p.outbox.NoteSentElsewhere(ctx, u.Mailbox, draftID)
 	case a.Recipient.ORcpt == sharing.SentCopyORcpt:
 		if box, ok := p.state.UserByMailbox(a.Recipient.Mailbox); ok && sharing.PermissionOf(p.state, u, box) == sharing.ReadWrite {
 			a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
