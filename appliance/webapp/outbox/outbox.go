@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -282,6 +283,9 @@ func (o *Outbox) SendNow(ctx context.Context, who portal.User, m Message, conten
 	}
 	return false, asRefusal(o.d.Queue.Submit(ctx, queueID, who, m.From, m.To, o.limitSize(content)))
 }
+
+// NewSpool returns room for the content of SendNow, which is in a file if it is large.
+func (o *Outbox) NewSpool() *log.Draft { return o.h.Store.Journal().NewDraft() }
 
 var errSentElsewhere = transport.Faultf(554, "5.3.0", "You have already sent this message while your office was unreachable.")
 

@@ -429,6 +429,26 @@ func TestSendNowRecognizesRepeat(t *testing.T) {
 	})
 }
 
+func TestAMessageThatWasSentElsewhereIsNotSentAgain(t *testing.T) {
+	for _, isRepeatFirst := range []bool{false, true} {
+		inOffice(t, func(o *office) {
+			o.start()
+			if isRepeatFirst {
+				o.send("a")
+			}
+			o.must(o.out.NoteSentElsewhere(o.t.Context(), anna.Mailbox, "a"))
+			_, err := o.add(message("a"))
+			o.must(err)
+
+			o.wait(time.Minute)
+			got := o.counts()
+			if got.Queued != 0 || got.InSent != 0 || isRepeatFirst && got.InDrafts != 1 {
+				t.Errorf("the repeat was first: %v; the counts are %+v", isRepeatFirst, got)
+			}
+		})
+	}
+}
+
 // refusingQueue refuses every message.
 type refusingQueue struct {
 	outbox.Queue

@@ -5,6 +5,7 @@ package sentcopy
 import (
 	"context"
 	"crypto/rand"
+	"io"
 	"strings"
 
 	"posthouse/appliance/core/part"
@@ -21,8 +22,8 @@ const sentCopy = "posthouse-sent-copy"
 
 // Mailer sends the messages that this office generates.
 type Mailer interface {
-	// Submit accepts a message for delivery. It returns a *transport.Fault if the recipient is rejected.
-	Submit(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error
+	// SubmitFrom accepts a message for delivery. It returns a *transport.Fault if the recipient is rejected.
+	SubmitFrom(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error
 }
 
 // Outbox is the part of outbox.Outbox that learns of the messages that other offices have sent.
@@ -47,10 +48,10 @@ func (p *Service) Part() part.Part { return part.Part{Name: "sent copies", OnArr
 
 // SaveSentCopy sends a copy of a message to its author's Sent folder. It is used for messages
 // written at an office other than the author's home office.
-func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text []byte) error {
+func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text io.Reader) error {
 	env := &transport.Envelope{From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
 	rand.Read(env.ID[:])
-	return p.mailer.Submit(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
+	return p.mailer.SubmitFrom(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
 }
 
 // fileSentCopy is the delivery hook that files such a copy, or the copy of a message from a shared mailbox, in Sent. It

@@ -1,7 +1,6 @@
 package webmail
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
@@ -18,6 +17,8 @@ import (
 	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/log"
+	"posthouse/transport"
 )
 
 // awayNotice describes a user's home office while it is unreachable. Another office then lets the
@@ -150,11 +151,18 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 	if err != nil || form.Error != "" {
 		return err
 	}
-	message, revision, err := s.encodeAway(v, f)
+	message := s.d.Outbox.NewSpool()
+	defer message.Discard()
+	revision, err := s.encodeAway(v, f, message)
+	var text transport.BodyReader
+	if err == nil {
+		text, err = message.Open()
+	}
 	isRepeat := false
 	if err == nil {
+		defer text.Close()
 		m := outbox.Message{DraftID: d.ID, Revision: revision, MessageID: d.ID, Subject: d.Subject, From: d.From, To: to}
-		isRepeat, err = s.d.Outbox.SendNow(v.Context(), v.User, m, bytes.NewReader(message))
+		isRepeat, err = s.d.Outbox.SendNow(v.Context(), v.User, m, text)
 	}
 	if _, isMissing := errors.AsType[*compose.MissingFilesError](err); isMissing { // the attachments were checked above
 		form.Error, form.ErrorCauses = missingImageMessage(v), "body"
@@ -166,7 +174,7 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 		return explainDraftError(v, err)
 	}
 	if !isRepeat {
-		if err := s.d.SentCopies.SaveSentCopy(v.Context(), v.User, message); err != nil {
+		if err := s.d.SentCopies.SaveSentCopy(v.Context(), v.User, io.NewSectionReader(text, 0, message.Size())); err != nil {
 			s.h.Log.Warn("cannot save copy of sent message", "user", v.User.Address, "err", err)
 			return &userError{http.StatusOK, i18n.Text("Your message was sent, but a copy could not be saved.")}
 		}
@@ -179,9 +187,9 @@ func (s *Webmail) sendAway(v *request, f *postedForm, form *composeForm) error {
 	return nil
 }
 
-// encodeAway returns the posted message. Its revision is a hash of the content, so that a repeated
+// encodeAway writes and seals the posted message. Its revision is a hash of the content, so that a repeated
 // request sends nothing, while a changed one does.
-func (s *Webmail) encodeAway(v *request, f *postedForm) (message []byte, revision uint64, err error) {
+func (s *Webmail) encodeAway(v *request, f *postedForm, message *log.Draft) (revision uint64, err error) {
 	d, hash := &f.edit.Draft, sha256.New()
 	fmt.Fprintf(hash, "%q", []string{d.From, d.To, d.Cc, d.Bcc, d.Subject, d.Text, d.HTML})
 	for _, file := range d.Attachments() {
@@ -199,9 +207,8 @@ func (s *Webmail) encodeAway(v *request, f *postedForm) (message []byte, revisio
 		}
 		return u, err
 	}
-	var b bytes.Buffer
-	if err := edit.Encode(v.Context(), &b, v.replicaMail(), v.Now, s.h.Company.MaxMessageBytes()); err != nil {
-		return nil, 0, err
+	if err := edit.Encode(v.Context(), message, v.replicaMail(), v.Now, s.h.Company.MaxMessageBytes()); err != nil {
+		return 0, err
 	}
-	return b.Bytes(), binary.BigEndian.Uint64(hash.Sum(nil)), nil
+	return binary.BigEndian.Uint64(hash.Sum(nil)), message.Seal(v.Context())
 }

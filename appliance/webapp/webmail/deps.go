@@ -2,6 +2,7 @@ package webmail
 
 import (
 	"context"
+	"io"
 	"net/netip"
 	"time"
 
@@ -138,7 +139,7 @@ type FolderShares interface {
 // SentCopies files the messages of users whose home is unreachable; see sentcopy.Service.
 type SentCopies interface {
 	// SaveSentCopy queues a copy of a message for the user's Sent folder.
-	SaveSentCopy(ctx context.Context, who portal.User, text []byte) error
+	SaveSentCopy(ctx context.Context, who portal.User, text io.Reader) error
 }
 
 // Deliveries follows sent messages; see tracking.Deliveries.

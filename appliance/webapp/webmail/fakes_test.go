@@ -2,6 +2,7 @@ package webmail
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -216,7 +217,11 @@ func (s fakeServices) ShareFolder(ctx context.Context, r apitypes.FolderShare) (
 	return s.f.ShareFolder(ctx, r)
 }
 
-func (s fakeServices) SaveSentCopy(ctx context.Context, who portal.User, text []byte) error {
+func (s fakeServices) SaveSentCopy(ctx context.Context, who portal.User, r io.Reader) error {
+	text, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
 	return s.f.KeepSent(ctx, who, text)
 }
 
