@@ -240,7 +240,7 @@ func newStatus(n *Node) *status.Monitor {
 			}
 		},
 		NotifyPostmaster: func(ctx context.Context, subject, text string) (transport.MessageID, error) {
-			return n.mailer.Notify(ctx, "", subject, text)
+			return n.mailer.Alert(ctx, n.sending, subject, text)
 		},
 		DeliveryStatus: func(id transport.MessageID, to []domain.Recipient) ([]apitypes.RecipientDelivery, error) {
 			return n.history.DeliveryStatus(historyDeps(n), id, to)
