@@ -93,6 +93,11 @@ func (v *Mover) servesCopyFrom(ctx context.Context, peer mesh.NodeID, u *domain.
 	case record != nil && record.Version >= version:
 		return &moveReply{HasOtherMailbox: true}
 	}
+
+	// The peer deletes its copy now, so a later revert of this office must be noticed. A failure leaves that to the next mark.
+	if err := v.Gate.CheckDeletion(ctx); err != nil {
+		v.Log.Debug("no office has confirmed this one's history after a move", "err", err)
+	}
 	return reply
 }
 
