@@ -88,7 +88,7 @@ func TestOneWitnessFencesATwinFromOthers(t *testing.T) {
 
 			clone.start()
 			w.until("both know it", 5*time.Second, func() bool { return c.IsTwin() && clone.IsTwin() })
-			for range 2 * graceInterval / time.Minute {
+			for range 3 * proofLife / time.Minute {
 				time.Sleep(time.Minute)
 				if a.up(c.id) || b.up(c.id) || !c.IsTwin() || !clone.IsTwin() {
 					t.Fatalf("trusted %v: connected %v and %v, told %v", isTrusted, a.up(c.id), b.up(c.id), c.OwnTwins())

@@ -92,7 +92,8 @@ type SetupFiles struct {
 func AnnouncementEffects() []string {
 	return []string{
 		"An address is weak proof: any machine behind it can join under the announced name. " +
-			"It then receives the list of users and the company's settings, gets a certificate for its own host name, and can write to the postmaster.",
+			"It then receives the list of users and the company's settings, gets a certificate for its own host name, " +
+			"and can write to the postmaster.",
 		"Until you have compared its code, the office gets no mailboxes, password hashes, copies, roles or DNS records, " +
 			"and no user can sign in there.",
 	}
