@@ -304,7 +304,13 @@ func newCompanyRules(n *Node) *companyrules.Service {
 }
 
 func collectPart(n *Node) Part {
-	return collect.New(n.host("collect"), collect.Deps{MessageIDs: n.queueAdmin.MessageIDs,
+	return collect.New(n.host("collect"), collect.Deps{QueuedMessages: n.queueAdmin.QueuedMessages,
+		IsDiskFull: func(id mesh.NodeID) bool {
+			if id == n.record.NodeID {
+				return n.space.DiskFull.Load()
+			}
+			return n.space.IsDiskFull(id)
+		},
 		Accept: func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) (isQuarantined bool, err error) {
 			onAccept := func(env *transport.Envelope, bundles []transport.Bundle, quarantine string) {
 				isQuarantined = quarantine != ""

@@ -2,6 +2,7 @@ package mailstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,7 +116,7 @@ func (s *Store) StartDelivery(ctx context.Context, d *Delivery) (*Pending, error
 	rec := deliverRecord{
 		Version: recordVersion, ID: d.Envelope.ID, LegSeq: d.LegSeq,
 		Prefix: append(returnPath(d.Envelope.From), d.Trace...), Time: s.opt.Now().Unix(),
-		Structure: structure, Trace: countReceived(d.Trace),
+		Structure: structure, Trace: countReceived(d.Trace), Received: d.Envelope.ReceivedUnix,
 	}
 	if d.Draft == nil {
 		rec.Source = new(d.Source)
@@ -550,7 +551,7 @@ func (s *Store) applyDeliver(rec log.Record, r *deliverRecord, b *batch) error {
 				s.changed(mb.id, Event{delivered: r.ID, day: day})
 				return nil
 			}
-			m := msg{uid: c.UID, mod: c.ModSeq, created: c.ModSeq, size: r.Size, received: r.Time}
+			m := msg{uid: c.UID, mod: c.ModSeq, created: c.ModSeq, size: r.Size, received: cmp.Or(r.Received, r.Time)}
 			m.setRef(rec.Ref)
 			if r.Source != nil {
 				m.source = r.Source.Seq

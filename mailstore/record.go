@@ -29,6 +29,8 @@ type deliverRecord struct {
 	Structure []byte              `cbor:"9,keyasint"`           // mime.Structure in its stored form, of the body alone
 	Copies    []placed            `cbor:"10,keyasint"`
 	Trace     int                 `cbor:"11,keyasint,omitempty"` // Received fields in Prefix
+	// Received replaces Time as the date of the copies. Time still decides how long the delivery is remembered.
+	Received int64 `cbor:"12,keyasint,omitempty"`
 }
 
 type placed struct {

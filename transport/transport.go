@@ -112,7 +112,16 @@ type Envelope struct {
 	// or 0. CredVersion is that user's at the time.
 	StateIndex  uint64 `cbor:"23,keyasint,omitempty"`
 	CredVersion uint64 `cbor:"24,keyasint,omitempty"`
+	// ReceivedUnix is set for old mail: it is when the provider received a message that was there before its mailbox was
+	// collected. IsRead is its state there.
+	ReceivedUnix int64 `cbor:"25,keyasint,omitempty"`
+	IsRead       bool  `cbor:"26,keyasint,omitempty"`
+	// WasCopied is set if another office has accepted this message before, and has sent the rules' external copies.
+	WasCopied bool `cbor:"-"`
 }
+
+// IsOld reports whether the message is old mail, which keeps its date and causes no outgoing mail.
+func (e *Envelope) IsOld() bool { return e.ReceivedUnix != 0 }
 
 // Notify is the NOTIFY parameter of RCPT TO, RFC 3461 section 4.1, as a set.
 // The zero value means that the client gave none: FAILURE by default.

@@ -7,10 +7,15 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 )
 
 // ErrOversized means that a message is larger than Deps.MaxMessage.
 var ErrOversized = errors.New("the message is larger than the maximum message size")
+
+// ErrLater means that the server accepts no sign-in for now, because of the previous or another session (RFC 2449 section 8.1).
+var ErrLater = errors.New("the server asks to sign in later")
 
 // InboxMessage is a message in an Inbox.
 type InboxMessage struct {
@@ -19,6 +24,9 @@ type InboxMessage struct {
 	UID string
 	// SizeBytes is negative if the server does not report it.
 	SizeBytes int64
+	// ReceivedUnix is when the server received the message, or 0. Only IMAP reports it, and IsRead.
+	ReceivedUnix int64
+	IsRead       bool
 
 	number uint32 // by which this session requests it
 }
@@ -29,7 +37,12 @@ type Inbox interface {
 	Host() string
 	// List returns all messages, oldest first. It must precede Fetch and Delete.
 	List() ([]InboxMessage, error)
-	Fetch(InboxMessage) ([]byte, error)
+	// Fetch writes a message as the server sends it. After an error, what was written is worthless.
+	Fetch(InboxMessage, io.Writer) error
+	// CheckWritable returns an error if the server announces that Delete would fail.
+	CheckWritable() error
+	// LoginDelay returns the pause that the server requires between two sign-ins (RFC 2449 section 6.5).
+	LoginDelay() time.Duration
 	// Delete removes messages, which are in the order of List. It may take effect only at Close.
 	Delete([]InboxMessage) error
 	// Close commits the session. A POP3 server may then also remove every message that was fetched (RFC 1939 section 8).
@@ -73,8 +86,8 @@ func (c *connection) IsConnected() bool { return !c.w.dead }
 type imapInbox struct {
 	session
 	validity uint32
-	// sizes is the listing, in bytes by UID.
-	sizes map[uint32]int64
+	// found is the listing, by UID.
+	found map[uint32]InboxMessage
 }
 
 func (in *imapInbox) List() (all []InboxMessage, _ error) {
@@ -88,7 +101,7 @@ func (in *imapInbox) List() (all []InboxMessage, _ error) {
 		return nil, fmt.Errorf("%s does not identify messages permanently; use POP3", in.host)
 	}
 	in.validity = status.Validity
-	in.sizes = map[uint32]int64{}
+	in.found = map[uint32]InboxMessage{}
 
 	_, unreadable, err := in.listOnce(status.Messages, uidsFrom(1), in.addListed)
 	if err != nil && in.optional(err) == nil {
@@ -101,20 +114,27 @@ func (in *imapInbox) List() (all []InboxMessage, _ error) {
 		return nil, fmt.Errorf("%s does not identify every message; use POP3", in.host)
 	}
 
-	for _, uid := range slices.Sorted(maps.Keys(in.sizes)) {
-		all = append(all, InboxMessage{fmt.Sprintf("%d/%d", status.Validity, uid), in.sizes[uid], uid})
+	for _, uid := range slices.Sorted(maps.Keys(in.found)) {
+		all = append(all, in.found[uid])
 	}
 	return all, nil
 }
 
 func (in *imapInbox) addListed(m listed) error {
-	size, isRepeated := in.sizes[m.uid] // a change of flags repeats a message without its size
-	if !isRepeated && len(in.sizes) == maxListed {
+	earlier, isRepeated := in.found[m.uid] // a change of flags repeats a message without its size
+	if !isRepeated && len(in.found) == maxListed {
 		return fmt.Errorf("the inbox has more than %d messages", maxListed)
 	}
-	if !isRepeated || m.size > size {
-		in.sizes[m.uid] = m.size
+	if isRepeated && m.size <= earlier.SizeBytes {
+		return nil
 	}
+
+	message := InboxMessage{UID: fmt.Sprintf("%d/%d", in.validity, m.uid), SizeBytes: m.size, number: m.uid}
+	message.IsRead = slices.ContainsFunc(m.flags, func(flag string) bool { return strings.EqualFold(flag, `\Seen`) })
+	if !m.received.IsZero() {
+		message.ReceivedUnix = m.received.Unix()
+	}
+	in.found[m.uid] = message
 	return nil
 }
 
@@ -126,7 +146,7 @@ func (in *imapInbox) listAroundDamage(count uint32) error {
 		return err
 	}
 
-	for uids := range slices.Chunk(slices.Sorted(maps.Keys(in.sizes)), uidsPerSet) {
+	for uids := range slices.Chunk(slices.Sorted(maps.Keys(in.found)), uidsPerSet) {
 		if err := in.listSizes(uids); err != nil {
 			return err
 		}
@@ -136,7 +156,7 @@ func (in *imapInbox) listAroundDamage(count uint32) error {
 
 // listSizes asks for the missing sizes of up to uidsPerSet messages, and halves a request that the server refuses.
 func (in *imapInbox) listSizes(uids []uint32) error {
-	missing := slices.DeleteFunc(slices.Clone(uids), func(uid uint32) bool { return in.sizes[uid] != unknown })
+	missing := slices.DeleteFunc(slices.Clone(uids), func(uid uint32) bool { return in.found[uid].SizeBytes != unknown })
 	if len(missing) == 0 {
 		return nil
 	}
@@ -156,35 +176,57 @@ func (in *imapInbox) listSizes(uids []uint32) error {
 	return in.listSizes(missing[half:])
 }
 
-func (in *imapInbox) Fetch(m InboxMessage) ([]byte, error) {
+func (in *imapInbox) Fetch(m InboxMessage, w io.Writer) error {
 	maxBytes := in.d.MaxMessage()
-	var last, text []byte
+	var sizeBytes int64
+	var texts int
+	var isPending, isMatched bool
 	read := func(_ int64, r io.Reader) (err error) {
-		last, err = io.ReadAll(io.LimitReader(r, maxBytes+1))
+		texts++
+		isPending = true
+		sizeBytes, err = io.Copy(w, io.LimitReader(r, maxBytes+1))
 		return err
 	}
-	request := []remoteMessage{{uid: m.number, stamp: stamp{size: m.SizeBytes}}}
-	err := in.fetchOnce(request, wholeMessage, read, func(uid uint32) {
-		if uid == m.number && last != nil {
-			text = last
-		}
-		last = nil
-	})
-	switch {
-	case err != nil:
-		return nil, in.failure(err)
-	case text == nil, len(text) == 0 && m.SizeBytes != 0:
-		return nil, fmt.Errorf("%s did not return the message with the UID %d", in.host, m.number)
-	case int64(len(text)) > maxBytes:
-		return nil, ErrOversized
+	done := func(uid uint32) { // the UID may follow the text
+		isMatched = isMatched || isPending && uid == m.number
+		isPending = false
 	}
-	return text, nil
+
+	request := []remoteMessage{{uid: m.number, stamp: stamp{size: m.SizeBytes}}}
+	switch err := in.fetchOnce(request, wholeMessage, read, done); {
+	case err != nil:
+		return in.failure(err)
+	case !isMatched, texts != 1, sizeBytes == 0 && m.SizeBytes != 0:
+		return fmt.Errorf("%s did not return the message with the UID %d", in.host, m.number)
+	case sizeBytes > maxBytes:
+		return ErrOversized
+	}
+	return nil
+}
+
+func (in *imapInbox) LoginDelay() time.Duration { return 0 }
+
+func (in *imapInbox) CheckWritable() error {
+	_, err := in.selectInbox()
+	return err
+}
+
+// selectInbox opens the inbox for writing.
+func (in *imapInbox) selectInbox() (folderStatus, error) {
+	status, err := in.openFolder("SELECT", "INBOX")
+	if err != nil {
+		return status, in.failure(err)
+	}
+	if strings.HasPrefix(strings.ToUpper(in.w.lastOK), "[READ-ONLY]") { // RFC 9051 section 6.3.2
+		return status, fmt.Errorf("%s does not allow this user to delete messages", in.host)
+	}
+	return status, nil
 }
 
 func (in *imapInbox) Delete(messages []InboxMessage) error {
-	status, err := in.openFolder("SELECT", "INBOX")
+	status, err := in.selectInbox()
 	if err != nil {
-		return in.failure(err)
+		return err
 	}
 	if status.Validity != in.validity {
 		in.drop() // the listed UIDs now mean other messages

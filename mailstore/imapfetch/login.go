@@ -29,12 +29,28 @@ func (c *connection) login(ctx context.Context, src Source) error {
 	if t := throttlingOf(c.host, err); t != nil && t.kind != sessionExpired {
 		return err
 	}
+	if src.Token == nil && c.acceptsOnlyOAuth() {
+		return c.errOnlyOAuth(src)
+	}
 	account := cmp.Or(src.Master, src.Login)
 	if src.Token != nil {
 		account = src.Login
 		src.rejectToken()
 	}
 	return fmt.Errorf("%s %w of %s: %s%s", c.host, ErrLogin, account, strings.TrimSuffix(no.words(), "."), loginAdvice(c.host, src))
+}
+
+// acceptsOnlyOAuth reports whether the server offers OAuth, and no way to sign in with a password.
+func (c *connection) acceptsOnlyOAuth() bool {
+	if c.w.caps == nil && c.w.do(nil, "CAPABILITY") != nil {
+		return false
+	}
+	hasOAuth := c.w.caps["AUTH=XOAUTH2"] || c.w.caps["AUTH=OAUTHBEARER"]
+	return hasOAuth && c.w.caps["LOGINDISABLED"] && !c.w.caps["AUTH=PLAIN"]
+}
+
+func (c *connection) errOnlyOAuth(src Source) error {
+	return fmt.Errorf("%s %w of %s: it requires OAuth and accepts no password%s", c.host, ErrLogin, src.Login, loginAdvice(c.host, src))
 }
 
 func (s *Source) rejectToken() {

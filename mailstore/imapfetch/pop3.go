@@ -1,6 +1,8 @@
 package imapfetch
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,14 +10,19 @@ import (
 	"io"
 	"net"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/knadh/go-pop3"
 )
 
-// maxPOP3Listing bounds a response to LIST or UIDL, in bytes.
-const maxPOP3Listing = 32 << 20
+const (
+	// maxPOP3Listing bounds a response to LIST or UIDL, in bytes.
+	maxPOP3Listing = 32 << 20
+	maxLoginDelay  = 24 * time.Hour
+)
 
 func pop3Endpoint(address string) (endpoint, bool) {
 	rest, isPOP3 := strings.CutPrefix(address, "pop3")
@@ -55,12 +62,27 @@ func (c *connection) expectPOP3OK() error {
 // securedConn hands a connection whose greeting has been read to the library, which expects to dial and be greeted.
 type securedConn struct {
 	net.Conn
-	responses io.Reader
+	greeting  *strings.Reader
+	responses *bufio.Reader
 }
 
 func (c securedConn) Dial(string, string) (net.Conn, error) { return c, nil }
 
-func (c securedConn) Read(p []byte) (int, error) { return c.responses.Read(p) }
+// Read stops at the end of a line, so that the library's buffer never takes the response to a command that it has not sent.
+func (c securedConn) Read(p []byte) (int, error) {
+	if c.greeting.Len() > 0 {
+		return c.greeting.Read(p)
+	}
+	if _, err := c.responses.Peek(1); err != nil {
+		return 0, err
+	}
+
+	buffered, _ := c.responses.Peek(min(len(p), c.responses.Buffered()))
+	if end := bytes.IndexByte(buffered, '\n'); end >= 0 {
+		buffered = buffered[:end+1]
+	}
+	return c.responses.Read(p[:len(buffered)])
+}
 
 func (c securedConn) Write(p []byte) (int, error) {
 	c.SetWriteDeadline(time.Now().Add(writeLimit))
@@ -71,6 +93,14 @@ type pop3Inbox struct {
 	*connection
 	client   *pop3.Conn
 	maxBytes int64
+	// capabilities has the arguments of each capability, all in upper case (RFC 2449 section 5).
+	capabilities map[string][]string
+}
+
+func newPOP3Inbox(c *connection, maxBytes int64) (*pop3Inbox, error) {
+	conn := securedConn{c.w.conn, strings.NewReader("+OK\r\n"), c.w.r}
+	client, err := pop3.New(pop3.Opt{Dialer: conn}).NewConn()
+	return &pop3Inbox{connection: c, client: client, maxBytes: maxBytes}, err
 }
 
 func (d *Deps) openPOP3(ctx context.Context, to endpoint, src Source) (Inbox, error) {
@@ -81,18 +111,77 @@ func (d *Deps) openPOP3(ctx context.Context, to endpoint, src Source) (Inbox, er
 	if err != nil {
 		return nil, err
 	}
-	in := &pop3Inbox{connection: c, maxBytes: d.MaxMessage()}
-	conn := securedConn{c.w.conn, io.MultiReader(strings.NewReader("+OK\r\n"), c.w.r)}
-	in.client, err = pop3.New(pop3.Opt{Dialer: conn}).NewConn()
+
+	in, err := newPOP3Inbox(c, d.MaxMessage())
 	if err == nil {
-		err = in.client.Auth(src.Login, src.Password)
+		err = in.signIn(src)
 	}
 	if err != nil {
 		c.drop()
-		return nil, in.explain(err)
+		return nil, err
 	}
 	return in, nil
 }
+
+func (in *pop3Inbox) signIn(src Source) error {
+	if err := in.readCapabilities(); err != nil {
+		return err
+	}
+	if err := in.client.Auth(src.Login, src.Password); err != nil {
+		return in.explainSignIn(err, src)
+	}
+	if slices.Contains(in.capabilities["LOGIN-DELAY"], "USER") { // this user's delay may be shorter
+		return in.readCapabilities()
+	}
+	return nil
+}
+
+// readCapabilities accepts a server that does not know CAPA.
+func (in *pop3Inbox) readCapabilities() error {
+	in.capabilities = map[string][]string{}
+	response, err := in.client.Cmd("CAPA", true)
+	if err != nil {
+		err = in.explain(err)
+		if in.IsConnected() {
+			return nil
+		}
+		return err
+	}
+
+	for line := range strings.Lines(strings.ToUpper(response.String())) {
+		if words := strings.Fields(line); len(words) > 0 {
+			in.capabilities[words[0]] = words[1:]
+		}
+	}
+	return nil
+}
+
+func (in *pop3Inbox) explainSignIn(err error, src Source) error {
+	explained := in.explain(err)
+	text := strings.ToUpper(err.Error())
+	_, hasPasswords := in.capabilities["USER"]
+	mechanisms := in.capabilities["SASL"]
+	hasOAuth := slices.Contains(mechanisms, "XOAUTH2") || slices.Contains(mechanisms, "OAUTHBEARER")
+
+	switch {
+	case strings.HasPrefix(text, "[LOGIN-DELAY]"), strings.HasPrefix(text, "[IN-USE]"):
+		return fmt.Errorf("%w: %w", ErrLater, explained)
+	case in.IsConnected() && hasOAuth && !hasPasswords && !slices.Contains(mechanisms, "PLAIN"):
+		return in.errOnlyOAuth(src)
+	}
+	return explained
+}
+
+func (in *pop3Inbox) LoginDelay() time.Duration {
+	words := in.capabilities["LOGIN-DELAY"]
+	if len(words) == 0 {
+		return 0
+	}
+	seconds, _ := strconv.ParseUint(words[0], 10, 32) // an invalid value counts as none
+	return min(time.Duration(seconds)*time.Second, maxLoginDelay)
+}
+
+func (in *pop3Inbox) CheckWritable() error { return nil }
 
 // explain drops a connection whose responses may no longer belong to their commands.
 func (in *pop3Inbox) explain(err error) error {
@@ -113,7 +202,11 @@ func (in *pop3Inbox) List() (all []InboxMessage, _ error) {
 	in.g.allowPromptly(maxPOP3Listing)
 	uids, err := in.client.Uidl(0)
 	if err != nil {
-		return nil, in.explain(err)
+		err = in.explain(err)
+		if in.IsConnected() {
+			return nil, fmt.Errorf("%s does not identify its messages by UIDL; use IMAP (%w)", in.host, err)
+		}
+		return nil, err
 	}
 	if len(uids) > maxListed {
 		return nil, fmt.Errorf("the inbox has more than %d messages", maxListed)
@@ -128,23 +221,54 @@ func (in *pop3Inbox) List() (all []InboxMessage, _ error) {
 			return nil, fmt.Errorf("%s gives different messages the same ID; use IMAP", in.host)
 		}
 		sizeByUID[uid] = m.Size
-		all = append(all, InboxMessage{uid, int64(m.Size), uint32(m.ID)})
+		all = append(all, InboxMessage{UID: uid, SizeBytes: int64(m.Size), number: uint32(m.ID)})
 	}
 	return all, nil
 }
 
-func (in *pop3Inbox) Fetch(m InboxMessage) ([]byte, error) {
+func (in *pop3Inbox) Fetch(m InboxMessage, w io.Writer) error {
 	in.g.allow(2 * min(max(m.SizeBytes, 0), in.maxBytes)) // some servers only estimate sizes
-	text, err := in.client.RetrRaw(int(m.number))
+	if _, err := in.client.Cmd("RETR", false, m.number); err != nil {
+		return in.explain(err)
+	}
+
+	sizeBytes, err := in.copyText(w)
 	switch {
 	case err != nil:
-		return nil, in.explain(err)
-	case text.Len() == 0 && m.SizeBytes != 0:
-		return nil, fmt.Errorf("%s did not return message %d", in.host, m.number)
-	case int64(text.Len()) > in.maxBytes:
-		return nil, ErrOversized
+		in.drop()
+		return in.failure(err)
+	case sizeBytes == 0 && m.SizeBytes != 0:
+		return fmt.Errorf("%s did not return message %d", in.host, m.number)
+	case sizeBytes > in.maxBytes:
+		return ErrOversized
 	}
-	return text.Bytes(), nil
+	return nil
+}
+
+// copyText reads the lines of a response (RFC 1939 section 3), which the library would hold in memory. It writes nothing
+// beyond maxBytes.
+func (in *pop3Inbox) copyText(w io.Writer) (sizeBytes int64, _ error) {
+	for isLineStart := true; ; {
+		piece, err := in.w.r.ReadSlice('\n')
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return 0, in.w.lost(err)
+		}
+		if isLineStart && piece[0] == '.' {
+			piece = piece[1:]
+			if string(piece) == "\r\n" || string(piece) == "\n" {
+				return sizeBytes, nil
+			}
+		}
+		isLineStart = err == nil
+
+		sizeBytes += int64(len(piece))
+		if sizeBytes > in.maxBytes {
+			continue
+		}
+		if _, err := w.Write(piece); err != nil {
+			return 0, &localError{err}
+		}
+	}
 }
 
 // Delete continues after a refusal, and returns the first error.

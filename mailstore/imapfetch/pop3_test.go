@@ -1,31 +1,31 @@
 package imapfetch
 
 import (
+	"bufio"
 	"io"
 	"net"
 	"strings"
 	"testing"
-
-	"github.com/knadh/go-pop3"
 )
 
 // fetchByPOP3 returns the messages that a server with the given responses yields before the first error.
 func fetchByPOP3(t testing.TB, responses string) (texts []string) {
 	ours, theirs := net.Pipe()
 	go io.Copy(io.Discard, theirs)
-	client, err := pop3.New(pop3.Opt{Dialer: securedConn{ours, strings.NewReader("+OK\r\n" + responses)}}).NewConn()
+	c := newConnection(t.Context(), "pop.example", ours)
+	c.w.r = bufio.NewReaderSize(strings.NewReader(responses), 16)
+	in, err := newPOP3Inbox(c, 20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := &pop3Inbox{connection: newConnection(t.Context(), "pop.example", ours), client: client, maxBytes: 10}
 	defer in.Close()
 	listed, _ := in.List()
 	for _, m := range listed {
-		text, err := in.Fetch(m)
-		if err != nil {
+		var text strings.Builder
+		if in.Fetch(m, &text) != nil {
 			break
 		}
-		texts = append(texts, string(text))
+		texts = append(texts, text.String())
 	}
 	return texts
 }
@@ -33,9 +33,10 @@ func fetchByPOP3(t testing.TB, responses string) (texts []string) {
 func FuzzPOP3YieldsOnlyWholeMessages(f *testing.F) {
 	const listing = "+OK\n1 4\n.\n+OK\n1 a\n.\n"
 	for responses, want := range map[string]string{
-		listing + "+OK\n..x\n.\n":                               ".x\r\n",
+		listing + "+OK\n..x\n.\n":                               ".x\n",
+		listing + "+OK\n0123456789abcdef.\n.\r\n":               "0123456789abcdef.\n",
 		listing + "+OK\ncut short\n":                            "",
-		listing + "+OK\nlarger than announced\n.\n":             "",
+		listing + "+OK\nlarger than the maximum\n.\n":           "",
 		"+OK\n1 4\n2 4\n.\n+OK\n2 a\n.\n+OK\nx\n.\n":            "",
 		"+OK\n1 4\n2 5\n.\n+OK\n1 same\n2 same\n.\n+OK\nx\n.\n": "",
 	} {
@@ -46,7 +47,7 @@ func FuzzPOP3YieldsOnlyWholeMessages(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, responses string) {
 		for _, text := range fetchByPOP3(t, responses) {
-			if len(text) > 10 {
+			if len(text) > 20 {
 				t.Errorf("%q exceeds the limit", text)
 			}
 		}

@@ -334,6 +334,13 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 		text = s.d.ReplyText(m, text)
 	}
 	forwards := s.forwards(&r, &o)
+	if env.IsOld() {
+		if o.Trash && len(forwards) > 0 { // the user expected to read the message at the other address
+			o.Trash = false
+		}
+		o.place(place)
+		return nil
+	}
 	if text != "" || len(forwards) > 0 {
 		h, err := Header(body)
 		if err != nil {

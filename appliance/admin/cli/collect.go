@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,8 +27,16 @@ func describeCollection(m apitypes.CollectedMailbox) string {
 	case r.Error != "":
 		return fmt.Sprintf("%s failed: %s", r.At.Local().Format(time.DateTime), r.Error)
 	}
-	return fmt.Sprintf("%s: %d delivered, %d pending, %d quarantined, %d too large", r.At.Local().Format(time.DateTime),
+
+	text := fmt.Sprintf("%s: %d delivered, %d pending, %d quarantined, %d too large", r.At.Local().Format(time.DateTime),
 		r.Delivered, r.Pending, r.Quarantined, r.Oversized)
+	if r.Skipped > 0 {
+		text += fmt.Sprintf(", %d old ones left", r.Skipped)
+	}
+	if r.IsDeletionWaiting {
+		text += "; deleting waits for another office"
+	}
+	return text
 }
 
 func (a *app) collect() *cobra.Command {
@@ -36,7 +45,8 @@ func (a *app) collect() *cobra.Command {
 to one user or shared mailbox. The mail passes the filter, the mail rules and the archive.`,
 		Example: "  posthouse collect list"}
 	add := a.saveCollected(api.AddCollectedMailbox, &cobra.Command{Use: "add NAME", Short: "Start collecting a mailbox",
-		Long:    "Tests the sign-in and starts collecting. The password is read from a prompt or standard input.",
+		Long: `Tests the mailbox and starts collecting. The password is read from a prompt or standard input.
+Mail that is already there keeps its date and read state, and is not answered or forwarded.`,
 		Example: "  posthouse collect add shop --server imaps://imap.provider.net --user shop --to info"})
 	set := a.saveCollected(api.ChangeCollectedMailbox, &cobra.Command{Use: "set NAME", Short: "Change a collected mailbox",
 		Long: `Changes the specified fields. With --server, --user or --fingerprint, the password is read from
@@ -71,11 +81,13 @@ func (a *app) saveCollected(op api.Op[apitypes.CollectedMailboxChange, apitypes.
 	f.IntVar(&m.IntervalMinutes, "interval", 5, "`minutes` between two runs")
 	f.Var((*onOff)(&m.Delete), "delete", "on or off; when on, delivered messages are deleted at the provider")
 	f.Var(&isOn, "state", "on or off; when off, no mail is collected")
+	isOnlyNew := f.Bool("only-new", false, "leave the present messages at the provider; --only-new=false collects them after all")
 	c.Args = usage(cobra.ExactArgs(1))
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) (err error) {
 		change := apitypes.CollectedMailboxChange{Name: args[0], Server: ifSet(c, "server", m.Server), User: ifSet(c, "user", m.User),
 			Fingerprint: ifSet(c, "fingerprint", m.Fingerprint), To: ifSet(c, "to", m.To), Delete: ifSet(c, "delete", m.Delete),
-			IntervalMinutes: ifSet(c, "interval", m.IntervalMinutes), Disabled: ifSet(c, "state", !bool(isOn))}
+			IntervalMinutes: ifSet(c, "interval", m.IntervalMinutes), Disabled: ifSet(c, "state", !bool(isOn)),
+			OnlyNew: ifSet(c, "only-new", *isOnlyNew)}
 		if op == api.AddCollectedMailbox && (m.Server == "" || m.User == "" || m.To == "") {
 			return usageErrorf("specify --server, --user and --to")
 		}
@@ -88,7 +100,8 @@ func (a *app) saveCollected(op api.Op[apitypes.CollectedMailboxChange, apitypes.
 		if err != nil {
 			return err
 		}
-		return a.report(saved, "Saved %s. For its progress, run posthouse collect list.\n", saved.Name)
+		text := strings.TrimSpace(fmt.Sprintf("Saved %s. %s", saved.Name, saved.DescribeWaiting(*isOnlyNew)))
+		return a.report(saved, "%s For its progress, run posthouse collect list.\n", text)
 	})
 	return a.asksAlways(a.listing(c))
 }

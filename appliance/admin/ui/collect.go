@@ -47,6 +47,9 @@ func (s *Server) saveCollected(op api.Op[apitypes.CollectedMailboxChange, apityp
 		if isOn, _ := onOrOff(r, "state"); isOn != nil {
 			c.Disabled = new(!*isOn)
 		}
-		return done{Back: collectPath}, op.Do(ctx, s.node, c)
+		c.OnlyNew, _ = onOrOff(r, "only-new")
+
+		saved, err := op.Call(ctx, s.node, c)
+		return done{Back: collectPath, Message: saved.DescribeWaiting(c.OnlyNew != nil && *c.OnlyNew)}, err
 	}
 }

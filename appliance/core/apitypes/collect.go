@@ -1,6 +1,10 @@
 package apitypes
 
-import "time"
+import (
+	"time"
+
+	"posthouse/appliance/core/i18n/phrase"
+)
 
 // CollectedMailbox is a mailbox at a provider whose mail the master fetches.
 type CollectedMailbox struct {
@@ -22,6 +26,8 @@ type CollectedMailbox struct {
 	Disabled bool `json:"disabled,omitempty"`
 	// LastRun is omitted if the current master has not finished a run, or does not respond.
 	LastRun *CollectRun `json:"last_run,omitempty"`
+	// Waiting is the number of messages at the provider. It is set only in the response to a change that was tested.
+	Waiting *int `json:"waiting,omitempty"`
 }
 
 // CollectRun is the result of one run. It counts the messages that were at the provider.
@@ -38,6 +44,10 @@ type CollectRun struct {
 	Quarantined int `json:"quarantined"`
 	// Oversized counts the messages that stay at the provider because they, or their headers, are too large.
 	Oversized int `json:"oversized"`
+	// Skipped counts the old messages that stay at the provider, because only new ones are collected.
+	Skipped int `json:"skipped,omitempty"`
+	// IsDeletionWaiting is true if delivered messages stay at the provider until another office is reachable.
+	IsDeletionWaiting bool `json:"deletion_waiting,omitempty"`
 }
 
 // CollectedMailboxChange adds or changes a collected mailbox. Omitted fields keep their values.
@@ -60,6 +70,19 @@ type CollectedMailboxChange struct {
 	Delete *bool `json:"delete,omitempty"`
 	// Disabled stops or resumes the collection.
 	Disabled *bool `json:"disabled,omitempty"`
+	// OnlyNew leaves the messages that are in the inbox now at the provider. Set it to false later to collect them too.
+	OnlyNew *bool `json:"only_new,omitempty"`
+}
+
+// DescribeWaiting returns a sentence about Waiting, or "".
+func (m CollectedMailbox) DescribeWaiting(isOnlyNew bool) string {
+	switch {
+	case m.Waiting == nil:
+		return ""
+	case isOnlyNew:
+		return phrase.New("Messages that stay at the provider: %d.", *m.Waiting).String()
+	}
+	return phrase.New("Messages waiting at the provider: %d.", *m.Waiting).String()
 }
 
 // CollectedMailboxRef names a collected mailbox.

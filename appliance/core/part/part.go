@@ -48,6 +48,9 @@ type Part struct {
 	// OnArrival is a delivery hook. It is called before a message is stored in a mailbox at this
 	// node and may decide how the message is delivered. See package mailflow/localdelivery.
 	OnArrival func(context.Context, *Arrival) error
+	// SeesOldMail also calls OnArrival for old mail (see transport.Envelope.IsOld). The hook must then store the message,
+	// and send nothing about it.
+	SeesOldMail bool
 	// OnTakeover is called during a failover, when a replica at this office becomes the live mailbox.
 	// The mailbox and its key-value records are writable, but users and deliveries cannot reach it yet.
 	// The hook must not ask the node to open the mailbox, because that call would wait for the hook.

@@ -60,6 +60,7 @@ func (ms *Mailboxes) Part() part.Part {
 		Name:        "mailboxes",
 		Ops:         []api.Route{api.MailboxSizes.Handle(ms.localSizes), api.MailboxUsage.Handle(ms.localUsage)},
 		OnArrival:   ms.warn,
+		SeesOldMail: true,
 		MailboxRows: func(m mesh.MailboxID) []string { return append(ms.d.MoveRows(m), quotaWarningKey(m)) },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes) != 0 {

@@ -17,6 +17,7 @@ import (
 const (
 	inQueue   byte = 'w'
 	oversized byte = 'o'
+	skipped   byte = 's'
 )
 
 const (
@@ -43,6 +44,7 @@ const (
 type message struct {
 	key   transport.MessageID
 	match byte
+	age   byte
 	// last is the identity of the content that the UID had before this run.
 	last identity
 	// state is that of the content that the UID has now, as far as it is known.
@@ -62,6 +64,8 @@ type memory struct {
 	replacements map[string]int
 	// remembered replaces the digest rows of a home that runs release 1.4, by UID.
 	remembered map[string]rememberedContent
+	// postponed is the batch for which the provider allowed no further session. The next run begins with it.
+	postponed batch
 }
 
 type rememberedContent struct {
@@ -96,11 +100,7 @@ func (mem *memory) forgetUnlisted(listed map[string]*message) {
 // classify decides what to do with each listed message. It reads the queue before it asks the home, so that it cannot miss a
 // message that is delivered in between.
 func (r *run) classify(ctx context.Context) (err error) {
-	r.held, err = r.d.MessageIDs(ctx, true)
-	if err != nil {
-		return err
-	}
-	r.queued, err = r.d.MessageIDs(ctx, false)
+	r.queue, err = r.d.QueuedMessages(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,12 @@ func (r *run) classify(ctx context.Context) (err error) {
 	}
 	r.forgetUnlisted(r.messages)
 
-	r.query = receiptQuery{Mailbox: r.to.Mailbox, Account: r.id(), Quarantined: map[transport.MessageID]bool{}}
+	r.query = receiptQuery{
+		Mailbox:     r.to.Mailbox,
+		Account:     r.id(),
+		Quarantined: map[transport.MessageID]bool{},
+		Copied:      map[transport.MessageID]bool{},
+	}
 	var otherKeys []transport.MessageID // their receipts must stay for a master of release 1.4
 	for _, listed := range r.listed {
 		m := r.messages[listed.UID]
@@ -118,8 +123,11 @@ func (r *run) classify(ctx context.Context) (err error) {
 		if m.last.ID != m.key {
 			otherKeys = append(otherKeys, m.key)
 		}
-		if r.held[m.last.ID.String()] {
+		switch queued, isQueued := r.queue[m.last.ID]; {
+		case queued.IsQuarantined:
 			r.query.Quarantined[m.last.ID] = true
+		case isQueued && !queued.HasExternalRecipient:
+			r.query.Copied[m.last.ID] = true
 		}
 	}
 	r.query.Listed = append(r.query.Listed, otherKeys...)
@@ -140,26 +148,24 @@ func (r *run) classify(ctx context.Context) (err error) {
 
 // matchListing fills r.messages with what the home's digest rows, or else the master's memory, show.
 func (r *run) matchListing(ctx context.Context) error {
-	q := matchQuery{Mailbox: r.to.Mailbox, Account: r.id()}
-	for _, listed := range r.listed {
-		q.Keys = append(q.Keys, messageID(q.Account, listed.UID))
-		q.SizesBytes = append(q.SizesBytes, listed.SizeBytes)
-	}
-
-	result, err := matchCall.Local(r.serveMatch).Do(ctx, r.h.Offices, r.to.Home, q)
+	q := newMatchQuery(r.account, r.to.Mailbox, r.listed)
+	result, err := r.match(ctx, q)
 	r.isHomeOlder = errors.Is(err, peer.ErrOlder)
 	switch {
 	case r.isHomeOlder:
 		result.Matches = bytes.Repeat([]byte{noDigest}, len(q.Keys))
 	case err != nil:
 		return r.homeError(err)
-	case len(result.Matches) != len(q.Keys):
+	case len(result.Matches) != len(q.Keys), result.Ages != nil && len(result.Ages) != len(q.Keys), result.NeedsOldListing:
 		return r.homeError(errIncomplete)
 	}
 
 	r.messages = map[string]*message{}
 	for i, listed := range r.listed {
-		m := &message{key: q.Keys[i], match: result.Matches[i]}
+		m := &message{key: q.Keys[i], match: result.Matches[i], age: newMail}
+		if result.Ages != nil {
+			m.age = result.Ages[i]
+		}
 		m.last.ID = cmp.Or(result.IDs[i], m.key)
 		r.messages[listed.UID] = m
 
@@ -177,6 +183,19 @@ func (r *run) matchListing(ctx context.Context) error {
 	return nil
 }
 
+// match first tells the home which mail is old, if it does not know that.
+func (r *run) match(ctx context.Context, q matchQuery) (matchResult, error) {
+	call := matchCall.Local(r.serveMatch)
+	result, err := call.Do(ctx, r.h.Offices, r.to.Home, q)
+	if err != nil || !result.NeedsOldListing {
+		return result, err
+	}
+	if err := r.sendOldListing(ctx, q); err != nil {
+		return result, err
+	}
+	return call.Do(ctx, r.h.Offices, r.to.Home, q)
+}
+
 // assignBatch decides whether and why a message is retrieved.
 func (r *run) assignBatch(listed imapfetch.InboxMessage, m *message) {
 	if m.match == maybeReused {
@@ -188,6 +207,8 @@ func (r *run) assignBatch(listed imapfetch.InboxMessage, m *message) {
 
 	switch {
 	case m.state != noReceipt && !isDeletable:
+	case m.state == noReceipt && m.age == skippedMail:
+		m.state = skipped
 	case cannotCompare || isUnstable:
 		r.unverified++
 	case listed.SizeBytes > r.h.Company.MaxMessageBytes():
@@ -203,12 +224,12 @@ func (r *run) assignBatch(listed imapfetch.InboxMessage, m *message) {
 
 // withLocalState returns the state of a receipt, or else that of the message at this office.
 func (r *run) withLocalState(found identity) byte {
-	switch {
+	switch queued, isQueued := r.queue[found.ID]; {
 	case found.State != noReceipt:
 		return found.State
-	case r.held[found.ID.String()]:
+	case queued.IsQuarantined:
 		return quarantined
-	case r.queued[found.ID.String()]:
+	case isQueued:
 		return inQueue
 	}
 	return noReceipt
@@ -230,7 +251,7 @@ func (r *run) identify(ctx context.Context, listed imapfetch.InboxMessage, m *me
 	case digest == m.rememberedDigest:
 		found = m.last
 	case r.isHomeOlder:
-		found = identity{q.newID(), noReceipt}
+		found = identity{ID: q.newID(), State: noReceipt}
 	default:
 		found, err := identifyCall.Local(r.serveIdentify).Do(ctx, r.h.Offices, r.to.Home, q)
 		return found, r.homeError(err)

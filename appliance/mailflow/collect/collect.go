@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/mailflow/queueadmin"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -56,6 +57,8 @@ type account struct {
 	IntervalMinutes int     `json:"interval_minutes"`
 	Delete          bool    `json:"delete,omitempty"`
 	Disabled        bool    `json:"disabled,omitempty"`
+	// Since is when the mail at the provider was last declared old, in Unix milliseconds, or 0.
+	Since int64 `json:"since,omitempty"`
 }
 
 // id identifies the mailbox at the provider. It stays the same if the account is removed and added again.
@@ -88,8 +91,10 @@ func passwordOwner(state *domain.Machine, secret setting.Secret) (name string, i
 type Deps struct {
 	// Accept passes a message through the filter and the rules into the queue.
 	Accept func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) (isQuarantined bool, err error)
-	// MessageIDs returns the set of messages that are in this office's quarantine, or else in its queue.
-	MessageIDs func(ctx context.Context, isQuarantined bool) (map[string]bool, error)
+	// QueuedMessages returns the messages in this office's queue and quarantine.
+	QueuedMessages func(context.Context) (map[transport.MessageID]queueadmin.QueuedMessage, error)
+	// IsDiskFull reports whether this or another office accepts no mail for lack of space. It may be nil.
+	IsDiskFull func(mesh.NodeID) bool
 	// IsLive reports whether a mailbox is hosted here and has all of its data.
 	IsLive func(context.Context, mesh.MailboxID) (bool, error)
 }
@@ -101,13 +106,14 @@ type Service struct {
 	state *domain.Machine
 	wake  [workers]task.Signal
 
-	mu   sync.Mutex
-	jobs map[string]*job // by account ID
+	mu     sync.Mutex
+	jobs   map[string]*job   // by account ID
+	trials map[string]*trial // by account ID, until a run has succeeded
 }
 
 // New returns a Service.
 func New(h part.Host, d Deps) *Service {
-	return &Service{h: h, d: d, state: h.Company.State(), jobs: map[string]*job{}}
+	return &Service{h: h, d: d, state: h.Company.State(), jobs: map[string]*job{}, trials: map[string]*trial{}}
 }
 
 // Part returns the operations, tasks and alerts to register with the node.
@@ -125,14 +131,17 @@ func (s *Service) Part() part.Part {
 			receiptsCall.Handle(s.h.Offices, s.serveReceipts),
 			matchCall.Handle(s.h.Offices, s.serveMatch),
 			identifyCall.Handle(s.h.Offices, s.serveIdentify),
+			oldCall.Handle(s.h.Offices, s.serveOld),
+			runsCall.Handle(s.h.Offices, s.serveRuns),
 		},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{receiptRows(m)} },
 		References:  &part.References{Kinds: []apitypes.ReferenceKind{apitypes.RefCollectedMailbox}, InCompany: s.references},
 		OnChange:    func(domain.Change) { s.wakeWorkers() },
 		Conditions:  s.conditions,
+		Tasks:       []task.Task{{Name: "start of mail collection", AtMaster: true, Step: s.becomeMaster}},
 	}
 	for i := range workers {
-		p.Tasks = append(p.Tasks, task.Task{Name: fmt.Sprintf("mail collector %d", i+1), AtMaster: true, Wake: &s.wake[i], Step: s.step})
+		p.Tasks = append(p.Tasks, task.Task{Name: fmt.Sprintf("mail collector %d", i+1), Wake: &s.wake[i], Step: s.step})
 	}
 	return p
 }

@@ -1,11 +1,13 @@
 package collect
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/peer"
+	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -69,6 +72,29 @@ func TestAReceiptOutlastsItsMessageBy30Days(t *testing.T) {
 	}
 }
 
+func returnPathOf(text string) string {
+	header, _, _ := mime.ReadHeader(strings.NewReader(text), int64(len(text)))
+	return (&retrieved{header: header}).returnPath()
+}
+
+func FuzzLineEndingsDoNotDependOnThePieces(f *testing.F) {
+	for _, text := range []string{"", "a", "a\r", "a\r\nb\n\n", "\r\r\n\n\r"} {
+		f.Add([]byte(text), uint8(0))
+		f.Add([]byte(text), uint8(2))
+	}
+	f.Fuzz(func(t *testing.T, text []byte, size uint8) {
+		var got bytes.Buffer
+		w := &crlfWriter{w: &got}
+		for piece := range slices.Chunk(text, int(size)+1) {
+			w.Write(piece)
+		}
+		w.finish()
+		if want := mime.WithCRLF(text); !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("got %q, want %q", &got, want)
+		}
+	})
+}
+
 func FuzzReturnPath(f *testing.F) {
 	for text, want := range map[string]string{
 		"From: A <a@example.net>\r\nReturn-Path: <b@example.net>\r\n\r\n": "b@example.net",
@@ -76,13 +102,13 @@ func FuzzReturnPath(f *testing.F) {
 		"Return-Path: <>\r\nFrom: a@example.net\r\n\r\n":                  "",
 		"Return-Path: <a@example.net>\r\n RCPT TO:<b>\r\n\r\n":            "",
 	} {
-		if got := returnPath([]byte(text)); got != want {
+		if got := returnPathOf(text); got != want {
 			f.Errorf("%q: got %q", text, got)
 		}
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := returnPath([]byte(text)); strings.ContainsAny(got, "\r\n\x00") {
+		if got := returnPathOf(text); strings.ContainsAny(got, "\r\n\x00") {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -96,7 +122,16 @@ func TestTheFormatOfDigestRows(t *testing.T) {
 	}
 
 	want := fmt.Sprintf("%x", sha256.Sum256([]byte("Subject: a\r\n\r\nStatus: open\r\n")))
-	if got := digestOf([]byte("status: RO\r\nSubject: a\r\nX-Status: A\r\n\r\nStatus: open\r\n")); got != want {
+	got, _ := digestOf([]byte("status: RO\r\nSubject: a\r\nX-Status: A\r\n\r\n"), strings.NewReader("Status: open\r\n"))
+	if got != want {
 		t.Errorf("the digest is %s, want %s", got, want)
+	}
+
+	n := note{Holder: 1, Incarnation: 2, WasCopied: true}
+	if got := hex.EncodeToString(n.encode()); got != "0000000000000001"+"0000000000000002"+"01" {
+		t.Errorf("the note is %s", got)
+	}
+	if got := hex.EncodeToString(oldRow(3, skippedMail)); got != "0000000000000003"+"73" {
+		t.Errorf("the row of old mail is %s", got)
 	}
 }

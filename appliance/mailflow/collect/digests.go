@@ -3,9 +3,7 @@ package collect
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"maps"
 	"math"
@@ -14,7 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/peer"
-	"posthouse/mailstore/mime"
+	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh"
 	"posthouse/transport"
 )
@@ -50,6 +48,17 @@ type matchQuery struct {
 	// Keys has the messageID of each listed UID, and SizesBytes the listed size.
 	Keys       []transport.MessageID `json:"keys"`
 	SizesBytes []int64               `json:"sizes_bytes"`
+	// Since is the account's.
+	Since int64 `json:"since,omitempty"`
+}
+
+func newMatchQuery(a account, m mesh.MailboxID, listing []imapfetch.InboxMessage) matchQuery {
+	q := matchQuery{Mailbox: m, Account: a.id(), Since: a.Since}
+	for _, listed := range listing {
+		q.Keys = append(q.Keys, messageID(q.Account, listed.UID))
+		q.SizesBytes = append(q.SizesBytes, listed.SizeBytes)
+	}
+	return q
 }
 
 type matchResult struct {
@@ -57,6 +66,9 @@ type matchResult struct {
 	Matches []byte `json:"matches"`
 	// IDs has, by index, the ID of each message that is still listed and was not accepted under its key.
 	IDs map[int]transport.MessageID `json:"ids,omitempty"`
+	// Ages has one age for each key, or none if there is no old mail. NeedsOldListing is set if the home cannot tell yet.
+	Ages            []byte `json:"ages,omitempty"`
+	NeedsOldListing bool   `json:"needs_old_listing,omitempty"`
 }
 
 // identifyQuery asks a home which ID belongs to the content of a retrieved message.
@@ -74,6 +86,8 @@ type identifyQuery struct {
 type identity struct {
 	ID    transport.MessageID `json:"id"`
 	State byte                `json:"state"`
+	// WasCopied is that of its note.
+	WasCopied bool `json:"was_copied,omitempty"`
 }
 
 // newID returns the ID for content that has none yet. A used key would make the home drop the message as a repeat.
@@ -100,23 +114,6 @@ func (row digestRow) encode() []byte {
 
 func digestRows(m mesh.MailboxID, accountID string) string {
 	return receiptRows(m) + "digests/" + accountID + "/"
-}
-
-// statusFields are the header fields in which servers with mbox files record that a message was read.
-var statusFields = []string{"Status", "X-Status", "X-Keywords"}
-
-// digestOf returns the SHA-256 hash of a message without its statusFields, in hex.
-func digestOf(text []byte) string {
-	hash := sha256.New()
-	start := 0
-	for f := range mime.Fields(text[:min(len(text), mime.MaxHeaderSize)]) {
-		if slices.ContainsFunc(statusFields, f.Is) {
-			hash.Write(text[start:f.Start])
-			start = f.End
-		}
-	}
-	hash.Write(text[start:])
-	return hex.EncodeToString(hash.Sum(nil))
 }
 
 // readDigests returns the digest rows with a prefix, by the rest of their names.
@@ -155,6 +152,10 @@ func (s *Service) serveMatch(ctx context.Context, _ peer.Caller, q matchQuery) (
 	}
 	changes := map[string][]byte{}
 	if err := s.addRowsForOldReceipts(q, sizes, all, changes); err != nil {
+		return result, err
+	}
+
+	if err := s.addAges(q, &result, changes); err != nil {
 		return result, err
 	}
 
@@ -277,7 +278,11 @@ func (s *Service) serveIdentify(ctx context.Context, _ peer.Caller, q identifyQu
 	if state == delivered && !q.IsKeyUsed { // a master of release 1.4 knows the message only by its key
 		changes[receipts+q.Key.String()] = []byte{delivered}
 	}
-	return identity{row.ID, state}, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
+	notes, err := s.readNotes(q.Mailbox, q.Account, row.ID.String())
+	if err != nil {
+		return identity{}, err
+	}
+	return identity{row.ID, state, notes[row.ID].WasCopied}, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
 }
 
 // chooseID returns the ID that the content had under this UID, or under one that has left the provider, or else a new ID.

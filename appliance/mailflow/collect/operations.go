@@ -22,7 +22,6 @@ const (
 	defaultIntervalMinutes = 5
 	maxIntervalMinutes     = 24 * 60
 	maxNameRunes           = 60
-	signInTimeout          = 20 * time.Second
 	statusTimeout          = 3 * time.Second
 )
 
@@ -69,6 +68,7 @@ func (s *Service) list(ctx context.Context) (all []apitypes.CollectedMailbox, _ 
 	for _, a := range stored {
 		all = append(all, s.describe(a))
 	}
+	s.addLastRuns(ctx, all)
 	return all, err
 }
 
@@ -92,6 +92,7 @@ func (s *Service) apply(old account, c apitypes.CollectedMailboxChange) (account
 		IntervalMinutes: *cmp.Or(c.IntervalMinutes, new(cmp.Or(old.IntervalMinutes, defaultIntervalMinutes))),
 		Delete:          *cmp.Or(c.Delete, &old.Delete),
 		Disabled:        *cmp.Or(c.Disabled, &old.Disabled),
+		Since:           old.Since,
 	}
 	if !strings.Contains(a.Server, "://") {
 		a.Server = "imaps://" + a.Server
@@ -104,6 +105,10 @@ func (s *Service) apply(old account, c apitypes.CollectedMailboxChange) (account
 			a.To = u.ID
 		}
 	}
+	if a.id() != old.id() || a.To != old.To || c.OnlyNew != nil {
+		a.Since = max(s.h.Now().UnixMilli(), old.Since+1)
+	}
+
 	isSameLogin := a.Server == old.Server && a.User == old.User && a.Fingerprint == old.Fingerprint
 	switch {
 	case a.Name == "" || utf8.RuneCountInString(a.Name) > maxNameRunes || strings.ContainsFunc(a.Name, unicode.IsControl):
@@ -160,15 +165,15 @@ func (s *Service) save(ctx context.Context, old account, c apitypes.CollectedMai
 	if err != nil {
 		return saved, err
 	}
-	if c.Password != "" {
-		if err := s.trySignIn(ctx, a, c.Password); err != nil {
-			return saved, apitypes.Errorf(apitypes.Unavailable, "collect.sign-in", "Nothing was saved, because the test failed: %s", err.Error())
-		}
+	waiting, err := s.prepare(ctx, old, a, c)
+	if err != nil {
+		return saved, err
 	}
 	if _, err := s.h.Company.Update(ctx, func() (domain.Body, error) { return s.replace(old, a, c.Password) }); err != nil {
 		return saved, err
 	}
 	saved = s.describe(a)
+	saved.Waiting = waiting
 	s.audit(ctx, fmt.Sprintf("Saved the collected mailbox %s: %s at %s, delivered to %s", a.Name, a.User, a.Server, saved.To))
 	if a.Delete && !old.Delete {
 		s.audit(ctx, fmt.Sprintf("Mail of the collected mailbox %s is now deleted at the provider", a.Name))
@@ -182,14 +187,34 @@ func (s *Service) audit(ctx context.Context, text string) {
 	}
 }
 
-func (s *Service) trySignIn(ctx context.Context, a account, password string) error {
-	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
-	defer cancel()
-	inbox, err := s.open(ctx, a, password)
-	if err != nil {
-		return err
+// prepare tests a change that has a password or skips the old mail, and then returns the number of messages at the provider.
+func (s *Service) prepare(ctx context.Context, old, a account, c apitypes.CollectedMailboxChange) (waiting *int, _ error) {
+	isOnlyNew := c.OnlyNew != nil && *c.OnlyNew
+	if c.Password == "" && !isOnlyNew {
+		return nil, nil
 	}
-	return inbox.Close()
+	if _, err := s.replace(old, a, ""); err != nil { // the listing must not reach another account with this ID
+		return nil, err
+	}
+
+	t, err := s.try(ctx, a, c.Password)
+	if err != nil {
+		return nil, apitypes.Errorf(apitypes.Unavailable, "collect.sign-in", "Nothing was saved, because the test failed: %s", err.Error())
+	}
+	if isOnlyNew {
+		if err := s.skipOldMail(ctx, a, t); err != nil {
+			return nil, err
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if earlier := s.trials[a.id()]; earlier != nil && a.Since == earlier.listing.Since {
+		earlier.nextSignIn = t.nextSignIn
+	} else {
+		s.trials[a.id()] = t
+	}
+	return new(len(t.listing.Keys)), nil
 }
 
 // replace returns the command that replaces old with a. Either may be zero. An empty password keeps the stored one.
@@ -244,6 +269,7 @@ func (s *Service) remove(ctx context.Context, ref apitypes.CollectedMailboxRef) 
 		if err != nil {
 			return nil, err
 		}
+		s.forgetTrial(old)
 		return s.replace(old, account{}, "")
 	})
 	if err == nil {
@@ -252,7 +278,7 @@ func (s *Service) remove(ctx context.Context, ref apitypes.CollectedMailboxRef) 
 	return err
 }
 
-func (s *Service) collectNow(_ context.Context, ref apitypes.CollectedMailboxRef) error {
+func (s *Service) collectNow(ctx context.Context, ref apitypes.CollectedMailboxRef) error {
 	a, err := s.find(ref.Name)
 	if err != nil {
 		return err
@@ -260,11 +286,6 @@ func (s *Service) collectNow(_ context.Context, ref apitypes.CollectedMailboxRef
 	if a.Disabled {
 		return apitypes.Errorf(apitypes.Conflict, "collect.disabled", "Enable the collected mailbox %s first.", a.Name)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if j := s.jobs[a.id()]; j != nil {
-		j.due = time.Time{}
-	}
-	s.wakeWorkers()
-	return nil
+	_, err = runsCall.Local(s.serveRuns).Do(ctx, s.h.Offices, s.collector(), apitypes.CollectedMailboxRef{Name: a.Name})
+	return err
 }

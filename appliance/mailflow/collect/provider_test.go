@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 )
 
 // provider is an inbox that is served by POP3 and IMAP, with IDs that the test chooses. Its fields may be used between runs.
@@ -25,6 +26,14 @@ type provider struct {
 	// hidesRetrieved removes all retrieved messages at QUIT, as Gmail's POP3 does.
 	hidesRetrieved bool
 	retrievals     int
+	// refusals has the response to each command that begins with one of its keys.
+	refusals map[string]string
+	// capabilities are announced in addition.
+	capabilities string
+	// loginDelay is the pause that POP3 requires after lastSignIn.
+	loginDelay   time.Duration
+	lastSignIn   time.Time
+	earlySignIns int
 	// onRetrieve, if set, runs after a message was read. It may change the message.
 	onRetrieve func(*providerMessage)
 }
@@ -39,6 +48,8 @@ type providerMessage struct {
 	isLocked bool
 	// isUnreadable ends an IMAP listing that asks for more than the message's UID.
 	isUnreadable bool
+	// attributes are further items of an IMAP listing.
+	attributes string
 }
 
 func (m *providerMessage) text() string {
@@ -108,8 +119,18 @@ func (s *providerSession) respondPOP3(words []string) string {
 	}
 
 	response := "+OK\r\n"
+	if refusal := s.refusals[words[0]]; refusal != "" {
+		return "-ERR " + refusal + "\r\n"
+	}
 	switch words[0] {
+	case "CAPA":
+		return fmt.Sprintf("+OK\r\nLOGIN-DELAY %.0f\r\n%s\r\n.\r\n", s.loginDelay.Seconds(), s.capabilities)
 	case "PASS":
+		if time.Since(s.lastSignIn) < s.loginDelay {
+			s.earlySignIns++
+			return "-ERR [LOGIN-DELAY] too soon\r\n"
+		}
+		s.lastSignIn = time.Now()
 		s.listed = slices.Clone(s.messages)
 	case "LIST":
 		for i, m := range s.listed {
@@ -145,8 +166,10 @@ func (s *providerSession) respondIMAP(words []string) string {
 	command := strings.Join(words[1:], " ")
 	response := ""
 	switch {
+	case s.refusals[words[1]] != "":
+		return tag + " " + s.refusals[words[1]] + "\r\n"
 	case command == "CAPABILITY":
-		response = "* CAPABILITY IMAP4rev1 UIDPLUS\r\n"
+		response = "* CAPABILITY IMAP4rev1 UIDPLUS " + s.capabilities + "\r\n"
 	case words[1] == "EXAMINE", words[1] == "SELECT":
 		response = fmt.Sprintf("* %d EXISTS\r\n* OK [UIDVALIDITY %d] valid\r\n", len(s.messages), s.generation)
 	case strings.HasPrefix(command, "UID EXPUNGE"):
@@ -167,7 +190,7 @@ func (s *providerSession) respondIMAP(words []string) string {
 			if m.isUnreadable {
 				return response + tag + " NO cannot read a message\r\n"
 			}
-			response += fmt.Sprintf("* %d FETCH (UID %d RFC822.SIZE %d)\r\n", i+1, m.uid, len(m.text()))
+			response += fmt.Sprintf("* %d FETCH (%sUID %d RFC822.SIZE %d)\r\n", i+1, m.attributes, m.uid, len(m.text()))
 		}
 	}
 	return response + tag + " OK done\r\n"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"posthouse/appliance/core/part"
@@ -42,6 +43,8 @@ type receiptQuery struct {
 	// Listed has all messages that are at the provider, and Quarantined those of them that the caller has quarantined.
 	Listed      []transport.MessageID        `json:"listed"`
 	Quarantined map[transport.MessageID]bool `json:"quarantined,omitempty"`
+	// Copied has those that wait in the caller's queue, and have no external recipient there.
+	Copied map[transport.MessageID]bool `json:"copied,omitempty"`
 }
 
 func receiptRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "collected/" }
@@ -62,7 +65,7 @@ func (s *Service) checkLive(ctx context.Context, m mesh.MailboxID) error {
 
 // serveReceipts updates the receipts and returns their states. A receipt follows its message in the log, so both are on
 // disk when it returns.
-func (s *Service) serveReceipts(ctx context.Context, _ peer.Caller, q receiptQuery) (states []byte, _ error) {
+func (s *Service) serveReceipts(ctx context.Context, from peer.Caller, q receiptQuery) (states []byte, _ error) {
 	if err := s.checkLive(ctx, q.Mailbox); err != nil {
 		return nil, err
 	}
@@ -77,8 +80,22 @@ func (s *Service) serveReceipts(ctx context.Context, _ peer.Caller, q receiptQue
 	if err != nil {
 		return nil, err
 	}
-	unlisted := maps.Clone(stored)
+	notes, err := s.readNotes(q.Mailbox, q.Account, "")
+	if err != nil {
+		return nil, err
+	}
+
 	changes := map[string][]byte{}
+	for id, n := range notes {
+		key := prefix + id.String()
+		if s.hasHolderEnded(n) && strings.HasPrefix(stored[key], string(quarantined)) {
+			delete(stored, key)
+			changes[key] = nil
+		}
+	}
+
+	unlisted := maps.Clone(stored)
+	nextNotes := map[transport.MessageID]note{}
 	for _, id := range q.Listed {
 		key := prefix + id.String()
 		delete(unlisted, key)
@@ -89,8 +106,27 @@ func (s *Service) serveReceipts(ctx context.Context, _ peer.Caller, q receiptQue
 		if state != noReceipt && stored[key] != string(state) {
 			changes[key] = []byte{state}
 		}
+		nextNotes[id] = s.nextNote(notes[id], id, state, q, from.Office)
 		states = append(states, state)
 	}
+	s.expireReceipts(unlisted, changes)
+
+	for id := range notes {
+		_, isListed := nextNotes[id]
+		if !isListed && unlisted[prefix+id.String()] == "" { // a note lasts as long as its receipt
+			nextNotes[id] = note{}
+		}
+	}
+	for id, n := range nextNotes {
+		if n != notes[id] {
+			changes[noteRows(q.Mailbox, q.Account)+id.String()] = n.encode()
+		}
+	}
+	return states, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
+}
+
+// expireReceipts adds to changes when the messages of receipts have left the provider, and deletes those after receiptLife.
+func (s *Service) expireReceipts(unlisted map[string]string, changes map[string][]byte) {
 	now := s.h.TrustedNow()
 	for key, receipt := range unlisted {
 		if len(receipt) != 9 {
@@ -102,7 +138,6 @@ func (s *Service) serveReceipts(ctx context.Context, _ peer.Caller, q receiptQue
 			changes[key] = nil
 		}
 	}
-	return states, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
 }
 
 func (s *Service) stateOf(q receiptQuery, id transport.MessageID, receipt string) (byte, error) {

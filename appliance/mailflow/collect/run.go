@@ -1,19 +1,17 @@
 package collect
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/queueadmin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/imapfetch"
-	"posthouse/mailstore/mime"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
@@ -21,8 +19,11 @@ import (
 // A session ends at these limits, so that the run reports progress and other mailboxes get their turn.
 const (
 	messagesPerSession = 1000
+	// failuresPerSession counts the messages that were retrieved in vain.
 	failuresPerSession = 20
 	timePerSession     = time.Minute
+	// sessionsPerBatch limits the reconnections after messages at which the provider drops the connection.
+	sessionsPerBatch = 20
 )
 
 var (
@@ -41,9 +42,9 @@ type run struct {
 	// listed is the listing of the latest session, and messages is what the run knows about those of the first, by UID.
 	listed   []imapfetch.InboxMessage
 	messages map[string]*message
-	// held and queued have the IDs of the messages in this office's quarantine and queue.
-	held, queued map[string]bool
-	query        receiptQuery
+	// queue has the messages in this office's queue and quarantine.
+	queue map[transport.MessageID]queueadmin.QueuedMessage
+	query receiptQuery
 	// isHomeOlder is set if the home runs release 1.4, and so stores no digests.
 	isHomeOlder bool
 
@@ -52,6 +53,8 @@ type run struct {
 	unverified int
 	fetched    int
 	hasMore    bool
+	// nextSignIn is when the provider allows another session.
+	nextSignIn time.Time
 }
 
 // collect deletes what earlier runs have delivered, and fetches new messages.
@@ -82,13 +85,13 @@ func ignoreUnwanted(err error) error {
 	return err
 }
 
-// checkWanted returns an error unless this machine alone is the master, and the account is unchanged. It precedes each step
+// checkWanted returns an error unless this machine alone collects, and the account is unchanged. It precedes each step
 // that takes mail from the provider, because a twin may be deleted with all that it has collected.
 func (r *run) checkWanted() error {
 	if err := r.h.Gate.Check(); err != nil {
 		return err
 	}
-	if !r.isMaster() || !slices.Contains(accountsKey.Get(r.state), r.account) {
+	if !r.isCollector() || !slices.Contains(accountsKey.Get(r.state), r.account) {
 		return errUnwanted
 	}
 	return nil
@@ -114,6 +117,7 @@ func (r *run) connect(ctx context.Context) error {
 		return err
 	}
 	r.inbox = inbox
+	r.nextSignIn = time.Now().Add(inbox.LoginDelay())
 
 	r.listed, err = inbox.List()
 	return err
@@ -129,23 +133,52 @@ func (r *run) abort() {
 
 // processBatches gives each batch its own session, so that a failure in one does not undo another. It returns the first error.
 func (r *run) processBatches(ctx context.Context) (firstErr error) {
-	for _, b := range []batch{toDelete, toFetch, toRetry} {
-		if len(r.listedIn(b)) == 0 {
+	batches := []batch{toDelete, toFetch, toRetry}
+	first := max(slices.Index(batches, r.postponed), 0)
+	r.postponed = toLeave
+
+	for _, b := range slices.Concat(batches[first:], batches[:first]) {
+		if b == toDelete && len(r.listedIn(b)) > 0 && r.h.Gate.CheckDeletion(ctx) != nil {
+			r.result.IsDeletionWaiting = true
 			continue
 		}
-		if r.inbox == nil {
-			if err := r.connect(ctx); err != nil {
+
+		for range sessionsPerBatch {
+			if len(r.listedIn(b)) == 0 {
+				break
+			}
+			switch err := r.reconnect(ctx); {
+			case errors.Is(err, imapfetch.ErrLater):
+				r.postponed = b
+				r.hasMore = true
+				return firstErr
+			case err != nil:
 				return cmp.Or(firstErr, err)
 			}
+
+			isCut, err := r.processSession(ctx, r.listedIn(b))
+			firstErr = cmp.Or(firstErr, err)
+			if !isCut {
+				break
+			}
 		}
-		err := r.processSession(ctx, r.listedIn(b))
-		firstErr = cmp.Or(firstErr, err)
 	}
 
 	if r.inbox != nil { // nothing was retrieved
-		return r.inbox.Close()
+		return cmp.Or(firstErr, r.inbox.Close())
 	}
 	return firstErr
+}
+
+// reconnect starts a session unless there is one.
+func (r *run) reconnect(ctx context.Context) error {
+	switch {
+	case r.inbox != nil:
+		return nil
+	case time.Now().Before(r.nextSignIn):
+		return imapfetch.ErrLater
+	}
+	return r.connect(ctx)
 }
 
 // listedIn returns the listed messages of a batch. Those that have failed most often come last.
@@ -159,54 +192,72 @@ func (r *run) listedIn(b batch) (found []imapfetch.InboxMessage) {
 	return found
 }
 
-// processSession retrieves messages, deletes those whose content is delivered, and ends the session. It commits only if
-// none has failed, because Gmail's POP3 server then hides all that were retrieved.
-func (r *run) processSession(ctx context.Context, todo []imapfetch.InboxMessage) (firstErr error) {
+// processSession retrieves messages, deletes those whose content is delivered, and ends the session. isCut is true if the
+// connection was lost early, so that the rest needs another session.
+func (r *run) processSession(ctx context.Context, todo []imapfetch.InboxMessage) (isCut bool, firstErr error) {
 	defer r.abort()
 
 	deadline := time.Now().Add(timePerSession)
 	failed := 0
+	unaccepted := 0
 	isDelivered := map[imapfetch.InboxMessage]bool{}
 	for i, listed := range todo {
-		if i == messagesPerSession || failed == failuresPerSession || time.Now().After(deadline) {
+		if i == messagesPerSession || unaccepted == failuresPerSession || time.Now().After(deadline) {
 			r.hasMore = r.hasMore || i > failed
 			break
 		}
 
 		r.failures[listed.UID]++ // first, so that a panic counts too
 		m := r.messages[listed.UID]
-		err := r.process(ctx, listed, m)
+		isRetrieved, err := r.process(ctx, listed, m)
+		if err != nil {
+			failed++
+		}
+		if err != nil && isRetrieved {
+			unaccepted++
+		}
 		switch {
 		case err == nil:
 			delete(r.failures, listed.UID)
 			isDelivered[listed] = m.state == delivered
 		case isOversized(err):
-			failed++
 			m.state = oversized
 		default:
-			failed++
-			firstErr = cmp.Or(firstErr, err)
+			firstErr = cmp.Or(firstErr, fmt.Errorf("%w (message %q)", err, listed.UID))
 		}
 
 		if err := r.checkWanted(); err != nil {
-			return err
+			return false, err
+		}
+		if !isDelivered[listed] || !r.Delete { // a deletion needs the proof in its own session
+			m.batch = toLeave
 		}
 		if !r.inbox.IsConnected() {
-			return firstErr
+			return time.Now().Before(deadline), firstErr
 		}
 	}
+	return false, cmp.Or(firstErr, r.commit(ctx, isDelivered, failed > 0))
+}
 
-	proven := slices.DeleteFunc(slices.Clone(r.listed), func(m imapfetch.InboxMessage) bool { return !isDelivered[m] })
-	if r.Delete && len(proven) > 0 {
-		firstErr = cmp.Or(firstErr, r.inbox.Delete(proven))
+// commit deletes the delivered messages. It closes the session only if none has failed, because Gmail's POP3 server then
+// hides all that were retrieved. That is a deletion too.
+func (r *run) commit(ctx context.Context, isDelivered map[imapfetch.InboxMessage]bool, hasFailures bool) (err error) {
+	proven := slices.DeleteFunc(slices.Clone(r.listed), func(m imapfetch.InboxMessage) bool { return !r.Delete || !isDelivered[m] })
+	if r.h.Gate.CheckDeletion(ctx) != nil {
+		r.result.IsDeletionWaiting = r.result.IsDeletionWaiting || len(proven) > 0
+		return nil
 	}
-	if failed > 0 {
-		return firstErr
+
+	if len(proven) > 0 {
+		err = r.inbox.Delete(proven)
+	}
+	if hasFailures {
+		return err
 	}
 	if err := r.checkWanted(); err != nil {
 		return err
 	}
-	return cmp.Or(firstErr, r.inbox.Close())
+	return cmp.Or(err, r.inbox.Close())
 }
 
 func isOversized(err error) bool {
@@ -214,15 +265,19 @@ func isOversized(err error) bool {
 	return errors.Is(err, imapfetch.ErrOversized) || isFault && fault.Enhanced == "5.3.4"
 }
 
-// process retrieves a message, and accepts it unless its content was accepted before. It updates m.state for that content.
-func (r *run) process(ctx context.Context, listed imapfetch.InboxMessage, m *message) error {
-	text, err := r.inbox.Fetch(listed)
+// process retrieves a message and accepts it.
+func (r *run) process(ctx context.Context, listed imapfetch.InboxMessage, m *message) (isRetrieved bool, _ error) {
+	text, err := r.retrieve(ctx, listed)
+	defer text.Discard()
 	if err != nil {
-		return err
+		return false, err
 	}
-	text = mime.WithCRLF(text)
+	return true, r.acceptIfNew(ctx, listed, m, text)
+}
 
-	found, err := r.identify(ctx, listed, m, digestOf(text))
+// acceptIfNew accepts a message unless its content was accepted before. It updates m.state for that content.
+func (r *run) acceptIfNew(ctx context.Context, listed imapfetch.InboxMessage, m *message, text *retrieved) error {
+	found, err := r.identify(ctx, listed, m, text.digest)
 	if err != nil {
 		return err
 	}
@@ -237,7 +292,7 @@ func (r *run) process(ctx context.Context, listed imapfetch.InboxMessage, m *mes
 		return nil
 	}
 
-	if err := r.accept(ctx, found.ID, text); err != nil {
+	if err := r.accept(ctx, found, listed, text); err != nil {
 		return err
 	}
 	if isReplaced && r.Delete {
@@ -246,7 +301,7 @@ func (r *run) process(ctx context.Context, listed imapfetch.InboxMessage, m *mes
 	return nil
 }
 
-func (r *run) accept(ctx context.Context, id transport.MessageID, text []byte) error {
+func (r *run) accept(ctx context.Context, found identity, listed imapfetch.InboxMessage, text *retrieved) error {
 	if err := r.checkWanted(); err != nil {
 		return err
 	}
@@ -255,16 +310,30 @@ func (r *run) accept(ctx context.Context, id transport.MessageID, text []byte) e
 		return errNoRecipient
 	}
 
-	env := &transport.Envelope{ID: id, From: returnPath(text), Origin: transport.OriginOutside,
-		Collected: r.query.Account, Helo: r.inbox.Host(), Body: transport.Body8Bit}
+	env := &transport.Envelope{
+		ID:        found.ID,
+		From:      text.returnPath(),
+		Origin:    transport.OriginOutside,
+		Collected: r.query.Account,
+		Helo:      r.inbox.Host(),
+		Body:      transport.Body8Bit,
+		WasCopied: found.WasCopied,
+	}
+	r.markIfOld(env, listed, text)
+
+	content, err := text.Open()
+	if err != nil {
+		return err
+	}
+	defer content.Close()
 	recipient := transport.Recipient{Address: to.Address, Notify: transport.NotifyNever}
-	isQuarantined, err := r.d.Accept(ctx, env, recipient, bytes.NewReader(text))
+	isQuarantined, err := r.d.Accept(ctx, env, recipient, content)
 	if err != nil {
 		return err
 	}
 
 	if isQuarantined {
-		r.query.Quarantined[id] = true
+		r.query.Quarantined[found.ID] = true
 	}
 	r.fetched++
 	return nil
@@ -280,31 +349,10 @@ func (r *run) tally(listing []imapfetch.InboxMessage) {
 			r.result.Quarantined++
 		case oversized:
 			r.result.Oversized++
+		case skipped:
+			r.result.Skipped++
 		default:
 			r.result.Pending++
 		}
 	}
-}
-
-// returnPath returns the envelope sender that the provider has recorded, or else the author, or "".
-func returnPath(text []byte) string {
-	header, _, _ := bytes.Cut(text[:min(len(text), mime.MaxHeaderSize)], []byte("\r\n\r\n"))
-	sender := ""
-	for f := range mime.Fields(header) {
-		if f.Is("Return-Path") {
-			sender = strings.Trim(string(f.Value), "<> \t\r\n")
-			break
-		}
-		if !f.Is("From") {
-			continue
-		}
-		if authors, _ := mime.ParseAddresses(f.Value, 1); len(authors) > 0 {
-			sender = authors[0].Mailbox + "@" + authors[0].Host
-		}
-	}
-	address, err := mesh.ParseAddress(sender)
-	if err != nil || !address.IsASCII() {
-		return ""
-	}
-	return address.String()
 }

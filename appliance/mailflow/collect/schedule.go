@@ -2,12 +2,14 @@ package collect
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"time"
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/task"
+	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh/panics"
 )
 
@@ -17,6 +19,8 @@ const (
 	// retryDelay is the time after the first failure. Later ones wait for the account's interval.
 	retryDelay       = time.Minute
 	failuresForAlert = 3
+	// maxPostponed is how many runs in a row a provider may postpone before they count as failed.
+	maxPostponed = 30
 )
 
 // job is what the master remembers about an account. Losing it only brings the next run forward.
@@ -24,6 +28,8 @@ type job struct {
 	account         account
 	passwordVersion uint64
 	due             time.Time // zero: now
+	nextSignIn      time.Time // the earliest that the provider allows
+	postponedRuns   int
 	isRunning       bool
 	last            *apitypes.CollectRun
 	failedRuns      int
@@ -31,7 +37,23 @@ type job struct {
 	memory          *memory // only the running worker uses its fields
 }
 
-func (s *Service) isMaster() bool { return s.h.Offices.Master() == s.h.Offices.Self() }
+// start returns when the next run may start.
+func (j *job) start() time.Time {
+	if j.nextSignIn.After(j.due) {
+		return j.nextSignIn
+	}
+	return j.due
+}
+
+// requestRun makes an account due.
+func (s *Service) requestRun(a account) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if j := s.jobs[a.id()]; j != nil {
+		j.due = time.Time{}
+	}
+	s.wakeWorkers()
+}
 
 func (s *Service) wakeWorkers() {
 	for i := range s.wake {
@@ -63,7 +85,10 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 			j.passwordVersion = version
 			j.due = time.Time{}
 		}
-		if !j.isRunning && (next == nil || j.due.Before(next.due)) {
+		if t := s.trials[id]; t != nil && t.nextSignIn.After(j.nextSignIn) {
+			j.nextSignIn = t.nextSignIn
+		}
+		if !j.isRunning && (next == nil || j.start().Before(next.start())) {
 			next = j
 		}
 	}
@@ -71,7 +96,7 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 	if next == nil {
 		return nil, nil, task.UntilWoken
 	}
-	if wait := time.Until(next.due); wait > 0 {
+	if wait := time.Until(next.start()); wait > 0 {
 		return nil, nil, wait
 	}
 	next.isRunning = true
@@ -80,6 +105,9 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 }
 
 func (s *Service) step(ctx context.Context) (time.Duration, error) {
+	if !s.isCollector() {
+		return s.standBy(), nil
+	}
 	j, r, wait := s.claim()
 	if j == nil {
 		return wait, nil
@@ -96,16 +124,28 @@ func (s *Service) step(ctx context.Context) (time.Duration, error) {
 func (s *Service) finish(j *job, r *run, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	j.isRunning = false
+	j.nextSignIn = r.nextSignIn
+	if !errors.Is(err, imapfetch.ErrLater) {
+		j.postponedRuns = 0
+	} else if j.postponedRuns < maxPostponed {
+		j.postponedRuns++
+		j.nextSignIn = time.Now().Add(retryDelay)
+		return
+	}
+
 	r.result.At = s.h.Now()
 	if err == nil {
 		j.failedRuns = 0
+		if t := s.trials[r.id()]; t != nil && t.listing.Since == r.Since {
+			delete(s.trials, r.id())
+		}
 	} else {
 		j.failedRuns++
 		r.result.Error = err.Error()
 	}
 	j.last = new(r.result)
 	j.unverified = r.unverified
-	j.isRunning = false
 	delay := time.Duration(r.IntervalMinutes) * time.Minute
 	switch {
 	case j.due.IsZero(): // another run was requested meanwhile
@@ -120,9 +160,9 @@ func (s *Service) finish(j *job, r *run, err error) {
 	j.due = time.Now().Add(delay)
 }
 
-// lastRun returns nil unless this office is the master and has finished a run.
+// lastRun returns nil unless this office collects and has finished a run.
 func (s *Service) lastRun(a account) (_ *apitypes.CollectRun, failedRuns, unverified int) {
-	if a.Disabled || !s.isMaster() {
+	if a.Disabled || !s.isCollector() {
 		return nil, 0, 0
 	}
 	s.mu.Lock()

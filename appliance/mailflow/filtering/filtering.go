@@ -140,6 +140,7 @@ func (f *Filter) Part() part.Part {
 				f.changed.Notify()
 			}
 		},
+		SeesOldMail: true,
 		OnArrival: func(_ context.Context, a *part.Arrival) error {
 			if a.Envelope.Junk && a.Use == "" {
 				a.Use = mailstore.Junk

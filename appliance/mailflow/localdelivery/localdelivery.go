@@ -95,9 +95,15 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 			if p.OnArrival == nil || a.Refusal != nil || a.Done || a.IsFinal || a.Use == mailstore.Sent { // a user's own sent copy is not new mail
 				continue
 			}
+			if d.Envelope.IsOld() && !p.SeesOldMail {
+				continue
+			}
 			if err := p.OnArrival(ctx, &a); err != nil {
 				return fmt.Errorf("%s: %w", p.Name, err)
 			}
+		}
+		if d.Envelope.IsRead && !a.Recipient.IsHidden {
+			a.Flags = append(a.Flags, mailstore.Seen)
 		}
 		if (len(a.Folders) > 0 || a.Use != "" && a.Use != mailstore.Sent) && !a.Done && a.Refusal == nil {
 			s.d.OnFiled(&a)

@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/transport"
 	"posthouse/transport/filter"
 	"posthouse/transport/queue"
 )
@@ -67,6 +68,31 @@ func (qs quarantine) leaving(ctx context.Context, node mesh.NodeID) (what string
 func (m *Manager) MessageIDs(ctx context.Context, isQuarantined bool) (map[string]bool, error) {
 	ids := map[string]bool{}
 	return ids, m.eachLeg(ctx, isQuarantined, func(l queue.LegRow) { ids[l.Message.String()] = true })
+}
+
+// QueuedMessage describes a message in this office's queue or quarantine.
+type QueuedMessage struct {
+	IsQuarantined bool
+	// HasExternalRecipient is set until the outcome for the last of them is known.
+	HasExternalRecipient bool
+}
+
+// QueuedMessages returns the messages in this office's queue and quarantine.
+func (m *Manager) QueuedMessages(ctx context.Context) (map[transport.MessageID]QueuedMessage, error) {
+	all := map[transport.MessageID]QueuedMessage{}
+	add := func(l queue.LegRow) {
+		message := all[l.Message]
+		message.IsQuarantined = message.IsQuarantined || l.Quarantined()
+		for _, to := range l.Recipients {
+			message.HasExternalRecipient = message.HasExternalRecipient || to.Mailbox.IsZero()
+		}
+		all[l.Message] = message
+	}
+
+	if err := m.eachLeg(ctx, true, add); err != nil { // first, because a release moves a message to the queue
+		return nil, err
+	}
+	return all, m.eachLeg(ctx, false, add)
 }
 
 // each calls f with each quarantined leg.

@@ -23,7 +23,7 @@ import (
 // blocked senders to arriving mail. It must be registered after the spam filter and before every
 // component that acts on non-spam mail.
 func (p *Service) SendersPart() part.Part {
-	return part.Part{Name: "senders", OnArrival: p.applySenderLists}
+	return part.Part{Name: "senders", OnArrival: p.applySenderLists, SeesOldMail: true}
 }
 
 // applySenderLists is the delivery hook. Mail from a blocked sender is junk, and mail from an allowed sender is not. Infected mail never

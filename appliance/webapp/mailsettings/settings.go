@@ -48,6 +48,7 @@ func (p *Service) Part() part.Part {
 				usersChanged.Notify()
 			}
 		},
+		SeesOldMail: true,
 		OnArrival: func(ctx context.Context, a *part.Arrival) error {
 			if err := p.applyDecision(ctx, a.Recipient.Mailbox); err != nil {
 				return err
