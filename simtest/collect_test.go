@@ -1,12 +1,12 @@
 package simtest
 
 import (
-	"fmt"
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/emersion/go-imap/v2"
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
@@ -41,6 +41,7 @@ func TestCollectedMailPassesTheRulesAndNeverBounces(t *testing.T) {
 	provider := oldservertest.New()
 	migrationStory(t, func(w *World) (func(net.Conn, string), []string) {
 		w.oldServerRoots = provider.Roots
+		provider.FirstDate = time.Now()
 		return provider.Serve, []string{oldservertest.Host + ":993"}
 	}, func(m migration) {
 		s := ruleStory{m}
@@ -72,32 +73,34 @@ func TestCollectedMailPassesTheRulesAndNeverBounces(t *testing.T) {
 	})
 }
 
-// With two offices, the master has the only vote, so its clone is a master too.
-func TestACloneOfTheMasterCollectsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := NewWorld(t, two...)
-		defer w.Close()
-		provider, stop := w.serveProvider(t)
-		defer stop()
-		w.Found()
-		hq := w.Office("hq")
-		provider.AddMessages("shop", "order 0", 1)
-		succeeds(t, api.AddCollectedMailbox.Do(Ctx(), hq.API(), collectedShop("hq@"+Domain)))
-		w.awaitCollection(hq.API(), func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
+func TestOldCollectedMailCausesNoOutgoingMail(t *testing.T) {
+	provider := oldservertest.New()
+	migrationStory(t, func(w *World) (func(net.Conn, string), []string) {
+		w.oldServerRoots = provider.Roots
+		provider.FirstDate = time.Now().Add(-10 * time.Minute).Truncate(time.Second)
+		return provider.Serve, []string{oldservertest.Host + ":993"}
+	}, func(m migration) {
+		s := ruleStory{m}
+		s.must(api.ChangeMailRules.Do(Ctx(), s.hq,
+			apitypes.MailRulesChange{Address: plzenUser, ForwardTo: new(forwardTarget), KeepCopy: new(false), AutoReply: new("I am away.")}))
+		s.addRule(apitypes.CompanyRule{Name: "Copy", Direction: "incoming", Action: "copy", CopyTo: "copy@" + outsideDomain}, "subject", "order")
+		provider.AddMessages("shop", "old order", 1)
+		s.must(api.AddCollectedMailbox.Do(Ctx(), s.hq, collectedShop(plzenUser)))
+		s.awaitCollection(s.hq, func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
+		provider.AddMessages("shop", "new order", 1)
+		s.awaitCollection(s.hq, func(r apitypes.CollectRun) bool { return r.Delivered == 2 })
 
-		for i, start := range []func(string) *Office{w.Clone, w.CloneWithMemory} {
-			provider.AddMessages("shop", fmt.Sprint("order ", i+1), 1)
-			clone := start("hq")
-			time.Sleep(3 * time.Minute)
-			for _, signIn := range provider.SignIns() {
-				if strings.HasPrefix(signIn.From, clone.Addr.String()+":") {
-					t.Errorf("clone %d signed in at %v", i, signIn.At)
-				}
-			}
-
-			w.Discard(clone)
-			w.Until("the original has all mail", 5*time.Minute, func() bool { return w.got("hq", "order", i+2) })
-			w.Until("the original is back", 2*time.Minute, w.isHealthy)
+		s.expectCopies("old order", map[string]int{plzenUser: 1, forwardTarget: 0, "copy@" + outsideDomain: 0})
+		s.expectCopies("new order", map[string]int{plzenUser: 0, forwardTarget: 1, "copy@" + outsideDomain: 1})
+		c, err := s.Login("plzen", testPassword)
+		s.must(err)
+		defer c.Close()
+		inbox, err := c.Select("INBOX", nil).Wait()
+		s.must(err)
+		got, err := c.Fetch(imap.SeqSetNum(inbox.NumMessages), &imap.FetchOptions{InternalDate: true}).Collect()
+		s.must(err)
+		if !got[0].InternalDate.Equal(provider.FirstDate) {
+			s.t.Errorf("the old message has the date %v, want %v", got[0].InternalDate, provider.FirstDate)
 		}
 	})
 }

@@ -109,6 +109,58 @@ func TestAnnouncedOfficesJoinWithoutApproval(t *testing.T) {
 	})
 }
 
+func TestAnUnverifiedOfficeReachesOnlyThePostmaster(t *testing.T) {
+	offices := []string{"hq", "plzen", "praha", "brno"}
+	for joined := 1; joined <= 3; joined++ {
+		runPartlyJoined(t, append(offices[:joined:joined], "brno"), joined, func(t *testing.T, w *World) {
+			hq, brno := w.Office("hq"), w.Office("brno")
+			brno.isBranchOnly = true
+			succeeds(t, api.ExpectOffices.Do(Ctx(), hq.API(), apitypes.ExpectRequest{List: []byte("brno," + brno.Addr.String())}))
+			w.join(t, "brno", apitypes.JoinRequest{Target: w.joinAddress("hq")})
+			w.Until("brno serves", time.Minute, func() bool { return brno.Status().State == serving && brno.sees("brno").IsUnverified })
+			time.Sleep(steady)
+
+			device := apitypes.Device{Name: "any", Network: "192.0.2.1", Sender: "hq@" + Domain}
+			succeeds(t, api.PutDevice.Do(Ctx(), hq.API(), device))
+			time.Sleep(time.Second)
+			const external = "keep@" + outsideDomain
+			for _, to := range []string{"hq@" + Domain, external, "postmaster@" + Domain} {
+				succeeds(t, w.Submit("brno", "hq@"+Domain, to, "forged 0"))
+			}
+			time.Sleep(time.Minute)
+			if got := brno.Status().QueuedMessages; got != 2 {
+				t.Errorf("brno has %d queued messages, want all but the postmaster's", got)
+			}
+
+			var open []string
+			for _, p := range hq.process().node.Parts() {
+				for _, s := range p.Services {
+					if s.AdmitsUnverified {
+						open = append(open, s.Name)
+					}
+				}
+			}
+			slices.Sort(open)
+			if got := strings.Join(open, " "); got != "call/1 clock/1 health/1 relay" {
+				t.Errorf("the open services are %s", got)
+			}
+			knowsBusyTimes := func() bool {
+				q := apitypes.FreeBusyRequest{Address: "hq@" + Domain, From: time.Now(), To: time.Now().Add(time.Hour)}
+				busy, err := api.FreeBusy.Call(Ctx(), brno.API(), q)
+				return err == nil && !busy.AsOf.IsZero()
+			}
+			if knowsBusyTimes() {
+				t.Error("brno shows free/busy times")
+			}
+
+			code := brno.sees("brno").ComparisonCode
+			succeeds(t, api.VerifyOffice.Do(Ctx(), hq.API(), apitypes.OfficeVerification{Name: "brno", Code: code}))
+			w.Until("it has the free/busy times", time.Minute, knowsBusyTimes)
+			w.Until("the mail leaves", 30*time.Minute, func() bool { return brno.Status().QueuedMessages == 0 })
+		})
+	}
+}
+
 func TestCodesStayEqualAfterAJoinAtAnotherCandidate(t *testing.T) {
 	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -22,6 +23,7 @@ func (w *World) startProvider(t *testing.T) (stop func()) {
 // serveProvider starts an IMAP server without mailboxes.
 func (w *World) serveProvider(t *testing.T) (provider *oldservertest.Server, stop func()) {
 	provider = oldservertest.New()
+	provider.FirstDate = time.Now()
 	w.oldServerRoots = provider.Roots
 	providerAddr := netip.MustParseAddr("198.18.0.1")
 	w.otherHosts = map[string]netip.Addr{oldservertest.Host: providerAddr}

@@ -7,10 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/simtest/need"
@@ -49,16 +52,26 @@ func (p *mailProvider) must(err error) {
 
 // collect fills a mailbox, which is named after its URL scheme, and starts collecting it with deletion.
 func (p *mailProvider) collect(scheme, to string, messages []string) {
+	p.collectAs(scheme, scheme, to, messages)
+}
+
+func (p *mailProvider) collectAs(name, scheme, to string, messages []string) {
 	for _, folder := range []string{"", "new", "cur", "tmp"} {
-		dir := filepath.Join(p.mail, scheme, folder)
+		dir := filepath.Join(p.mail, name, folder)
 		p.must(os.Mkdir(dir, 0o755))
 		p.must(os.Chown(dir, 65534, 65534))
 	}
 	for i, text := range messages {
-		p.must(os.WriteFile(filepath.Join(p.mail, scheme, "cur", fmt.Sprintf("%d.test:2,", 1e9+i)), []byte(text), 0o644))
+		p.put(name, i, text)
 	}
-	p.typed("hq", "old\n", "collect", "add", scheme, "--server", scheme+"://"+p.addresses[scheme], "--user", scheme, "--to", to,
+	p.typed("hq", "old\n", "collect", "add", name, "--server", scheme+"://"+p.addresses[scheme], "--user", name, "--to", to,
 		"--fingerprint", p.fingerprint, "--delete", "on", "--yes")
+}
+
+func (p *mailProvider) put(name string, number int, text string) {
+	temporary := filepath.Join(p.mail, name, "tmp", "message")
+	p.must(os.WriteFile(temporary, []byte(text), 0o644))
+	p.must(os.Rename(temporary, filepath.Join(p.mail, name, "cur", fmt.Sprintf("%d.test:2,", 1e9+number))))
 }
 
 // awaitLeft starts runs until each of the mailboxes has at most count messages at the provider.
@@ -128,6 +141,135 @@ func TestPartCollectingSurvivesKillsAMoveAndANewMaster(t *testing.T) {
 	slices.Sort(want)
 	if !slices.Equal(got, want) || p.left("imaps") != 1 || p.left("pop3s") != 1 {
 		t.Errorf("the inbox has %d messages, want %d; %d and %d are left", len(got), len(want), p.left("imaps"), p.left("pop3s"))
+	}
+}
+
+func TestPartTwinsOfTheOnlyCandidateTakeNoMail(t *testing.T) {
+	t.Parallel()
+	m := Up(t, "hq", "plzen")
+	m.typed("hq", "", "office", "set", "plzen", "--candidate=false", "--yes")
+	original := m.Adopt("hq")
+	m.serves("hq", 2, 10*time.Second)
+	p := newMailProvider(m)
+	anna := m.User("hq", 0)
+	schemes := []string{"imaps", "pop3s"}
+	for _, scheme := range schemes {
+		p.collect(scheme, anna.Address, []string{Text("before-"+scheme, "joe@example.net", anna.Address)})
+	}
+	p.awaitLeft("hq", 0, schemes...)
+
+	clone := m.clone(original)
+	machines := []string{"hq", clone.Office}
+	m.WaitFor("both machines report the twins", time.Minute, func() bool {
+		return m.hasAlert(machines[0], alerts.Twins) && m.hasAlert(machines[1], alerts.Twins)
+	})
+	clone.Ready(10 * time.Second)
+	for _, scheme := range schemes {
+		p.put(scheme, 1, Text("during-"+scheme, "joe@example.net", anna.Address))
+	}
+	for _, machine := range machines {
+		sender, err := m.FromOutside("joe@example.net", machine)
+		p.must(err)
+		if err := sender.Send(NewID(), anna.Address); !strings.Contains(fmt.Sprint(err), "451") {
+			t.Errorf("mail from the Internet to %s: %v", machine, err)
+		}
+		sender.Close()
+		m.WaitFor(machine+" refuses to collect", time.Minute, func() bool {
+			c := api.NewSocketClient(m.Node(machine).ControlSocket)
+			for _, scheme := range schemes {
+				api.CollectNow.Do(t.Context(), c, apitypes.CollectedMailboxRef{Name: scheme}) // fails until it is the master
+			}
+			all, _ := api.CollectedMailboxes.Call(t.Context(), c)
+			hasRun := func(x apitypes.CollectedMailbox) bool {
+				return x.LastRun == nil || !strings.Contains(x.LastRun.Error, "two machines")
+			}
+			return len(all) == 2 && !slices.ContainsFunc(all, hasRun)
+		})
+	}
+
+	clone.Kill()
+	p.awaitLeft("hq", 0, schemes...)
+	got, err := m.Inbox(anna)
+	p.must(err)
+	got = slices.DeleteFunc(got, func(id string) bool { return !strings.HasPrefix(id, "during-") })
+	if len(got) != 2 {
+		t.Errorf("the original has %q", got)
+	}
+}
+
+// peakAnonymousBytes returns the most anonymous memory that a process has used while f ran.
+func peakAnonymousBytes(p *Proc, f func()) (peak int64) {
+	done := make(chan struct{})
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for {
+			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
+			_, rest, _ := strings.Cut(string(status), "RssAnon:")
+			number, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+			kibibytes, _ := strconv.ParseInt(number, 10, 64)
+			peak = max(peak, kibibytes<<10)
+			select {
+			case <-done:
+				return
+			case <-time.After(10 * time.Millisecond):
+			}
+		}
+	})
+	defer watcher.Wait()
+	defer close(done)
+	f()
+	return // the deferred calls complete peak
+}
+
+func TestPartLargeCollectedMessagesAreStreamed(t *testing.T) {
+	t.Setenv("GOGC", "100")
+	m := Up(t, "hq")
+	anna := m.User("hq", 0)
+	const line = "Please send us the prices of these items by Friday, with the costs of delivery.\r\n"
+	text := Text("large", "joe@example.net", anna.Address) + strings.Repeat(line, 70e6/len(line))
+	restart := func() *Proc {
+		hq := &Proc{m: m, Office: "hq"}
+		t.Cleanup(hq.Kill)
+		hq.Exec()
+		m.serves("hq", 1, 10*time.Second)
+		return hq
+	}
+
+	m.Kill("hq")
+	hq := restart()
+	bySMTP := peakAnonymousBytes(hq, func() {
+		var sessions sync.WaitGroup
+		for range 4 {
+			sender, err := m.FromOutside("joe@example.net", "hq")
+			if err != nil {
+				t.Fatal(err)
+			}
+			sessions.Go(func() {
+				defer sender.Close()
+				if err := sender.SendText("", text, anna.Address); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		sessions.Wait()
+		m.awaitQueued("hq", 0)
+	})
+
+	p := newMailProvider(m)
+	names := []string{"imaps1", "pop3s1", "imaps2", "pop3s2"}
+	for _, name := range names {
+		p.collectAs(name, name[:5], anna.Address, nil)
+	}
+	hq.Kill()
+	for _, name := range names {
+		p.put(name, 0, text)
+	}
+	hq = restart()
+	collected := peakAnonymousBytes(hq, func() { p.awaitLeft("hq", 0, names...) })
+
+	t.Logf("four messages of 70 MB took %d MB by SMTP, and %d MB when collected", bySMTP/1e6, collected/1e6)
+	if collected > 2*bySMTP {
+		t.Errorf("collecting took %d bytes, and SMTP %d", collected, bySMTP)
 	}
 }
 

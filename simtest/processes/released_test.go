@@ -19,7 +19,7 @@ import (
 type release struct{ commit, number string }
 
 // released returns the releases from which offices may be updated.
-func released(t *testing.T) (releases []release) {
+func released(t testing.TB) (releases []release) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "packaging", "released"))
 	if err != nil {
@@ -43,7 +43,7 @@ func released(t *testing.T) (releases []release) {
 
 // program returns the path of the program of a release, such as "1.2". It is built once on a machine, and kept
 // in the user's cache folder.
-func program(t *testing.T, number string) string {
+func program(t testing.TB, number string) string {
 	t.Helper()
 	releases := released(t)
 	i := slices.IndexFunc(releases, func(r release) bool { return r.number == number })

@@ -42,7 +42,9 @@ type SignIn struct {
 type Server struct {
 	Roots       *x509.CertPool // a CA pool with which clients trust the server's certificate
 	Fingerprint string         // SHA-256 hash of the server's certificate, in hex
-	tls         *tls.Config
+	// FirstDate is the internal date of the first message of each inbox. Each further one is a minute later.
+	FirstDate time.Time
+	tls       *tls.Config
 
 	mu             sync.Mutex
 	inboxes        map[string][]string // by user name; the index plus one is the UID, and "" a deleted message
@@ -58,7 +60,7 @@ func New() *Server {
 	config, roots := testcert.For(Host)
 	sum := sha256.Sum256(config.Certificates[0].Certificate[0])
 	return &Server{Roots: roots, Fingerprint: hex.EncodeToString(sum[:]), tls: config, inboxes: map[string][]string{},
-		events: map[string][]string{}, throttledUntil: map[string]time.Time{}}
+		events: map[string][]string{}, throttledUntil: map[string]time.Time{}, FirstDate: time.Date(1999, 3, 1, 0, 0, 0, 0, time.UTC)}
 }
 
 // AddMessages adds n messages to a user's inbox, and creates the user if necessary.
@@ -69,6 +71,13 @@ func (s *Server) AddMessages(login, subject string, n int) {
 		s.inboxes[login] = append(s.inboxes[login],
 			fmt.Sprintf("From: customer@example.org\r\nMessage-ID: <%d.%s>\r\nSubject: %s\r\n\r\nText\r\n", len(s.inboxes[login]), login, subject))
 	}
+}
+
+// Count returns the number of messages in a user's inbox.
+func (s *Server) Count(login string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(slices.DeleteFunc(slices.Clone(s.inboxes[login]), func(text string) bool { return text == "" }))
 }
 
 // DeleteMessages deletes a user's messages with the given subject.
@@ -182,15 +191,21 @@ func (s *Server) serveIMAP(conn net.Conn) {
 			if hasItemFolders {
 				data += `* LIST () "/" Calendar` + "\r\n"
 			}
-		case command == `EXAMINE "INBOX"`, words[0] == "EXAMINE" && isInCalendar:
+		case command == `EXAMINE "INBOX"`, command == `SELECT "INBOX"`, words[0] == "EXAMINE" && isInCalendar:
 			count := len(slices.DeleteFunc(slices.Clone(inbox), func(text string) bool { return text == "" }))
 			data = fmt.Sprintf("* %d EXISTS\r\n* OK [UIDVALIDITY 14] valid\r\n* OK [UIDNEXT %d] next\r\n", count, len(inbox)+1)
 		case strings.HasPrefix(command, "UID FETCH ") && pause > 0:
 			status = fmt.Sprintf("BAD Request is throttled. Suggested Backoff Time: %d milliseconds", pause.Milliseconds())
 		case words[0] == "FETCH" && isInCalendar: // where sequence numbers equal UIDs
-			data = fetch(inbox, words[1], command)
+			data = s.fetch(inbox, words[1], command)
 		case strings.HasPrefix(command, "UID FETCH "):
-			data = fetch(inbox, words[2], command)
+			data = s.fetch(inbox, words[2], command)
+		case strings.HasPrefix(command, "UID STORE "): // of \Deleted, for one message
+			uid, _ := strconv.Atoi(words[2])
+			s.mu.Lock()
+			s.inboxes[login][uid-1] = ""
+			s.mu.Unlock()
+		case command == "EXPUNGE":
 		default:
 			status = "BAD unknown command"
 		}
@@ -208,7 +223,7 @@ func (s *Server) signIn(conn net.Conn, name string, isPasswordRight bool) (login
 	return name, "OK signed in"
 }
 
-func fetch(inbox []string, set, command string) string {
+func (s *Server) fetch(inbox []string, set, command string) string {
 	number := func(text string) int {
 		if n, err := strconv.Atoi(text); err == nil {
 			return n
@@ -230,7 +245,7 @@ func fetch(inbox []string, set, command string) string {
 			continue
 		}
 		fmt.Fprintf(&out, `* %d FETCH (UID %d FLAGS () INTERNALDATE "%s" RFC822.SIZE %d`, sequence, i+1,
-			time.Date(1999, 3, 1, 0, i, 0, 0, time.UTC).Format("02-Jan-2006 15:04:05 -0700"), len(text))
+			s.FirstDate.Add(time.Duration(i)*time.Minute).Format("02-Jan-2006 15:04:05 -0700"), len(text))
 		if _, rest, ok := strings.Cut(command, "BODY.PEEK["); ok {
 			section, _, _ := strings.Cut(rest, "]")
 			if header, _, _ := strings.Cut(text, "\r\n\r\n"); section != "" {
