@@ -211,12 +211,12 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.archives = archiving.New(n.host("archive"), archiving.Deps{IsBackedUp: func() bool { return n.backups.CanHoldArchive() }})
 	n.backups = newBackups(n)
 
+	n.withdrawals = withdrawal.NewHolder(n.host("queue"))
 	n.router = newRouter(n)
 	n.companyRules = newCompanyRules(n)
 	n.mailer = officemail.New(n.host("mail"), n.router)
 	n.localDelivery = newLocalDelivery(n)
 	n.relaying = newRelaying(n)
-	n.withdrawals = withdrawal.NewHolder(n.host("queue"))
 	n.sending = newSending(n)
 	n.filter = newFilter(n)
 	n.certs = newCertificates(n)

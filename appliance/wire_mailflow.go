@@ -120,6 +120,7 @@ func newRelaying(n *Node) *relaying.Service {
 		IsDowngraded: n.cluster.Peers.IsDowngraded,
 		Disk:         n.diskWatch.Context,
 		Confirm:      n.cluster.Recovery.ConfirmDelivery,
+		CheckAuthor:  n.withdrawals.CheckRelayed,
 		Gateways: func() []mesh.NodeID {
 			if n.diskWatch.IsHung() {
 				return nil // this office could not record which gateway has a message
@@ -202,7 +203,7 @@ func newRouter(n *Node) *routing.Router {
 			}
 			return nil
 		},
-		Verify: verifier.Verify, CheckDisk: n.diskWatch.Err,
+		Verify: verifier.Verify, CheckDisk: n.diskWatch.Err, Stamp: n.withdrawals.Stamp,
 		OnReject: func(s *smtpd.Session, from, to string, why *transport.Fault) {
 			n.history.Add(tracking.RejectedRecipientStep(s.ID, from, to, s.Remote.String(), why))
 		}})

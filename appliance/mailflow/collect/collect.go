@@ -18,7 +18,6 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/mailflow/queueadmin"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -87,12 +86,15 @@ func passwordOwner(state *domain.Machine, secret setting.Secret) (name string, i
 	return "", false
 }
 
+// QueuedMessage is queueadmin.QueuedMessage, which documents the fields.
+type QueuedMessage = struct{ IsQuarantined, HasExternalRecipient bool }
+
 // Deps holds what a Service needs from other features.
 type Deps struct {
 	// Accept passes a message through the filter and the rules into the queue.
 	Accept func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) (isQuarantined bool, err error)
 	// QueuedMessages returns the messages in this office's queue and quarantine.
-	QueuedMessages func(context.Context) (map[transport.MessageID]queueadmin.QueuedMessage, error)
+	QueuedMessages func(context.Context) (map[transport.MessageID]QueuedMessage, error)
 	// IsDiskFull reports whether this or another office accepts no mail for lack of space. It may be nil.
 	IsDiskFull func(mesh.NodeID) bool
 	// IsLive reports whether a mailbox is hosted here and has all of its data.

@@ -18,7 +18,6 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
-	"posthouse/appliance/mailflow/queueadmin"
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
@@ -159,13 +158,13 @@ func (f *fixture) accept(_ context.Context, env *transport.Envelope, _ transport
 	return false, nil
 }
 
-func (f *fixture) queuedMessages(context.Context) (map[transport.MessageID]queueadmin.QueuedMessage, error) {
-	all := map[transport.MessageID]queueadmin.QueuedMessage{}
+func (f *fixture) queuedMessages(context.Context) (map[transport.MessageID]QueuedMessage, error) {
+	all := map[transport.MessageID]QueuedMessage{}
 	for id := range f.quarantine {
-		all[id] = queueadmin.QueuedMessage{IsQuarantined: true}
+		all[id] = QueuedMessage{IsQuarantined: true}
 	}
 	for _, m := range f.queue {
-		all[m.id] = queueadmin.QueuedMessage{HasExternalRecipient: f.isCopying}
+		all[m.id] = QueuedMessage{HasExternalRecipient: f.isCopying}
 	}
 	return all, nil
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/mailflow/queueadmin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh/domain"
@@ -43,7 +42,7 @@ type run struct {
 	listed   []imapfetch.InboxMessage
 	messages map[string]*message
 	// queue has the messages in this office's queue and quarantine.
-	queue map[transport.MessageID]queueadmin.QueuedMessage
+	queue map[transport.MessageID]QueuedMessage
 	query receiptQuery
 	// isHomeOlder is set if the home runs release 1.4, and so stores no digests.
 	isHomeOlder bool

@@ -70,8 +70,9 @@ func (m *Manager) MessageIDs(ctx context.Context, isQuarantined bool) (map[strin
 	return ids, m.eachLeg(ctx, isQuarantined, func(l queue.LegRow) { ids[l.Message.String()] = true })
 }
 
-// QueuedMessage describes a message in this office's queue or quarantine.
-type QueuedMessage struct {
+// QueuedMessage describes a message in this office's queue or quarantine. It is an alias, so that a feature can take it
+// without importing this package.
+type QueuedMessage = struct {
 	IsQuarantined bool
 	// HasExternalRecipient is set until the outcome for the last of them is known.
 	HasExternalRecipient bool

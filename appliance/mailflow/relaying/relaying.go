@@ -10,7 +10,6 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
-	"posthouse/appliance/security/withdrawal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/delivery"
 	"posthouse/mailstore/log"
@@ -34,6 +33,8 @@ type Deps struct {
 	IsDiskFull func(mesh.NodeID) bool
 	// Disk is documented in relay.Deps.
 	Disk func() context.Context
+	// CheckAuthor defers a message whose author has lost her access, until its office has applied that change.
+	CheckAuthor func(env *transport.Envelope, senderIndex uint64) *transport.Fault
 	// Confirm is documented in relay.Deps.
 	Confirm func(context.Context, mesh.NodeID)
 	// Gateways returns the offices to which external mail is offered, the best first.
@@ -108,7 +109,7 @@ func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 func (s *Service) admit(o relay.Offer) *transport.Fault {
 	state := s.h.Company.State()
 	if !state.IsUnverified(o.Peer) || s.areAllPostmasters(o.Recipients) {
-		return withdrawal.CheckRelayed(state, o.Envelope, o.StateIndex)
+		return s.d.CheckAuthor(o.Envelope, o.StateIndex)
 	}
 	return transport.Faultf(450, "4.7.1", "The code of %s has not been compared yet, so it can write only to the postmaster",
 		state.NodeName(o.Peer))

@@ -3,7 +3,6 @@ package routing
 import (
 	"context"
 
-	"posthouse/appliance/security/withdrawal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
@@ -71,7 +70,9 @@ type Plan struct {
 // Take applies the company's rules, queues the message and returns its queue ID. If quarantine is not empty, the message is
 // held until it is released.
 func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string) (string, error) {
-	withdrawal.Stamp(p.in.Router.state, env)
+	if stamp := p.in.Router.d.Stamp; stamp != nil {
+		stamp(env)
+	}
 	routed := &Message{Envelope: env, Recipients: p.rcpts, Body: draft, Structure: s, IsAutomatic: p.in.IsAutomatic,
 		Forwarder: p.Forwarder, Bundles: p.Bundles, Quarantine: quarantine}
 	isNotice := env.Origin == transport.OriginLocal && env.Login == "" && env.Original.IsZero()

@@ -43,6 +43,8 @@ type Deps struct {
 	Verify func(ctx context.Context, client netip.Addr, host string, port uint16, address string) error
 	// ApplyRules applies the company's rules to a message. A permanent *transport.Fault rejects it. It may be nil.
 	ApplyRules func(*Message) error
+	// Stamp records in a submitted message what this office knows about its author. It may be nil.
+	Stamp func(*transport.Envelope)
 	// OnReject is called for each recipient that is refused in an SMTP session.
 	OnReject func(s *smtpd.Session, from, to string, why *transport.Fault)
 }

@@ -18,7 +18,8 @@ import (
 )
 
 // Stamp records in a submitted message what this office knows about its author.
-func Stamp(state *domain.Machine, env *transport.Envelope) {
+func (o *Holder) Stamp(env *transport.Envelope) {
+	state := o.h.Company.State()
 	if env.Origin != transport.OriginSubmission || env.StateIndex != 0 {
 		return
 	}
@@ -48,7 +49,8 @@ func hadMissedChanges(state *domain.Machine, env *transport.Envelope) bool {
 
 // CheckRelayed returns the reply to a message from an office that has applied the changes up to senderIndex, or nil. An
 // older version reports 0, and would never decide.
-func CheckRelayed(state *domain.Machine, env *transport.Envelope, senderIndex uint64) *transport.Fault {
+func (o *Holder) CheckRelayed(env *transport.Envelope, senderIndex uint64) *transport.Fault {
+	state := o.h.Company.State()
 	index, _ := state.Applied()
 	isBehind := senderIndex != 0 && senderIndex < index
 	if isBehind && hasLostAccess(state, env) && hadMissedChanges(state, env) {
