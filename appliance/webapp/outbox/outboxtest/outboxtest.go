@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/journal"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -52,6 +53,14 @@ type offices struct {
 
 func (f offices) Self() mesh.NodeID { return f.o.Self() }
 
+// spoolStore opens a journal when a test needs a spool.
+type spoolStore struct {
+	part.Store
+	open func() *journal.Journal
+}
+
+func (s spoolStore) Journal() *journal.Journal { return s.open() }
+
 // New returns an Outbox that accepts messages of up to 10 MiB.
 func New(t testing.TB, store *rows.Store, mail access.Mail, now func() time.Time, changes ...func(*Options)) *Outbox {
 	office, queue := parttest.NewOffice(t), &Queue{}
@@ -69,6 +78,7 @@ func New(t testing.TB, store *rows.Store, mail access.Mail, now func() time.Time
 		change(o)
 	}
 	office.Rows, h.Env.Now, h.Company, h.Offices = store, o.Now, company{h.Company, o}, offices{h.Offices, o}
+	h.Store = spoolStore{h.Store, sync.OnceValue(func() *journal.Journal { return office.Disk.Open(t) })}
 	return &Outbox{outbox.New(h, o.Deps), queue}
 }
 
