@@ -106,6 +106,9 @@ func unixOf(date []byte) int64 {
 	return 0
 }
 
+// crlf is a slice, because writing a string would allocate for each line.
+var crlf = []byte("\r\n")
+
 // crlfWriter ends every line with CRLF.
 type crlfWriter struct {
 	w       io.Writer
@@ -134,12 +137,12 @@ func (c *crlfWriter) Write(p []byte) (int, error) {
 }
 
 func (c *crlfWriter) endLine() error {
-	end := "\r\n"
+	end := crlf
 	if c.last == '\r' {
-		end = "\n"
+		end = crlf[1:]
 	}
 	c.last = '\n'
-	_, err := io.WriteString(c.w, end)
+	_, err := c.w.Write(end)
 	return err
 }
 

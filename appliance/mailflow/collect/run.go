@@ -25,6 +25,9 @@ const (
 	sessionsPerBatch = 20
 )
 
+// largeMessageBytes is the size from which a message counts as bulk work, like an import.
+const largeMessageBytes = 8 << 20
+
 var (
 	errNoRecipient = errors.New("the user who receives the mail was offboarded or deleted")
 	errUnwanted    = errors.New("the master or the account has changed")
@@ -266,6 +269,10 @@ func isOversized(err error) bool {
 
 // process retrieves a message and accepts it.
 func (r *run) process(ctx context.Context, listed imapfetch.InboxMessage, m *message) (isRetrieved bool, _ error) {
+	if conserve := r.h.Env.ConserveMemory; conserve != nil && listed.SizeBytes >= largeMessageBytes {
+		defer conserve()()
+	}
+
 	text, err := r.retrieve(ctx, listed)
 	defer text.Discard()
 	if err != nil {
