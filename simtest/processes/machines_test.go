@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/need"
 )
 
 func (m *Mesh) hasAlert(office, name string) bool {
@@ -57,12 +58,24 @@ func TestIntegrationARevertRightAfterADeliveryIsFound(t *testing.T) {
 	m.WaitFor("plzen reports its revert", 10*time.Second, func() bool { return m.hasAlert("plzen", alerts.RolledBack) })
 }
 
-func TestIntegrationAnUnverifiedOfficeReachesOnlyThePostmaster(t *testing.T) {
+func TestPartAnUnverifiedOfficeReachesOnlyThePostmaster(t *testing.T) {
+	need.Root(t)
 	t.Parallel()
+	if !namespaced(t) {
+		return
+	}
+	const public = "192.0.2.21" // a loopback address cannot be announced
+	run(t, "ip", "address", "add", public, "dev", "lo")
+
 	m := Up(t, "hq")
-	m.Spare("brno", 21)
+	spare := m.Spare("brno", 21)
+	spare.Kill()
 	hq, brno := m.Node("hq"), m.Node("brno")
-	m.typed("hq", "", "office", "expect", "brno", "--from", brno.Address)
+	run(t, "sed", "-i", `/^mesh\|^advertise/s/`+brno.Address+"/"+public+"/", brno.ConfigFile)
+	spare.Exec()
+	spare.Ready(5 * time.Second)
+
+	m.typed("hq", "", "office", "expect", "brno", "--from", public)
 	m.join("brno", apitypes.JoinRequest{Target: fmt.Sprintf("%s:%d", hq.Address, hq.Ports.Mesh)})
 	m.serves("brno", 2, 15*time.Second)
 	m.WaitFor("brno knows that it is unverified", time.Minute, func() bool { return m.hasAlert("brno", alerts.OfficeUnverified) })
