@@ -1,7 +1,6 @@
 package sendmail
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,8 +29,9 @@ const patience = 30 * time.Second
 // node is unavailable. If the node stops after storing the message but before responding, the
 // message is delivered twice.
 func Send(ctx context.Context, socket string, m Options, body io.Reader) error {
-	text, err := io.ReadAll(body)
-	if err != nil {
+	text := &spool{}
+	defer text.close()
+	if err := text.fill(body); err != nil {
 		return fmt.Errorf("read message: %w", err)
 	}
 	for end := time.Now().Add(patience); ; {
@@ -48,7 +48,7 @@ func Send(ctx context.Context, socket string, m Options, body io.Reader) error {
 	}
 }
 
-func send(ctx context.Context, socket string, m Options, text []byte) error {
+func send(ctx context.Context, socket string, m Options, text *spool) error {
 	q := url.Values{"to": m.To}
 	if m.UseHeaderRecipients {
 		q.Set("header", "")
@@ -59,10 +59,11 @@ func send(ctx context.Context, socket string, m Options, text []byte) error {
 	if m.FullName != "" {
 		q.Set("name", m.FullName)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/?"+q.Encode(), bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/?"+q.Encode(), text.open())
 	if err != nil {
 		return fmt.Errorf("create request: %w", err)
 	}
+	req.ContentLength = text.sizeBytes()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
