@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -114,8 +113,8 @@ func (s *Store) Remove(ctx context.Context, a *Account, snapshot []byte) error {
 
 // Restore turns a submitted message back into a draft, with a revision higher than the given one.
 // The snapshot is from Outgoing.Snapshot. The call can safely be repeated, and works whether or not
-// Remove has run.
-func (s *Store) Restore(ctx context.Context, a *Account, snapshot []byte, revision uint64, message io.Reader) error {
+// Remove has run. Each call of open must return the message from its start.
+func (s *Store) Restore(ctx context.Context, a *Account, snapshot []byte, revision uint64, open func() io.Reader) error {
 	r, err := decodeRow(snapshot)
 	if err != nil {
 		return err
@@ -151,13 +150,9 @@ func (s *Store) Restore(ctx context.Context, a *Account, snapshot []byte, revisi
 			place = m.ID
 		}
 	}
-	text, err := io.ReadAll(message) // it may be needed twice
-	if err != nil {
-		return err
-	}
-	id, err := a.saveMessage(ctx, bytes.NewReader(text), place)
+	id, err := a.saveMessage(ctx, open(), place)
 	if err != nil && place.SharedNumber != 0 { // the shared mailbox is full, or the user may no longer write there
-		id, err = a.saveMessage(ctx, bytes.NewReader(text), access.ID{})
+		id, err = a.saveMessage(ctx, open(), access.ID{})
 	}
 	if err != nil {
 		return err

@@ -307,7 +307,7 @@ func TestRestoreAfterSending(t *testing.T) {
 		t.Error("the row of a sent draft remains")
 	}
 	for range 2 {
-		f.must(f.store.Restore(t.Context(), f.Account, out.Snapshot, 0, strings.NewReader(f.raw(sent))))
+		f.must(f.store.Restore(t.Context(), f.Account, out.Snapshot, 0, openerOf(f.raw(sent))))
 		f.must(f.store.Remove(t.Context(), f.Account, out.Snapshot))
 	}
 	if result := editor.post(Send); !result.IsOutdated {
@@ -354,7 +354,7 @@ func TestSharedMailboxThatFails(t *testing.T) {
 			if err := f.store.flush(t.Context(), f.Account, typing.Draft.ID); err == nil {
 				t.Error("the draft was written to a mailbox that fails")
 			}
-			f.must(f.store.Restore(t.Context(), f.Account, out.Snapshot, 0, strings.NewReader(f.raw(sent))))
+			f.must(f.store.Restore(t.Context(), f.Account, out.Snapshot, 0, openerOf(f.raw(sent))))
 			f.wantDrafts(draftsFolder, "One")
 
 			f.sharedErr = nil

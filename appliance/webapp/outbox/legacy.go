@@ -198,15 +198,15 @@ func (d legacyDraft) Remove(ctx context.Context, _ portal.User, mail access.Mail
 	return mail.Delete(ctx, []access.ID{id})
 }
 
-// Restore implements Drafts: it saves the unsent message in content to the Drafts folder. It does
+// Restore implements Drafts: it saves the unsent message to the Drafts folder. It does
 // nothing if the original draft still exists.
-func (d legacyDraft) Restore(ctx context.Context, _ portal.User, mail access.Mail, m *Message, content io.Reader) error {
+func (d legacyDraft) Restore(ctx context.Context, _ portal.User, mail access.Mail, m *Message, open func() io.Reader) error {
 	if _, err := d.resolve(ctx, mail); err == nil {
 		return nil
 	}
 	if exists, err := contains(ctx, mail, mailstore.Drafts, m.MessageID, time.Time{}); err != nil || exists {
 		return err
 	}
-	_, err := mail.SaveDraft(ctx, access.NewMessage{Content: content}, access.ID{})
+	_, err := mail.SaveDraft(ctx, access.NewMessage{Content: open()}, access.ID{})
 	return err
 }

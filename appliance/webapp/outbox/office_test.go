@@ -202,10 +202,10 @@ func (d folderDrafts) Remove(ctx context.Context, _ portal.User, mail access.Mai
 	return mail.Delete(ctx, ids)
 }
 
-func (d folderDrafts) Restore(ctx context.Context, _ portal.User, mail access.Mail, m *outbox.Message, content io.Reader) error {
+func (d folderDrafts) Restore(ctx context.Context, _ portal.User, mail access.Mail, m *outbox.Message, open func() io.Reader) error {
 	ids, err := d.find(ctx, mail, m)
 	if err == nil && len(ids) == 0 {
-		_, err = mail.SaveDraft(ctx, access.NewMessage{Content: content}, access.ID{})
+		_, err = mail.SaveDraft(ctx, access.NewMessage{Content: open()}, access.ID{})
 	}
 	return err
 }

@@ -132,10 +132,10 @@ type Drafts interface {
 	// Remove deletes the draft of message m. It keeps a draft that has been edited since, that is,
 	// one whose revision is higher than m.Revision.
 	Remove(ctx context.Context, who portal.User, mail access.Mail, m *Message) error
-	// Restore turns the unsent message in content back into a draft, with the same DraftID and a
+	// Restore turns the unsent message back into a draft, with the same DraftID and a
 	// revision higher than m.Revision. It does nothing if the draft already has such a revision. It
-	// must work whether or not Remove has been called.
-	Restore(ctx context.Context, who portal.User, mail access.Mail, m *Message, content io.Reader) error
+	// must work whether or not Remove has been called. Each call of open returns the message from its start.
+	Restore(ctx context.Context, who portal.User, mail access.Mail, m *Message, open func() io.Reader) error
 }
 
 // Queue submits messages. Errors that the author may see are of type *transport.Fault.

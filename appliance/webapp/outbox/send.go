@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -200,7 +201,7 @@ func (o *Outbox) attempt(ctx context.Context, who portal.User, e *entry, t follo
 	case saveCopy:
 		return o.saveCopy(ctx, mail, e)
 	case restoreDraft:
-		return drafts.Restore(ctx, who, mail, m, o.content(e))
+		return drafts.Restore(ctx, who, mail, m, func() io.Reader { return o.content(e) })
 	case removeDraft:
 		return drafts.Remove(ctx, who, mail, m)
 	case markForwarded:

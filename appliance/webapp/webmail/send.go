@@ -225,6 +225,6 @@ func (o outboxDrafts) Remove(ctx context.Context, who portal.User, mail access.M
 	return o.s.drafts.Remove(ctx, o.s.account(who, mail), m.DraftData)
 }
 
-func (o outboxDrafts) Restore(ctx context.Context, who portal.User, mail access.Mail, m *outbox.Message, content io.Reader) error {
-	return o.s.drafts.Restore(ctx, o.s.account(who, mail), m.DraftData, m.Revision, content)
+func (o outboxDrafts) Restore(ctx context.Context, who portal.User, mail access.Mail, m *outbox.Message, open func() io.Reader) error {
+	return o.s.drafts.Restore(ctx, o.s.account(who, mail), m.DraftData, m.Revision, open)
 }
