@@ -1,8 +1,8 @@
 package compose
 
 import (
-	"bytes"
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -30,13 +30,13 @@ func LoadClientMessage(ctx context.Context, mail access.Mail, id access.ID) (*Cl
 }
 
 // ParseClientMessage reads a message that is not stored. Its HTML is sanitized, like that of a draft in the webmail.
-func ParseClientMessage(text []byte) (*ClientMessage, error) {
-	source := bytes.NewReader(text)
+// The source must stay readable until Encode has returned.
+func ParseClientMessage(source *io.SectionReader) (*ClientMessage, error) {
 	structure, err := mime.Parse(source, source.Size())
 	if err != nil {
 		return nil, err
 	}
-	h, err := parseHeader(bytes.NewReader(text))
+	h, err := parseHeader(io.NewSectionReader(source, 0, source.Size()))
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func ParseClientMessage(text []byte) (*ClientMessage, error) {
 	m := &ClientMessage{Draft: saved.Draft}
 	for _, f := range m.Files {
 		p := parts.Find(f.Part)
-		data, err := p.Open() // it reads memory, and needs no Close
+		data, err := p.Open() // it reads source, and needs no Close
 		if err != nil {
 			return nil, err
 		}
@@ -62,8 +62,8 @@ func ParseClientMessage(text []byte) (*ClientMessage, error) {
 }
 
 // ParseRecipientsOf returns the entries of a message's To, Cc and Bcc fields; see Draft.Recipients.
-func ParseRecipientsOf(text []byte) (addresses, invalid []string, err error) {
-	h, err := parseHeader(bytes.NewReader(text))
+func ParseRecipientsOf(source *io.SectionReader) (addresses, invalid []string, err error) {
+	h, err := parseHeader(io.NewSectionReader(source, 0, source.Size()))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -84,8 +84,8 @@ func (m *ClientMessage) Append(quoted Draft) {
 	m.References = quoted.References
 }
 
-// Encode returns the message, and uses up its uploads. It fails with a *MissingFilesError or a *TooLargeError.
-func (m *ClientMessage) Encode(ctx context.Context, mail access.Mail, date time.Time, maxBytes int64) ([]byte, error) {
+// Encode writes the message, and uses up its uploads. It fails with a *MissingFilesError or a *TooLargeError.
+func (m *ClientMessage) Encode(ctx context.Context, w io.Writer, mail access.Mail, date time.Time, maxBytes int64) error {
 	var images, attachments []*Upload
 	for _, u := range m.Uploads {
 		if IsValidID(u.ContentID) && m.HTML != "" {
@@ -105,7 +105,5 @@ func (m *ClientMessage) Encode(ctx context.Context, mail access.Mail, date time.
 		rest = rest[1:]
 		return next, nil
 	}}
-	var text bytes.Buffer
-	err := e.Encode(ctx, &text, mail, date, maxBytes)
-	return text.Bytes(), err
+	return e.Encode(ctx, w, mail, date, maxBytes)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 
@@ -85,6 +86,7 @@ func (r *request) applyDraft(e *edit) error {
 	} else if isDraftID(e.id) {
 		messageID = old.Envelope.MessageID
 	}
+	defer r.discardSpools(len(r.spools)) // a request can have many drafts
 	text, err := r.buildDraft(e, old.ID, messageID)
 	if err != nil {
 		return draftStatus(err)
@@ -93,7 +95,7 @@ func (r *request) applyDraft(e *edit) error {
 	if isChangedElsewhere && exists && isDraftID(e.id) { // both versions are kept
 		old.ID = access.ID{}
 	}
-	id, err := r.mail.SaveDraft(r.ctx, access.NewMessage{Content: bytes.NewReader(text)}, old.ID)
+	id, err := r.mail.SaveDraft(r.ctx, access.NewMessage{Content: reopen(text)}, old.ID)
 	if err != nil {
 		return draftStatus(err)
 	}
@@ -128,14 +130,21 @@ func draftStatus(err error) error {
 }
 
 // buildDraft returns the message for an edit of the draft old, which may be zero. iOS sends MIME, and Android single fields.
-func (r *request) buildDraft(e *edit, old access.ID, messageID string) (text []byte, err error) {
+func (r *request) buildDraft(e *edit, old access.ID, messageID string) (text *io.SectionReader, err error) {
 	data := e.Find("ApplicationData")
 	m := &compose.ClientMessage{}
+	isMIME := data.Find("Body").Int("Type", 0) == items.MIMEBody
+	if !isMIME {
+		if err := data.Find("Body").Load(); err != nil {
+			return nil, err
+		}
+	}
+
 	switch {
-	case data.Find("Body").Int("Type", 0) == items.MIMEBody:
-		text = r.completeHeader(data.Text("Body", "Data"), messageID, true)
-		if !data.Has("Attachments") {
-			return text, nil
+	case isMIME:
+		text, err = r.spoolCompleted(data.Open("Body", "Data"), messageID, true)
+		if err != nil || !data.Has("Attachments") {
+			return text, err
 		}
 		m, err = compose.ParseClientMessage(text)
 	case old != access.ID{}:
@@ -155,7 +164,7 @@ func (r *request) buildDraft(e *edit, old access.ID, messageID string) (text []b
 			return nil, err
 		}
 	}
-	return m.Encode(r.ctx, r.mail, r.now, r.h.Company.MaxMessageBytes())
+	return r.spoolEncoded(m)
 }
 
 func setDraftFields(d *compose.Draft, data *wbxml.Node) {
@@ -189,13 +198,17 @@ func (r *request) changeAttachments(e *edit, m *compose.ClientMessage, old acces
 		isDeleted[n.Text("FileReference")] = true
 	}
 	for _, n := range changes.All("Add") {
-		upload := &compose.Upload{Name: content.SafeName(n.Text("DisplayName")), Content: strings.NewReader(n.Text("Content")),
+		upload := &compose.Upload{Name: content.SafeName(n.Text("DisplayName")), Content: n.Open("Content"),
 			Type: cmp.Or(oneLine(n.Text("ContentType")), "application/octet-stream")}
 		if n.Has("IsInline") && n.Text("IsInline") != "0" {
 			upload.ContentID = strings.Trim(n.Text("ContentId"), "<>")
 		}
 		m.Uploads = append(m.Uploads, upload)
-		reference := digest(m.ID) + ":" + digest(n.Text("Content"))
+		sum, err := digestFrom(n.Open("Content"))
+		if err != nil {
+			return err
+		}
+		reference := digest(m.ID) + ":" + sum
 		isDeleted[reference] = true
 		added.Add(wbxml.New("Attachment", wbxml.Text("ClientId", n.Text("ClientId")), wbxml.Text("FileReference", reference)))
 	}

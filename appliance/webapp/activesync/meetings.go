@@ -1,7 +1,6 @@
 package activesync
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -170,8 +169,8 @@ func (r *request) respondToMeeting(f *folder, n *wbxml.Node, isRetry bool) (cale
 
 // schedulingPart returns the invitation, cancellation or reply that a device's calendar has put into a message, or nil. A file
 // that the user has attached does not count.
-func schedulingPart(text []byte) *ical.Component {
-	structure, err := mime.Parse(bytes.NewReader(text), int64(len(text)))
+func schedulingPart(text *io.SectionReader) *ical.Component {
+	structure, err := mime.Parse(text, text.Size())
 	if err != nil {
 		return nil
 	}
@@ -179,7 +178,7 @@ func schedulingPart(text []byte) *ical.Component {
 		p := parts[0]
 		isScheduling := slices.Contains([]string{"REQUEST", "CANCEL", "REPLY"}, strings.ToUpper(p.Param("method")))
 		if p.Subtype == "calendar" && isScheduling && p.Disposition != "attachment" {
-			return readCalendar(p.Text(bytes.NewReader(text[p.Body:p.End])), p.Params)
+			return readCalendar(p.Text(io.NewSectionReader(text, p.Body, p.End-p.Body)), p.Params)
 		}
 		if !p.IsMessage() {
 			parts = append(parts, p.Children...)
@@ -190,8 +189,8 @@ func schedulingPart(text []byte) *ical.Component {
 
 // hasOwnContent reports whether a device's scheduling message has an attachment or a text that the calendar store's message
 // would lack. object is its calendar part.
-func hasOwnContent(object *ical.Component, text []byte) bool {
-	structure, err := mime.Parse(bytes.NewReader(text), int64(len(text)))
+func hasOwnContent(object *ical.Component, text *io.SectionReader) bool {
+	structure, err := mime.Parse(text, text.Size())
 	if err != nil {
 		return true
 	}
@@ -209,12 +208,15 @@ func hasOwnContent(object *ical.Component, text []byte) bool {
 		case p.Type != "text" || p.Disposition == "attachment":
 			return true
 		case p.Subtype != "calendar":
-			reader := p.Text(bytes.NewReader(text[p.Body:p.End]))
+			reader := p.Text(io.NewSectionReader(text, p.Body, p.End-p.Body))
 			if p.Subtype == "html" {
 				reader = access.HTMLText(reader)
 			}
-			written, err := io.ReadAll(reader)
-			if note := oneLine(string(written)); err != nil || note != "" && note != description {
+			written, err := io.ReadAll(io.LimitReader(reader, ical.MaxSize+1))
+			if err != nil || len(written) > ical.MaxSize { // no description is that long
+				return true
+			}
+			if note := oneLine(string(written)); note != "" && note != description {
 				return true
 			}
 		}
@@ -224,7 +226,7 @@ func hasOwnContent(object *ical.Component, text []byte) bool {
 
 // sendScheduling sends a device's own scheduling message to those whom the calendar store does not notify, or to all its
 // recipients if it has content of its own. Each of them gets a version of an invitation once, however often the device repeats it.
-func (r *request) sendScheduling(object *ical.Component, text []byte, choices outbox.ClientOptions) error {
+func (r *request) sendScheduling(object *ical.Component, text *io.SectionReader, choices outbox.ClientOptions) error {
 	recipients, _, err := compose.ParseRecipientsOf(text)
 	if err != nil || len(recipients) == 0 || len(recipients) > outbox.MaxRecipients {
 		return invalidMIME

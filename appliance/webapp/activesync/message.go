@@ -168,8 +168,13 @@ func fileReference(id string, m *access.Message, p *content.Part) (string, error
 	if !isDraftID(id) {
 		return m.Ref().String() + ":" + p.ID, nil
 	}
-	data, err := readPart(p, math.MaxInt32)
-	return id + ":" + digest(data), err
+	data, err := p.Open()
+	if err != nil {
+		return "", err
+	}
+	defer data.Close()
+	sum, err := digestFrom(data)
+	return id + ":" + sum, err
 }
 
 func renderAttachment(p *content.Part, reference string) *wbxml.Node {

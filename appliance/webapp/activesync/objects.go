@@ -142,6 +142,10 @@ func (s *objectSource) renderData(data []byte, date time.Time) (*wbxml.Node, ite
 var errChangedMeanwhile = errors.New("the object was changed by another client")
 
 func (s *objectSource) apply(e *edit) error {
+	if err := e.Load(); err != nil {
+		return err
+	}
+
 	err := errChangedMeanwhile
 	for attempt := 0; attempt < 5 && errors.Is(err, errChangedMeanwhile); attempt++ {
 		err = s.tryApply(e)

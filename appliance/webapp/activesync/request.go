@@ -113,6 +113,7 @@ type request struct {
 	drafts  map[string]access.Message // see loadDrafts
 	parts   []string                  // of a multipart response, after the WBXML
 	isLarge bool                      // the request holds a token of session.large
+	spools  []*spooled
 }
 
 // parseRequest reads the query and the header (MS-ASHTTP section 2.2.1). The result is never nil.
@@ -193,26 +194,20 @@ func (r *request) readBody() (err error) {
 	if _, err := io.Copy(&text, io.LimitReader(r.http.Body, smallBodyBytes+1)); err != nil {
 		return err
 	}
-	if text.Len() > smallBodyBytes {
-		if r.session == nil || r.command == "Ping" {
-			return errTooLarge
-		}
-		if err := r.reserveMemory(); err != nil {
-			return err
-		}
-		limit := 2 * r.h.Company.MaxMessageBytes() // so that the author of a message above the limit gets an explanation
-		if _, err := io.Copy(&text, io.LimitReader(r.http.Body, limit)); err != nil {
-			return err
-		}
-		if int64(text.Len()) > limit {
-			return errTooLarge
-		}
-	}
 	if text.Len() == 0 && (r.command == "Ping" || r.command == "Sync") {
 		return nil
 	}
-	if r.body, err = wbxml.Decode(text.String()); err != nil {
+
+	if text.Len() > smallBodyBytes {
+		r.body, err = r.decodeLarge(io.MultiReader(strings.NewReader(text.String()), r.http.Body))
+	} else {
+		r.body, err = wbxml.Decode(text.String())
+	}
+	if errors.Is(err, wbxml.ErrInvalid) {
 		return invalidWBXML
+	}
+	if err != nil {
+		return err
 	}
 	if r.body.Name != r.command {
 		return invalidXML
@@ -220,7 +215,34 @@ func (r *request) readBody() (err error) {
 	return nil
 }
 
-// reserveMemory waits until the request may hold a whole message in memory.
+// decodeLarge spools a request's body and decodes it. Messages and attachments stay in the spool.
+func (r *request) decodeLarge(body io.Reader) (*wbxml.Node, error) {
+	if r.session == nil || r.command == "Ping" {
+		return nil, errTooLarge
+	}
+	if err := r.reserveMemory(); err != nil {
+		return nil, err
+	}
+
+	limit := 2 * r.h.Company.MaxMessageBytes() // so that the author of a message above the limit gets an explanation
+	document, err := r.spool(func(w io.Writer) error {
+		size, err := io.Copy(w, io.LimitReader(body, limit+1))
+		if size > limit {
+			return errTooLarge
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if r.command == "Sync" {
+		return wbxml.DecodeFrom(document, "Data", "Content")
+	}
+	return wbxml.DecodeFrom(document, "Mime")
+}
+
+// reserveMemory waits until the request may hold a whole message, in memory or in a spool.
 func (r *request) reserveMemory() error {
 	if r.isLarge {
 		return nil
@@ -231,6 +253,7 @@ func (r *request) reserveMemory() error {
 }
 
 func (r *request) release() {
+	r.discardSpools(0)
 	if r.isLarge {
 		<-r.session.large
 	}
@@ -296,10 +319,19 @@ func joinParts(parts []string) []byte {
 	return data
 }
 
+const digestBytes = 10
+
 // digest returns 20 hexadecimal digits that identify a list of texts.
 func digest(texts ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(texts, "\x00")))
-	return hex.EncodeToString(sum[:10])
+	return hex.EncodeToString(sum[:digestBytes])
+}
+
+// digestFrom is digest for one text that may be large.
+func digestFrom(text io.Reader) (string, error) {
+	hash := sha256.New()
+	_, err := io.Copy(hash, text)
+	return hex.EncodeToString(hash.Sum(nil)[:digestBytes]), err
 }
 
 // randomKey returns a positive decimal number of at most the given number of bits.

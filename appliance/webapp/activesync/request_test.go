@@ -3,6 +3,7 @@ package activesync
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
@@ -10,6 +11,8 @@ import (
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/activesync/devices"
+	"posthouse/appliance/webapp/activesync/wbxml"
+	"posthouse/mailstore/mime"
 	"posthouse/mesh/domain"
 )
 
@@ -17,16 +20,25 @@ func FuzzRequestTexts(f *testing.F) {
 	f.Add("jAAJBAp2MTQwRGV2aWNlAApTbWFydFBob25l")
 	f.Add("To: \"a;\\\"\" <a@b>; g: c@d;\nContent-Type: text/calendar; method=REPLY\n\nBEGIN:VCALENDAR")
 	f.Add(`from:"a b" OR c*`)
+	for _, end := range []string{"x", "\r", "\r\n", "\r\r\nx"} { // at the end of the read buffer
+		f.Add("To: a@b\n\n" + strings.Repeat("x", 4095) + end)
+	}
 	f.Fuzz(func(t *testing.T, text string) {
 		r := &request{who: portal.User{Address: "eva@company.test"}}
 		r.parseBase64Query(text)
 		parseQuery(text)
-		message := r.completeHeader(text, "id@company.test", true)
+
+		var out bytes.Buffer
+		if err := r.writeCompleted(&out, strings.NewReader(text), "id@company.test", true); err != nil {
+			t.Fatal(err)
+		}
+		message := wbxml.Opaque("Mime", out.String()).Open()
 		if object := schedulingPart(message); object != nil {
 			hasOwnContent(object, message)
 		}
-		if !bytes.Contains(message, []byte("Message-ID: <id@company.test>\r\n\r\n")) {
-			t.Errorf("no ID in %q", message)
+		_, body, _ := bytes.Cut(mime.WithCRLF([]byte(text)), []byte("\r\n\r\n"))
+		if !strings.HasSuffix(out.String(), "Message-ID: <id@company.test>\r\n\r\n"+string(body)) {
+			t.Errorf("no ID or another body in %q", out.String())
 		}
 	})
 }

@@ -5,10 +5,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/mail"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -24,13 +24,13 @@ func (r *request) sendMail() (*wbxml.Node, error) {
 	if r.body.Text("ClientId") == "" {
 		return nil, invalidXML
 	}
-	if r.body.Text("Mime") == "" {
+	raw := r.body.Open("Mime")
+	if raw.Size() == 0 {
 		return nil, invalidMIME
 	}
-	raw := strings.NewReader(r.body.Text("Mime"))
 	envelope, err := mime.ReadEnvelope(raw, raw.Size())
 	if err != nil {
-		return nil, invalidMIME
+		return nil, err
 	}
 	// A device that reuses a ClientId for another message must not lose that one.
 	m := outbox.Message{DraftID: digest(r.deviceID, r.body.Text("ClientId"), envelope.Subject, formatAddresses(envelope.To)),
@@ -38,7 +38,15 @@ func (r *request) sendMail() (*wbxml.Node, error) {
 	if isSent, err := r.isInOutbox(m.DraftID); isSent || err != nil {
 		return nil, err
 	}
-	text := r.completeHeader(r.body.Text("Mime"), r.newMessageID(m.DraftID), envelope.MessageID == "")
+
+	text, err := r.spoolCompleted(raw, r.newMessageID(m.DraftID), envelope.MessageID == "")
+	if errors.Is(err, compose.ErrHeaderTooLarge) {
+		return nil, invalidMIME
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	choices := outbox.ClientOptions{OmitsCopy: !r.body.Has("SaveInSentItems")}
 	if scheduled := schedulingPart(text); scheduled != nil && r.command != "SmartForward" {
 		return nil, r.sendScheduling(scheduled, text, choices)
@@ -57,9 +65,8 @@ func (r *request) isInOutbox(draftID string) (bool, error) {
 }
 
 // completeHeader adds a missing sender and date, and corrects Android's semicolons between recipients.
-func (r *request) completeHeader(message, messageID string, setsID bool) []byte {
-	text := mime.WithCRLF([]byte(message))
-	block, body, _ := bytes.Cut(text, []byte("\r\n\r\n"))
+func (r *request) completeHeader(header []byte, messageID string, setsID bool) []byte {
+	block, _, _ := bytes.Cut(mime.WithCRLF(header), []byte("\r\n\r\n"))
 	block = slices.Concat(bytes.TrimRight(block, "\r\n"), []byte("\r\n"))
 	sender := mail.Address{Name: r.who.Name, Address: r.who.Address}
 	missing := map[string]string{"From": sender.String(), "Date": r.now.Format(time.RFC1123Z), "Message-ID": "<" + messageID + ">"}
@@ -77,7 +84,7 @@ func (r *request) completeHeader(message, messageID string, setsID bool) []byte 
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		out = fmt.Appendf(out, "%s: %s\r\n", name, missing[name])
 	}
-	return slices.Concat(out, []byte("\r\n"), body)
+	return append(out, "\r\n"...)
 }
 
 // replaceSemicolons turns those that neither are quoted nor end a group into commas.
@@ -102,7 +109,7 @@ func replaceSemicolons(list []byte) {
 
 // addOriginal notes in m which message it answers or forwards. Unless the device has included that, it appends it as the
 // webmail does.
-func (r *request) addOriginal(m *outbox.Message, text []byte) ([]byte, error) {
+func (r *request) addOriginal(m *outbox.Message, text *io.SectionReader) (*io.SectionReader, error) {
 	isComplete := r.body.Has("ReplaceMime")
 	stored, err := r.findMessage(cmp.Or(r.body.Text("Source", "LongId"), r.body.Text("Source", "ItemId")))
 	if err != nil && isComplete {
@@ -137,7 +144,7 @@ func (r *request) addOriginal(m *outbox.Message, text []byte) ([]byte, error) {
 	} else {
 		own.Append(compose.Forward(author, original))
 	}
-	text, err = own.Encode(r.ctx, r.mail, r.now, author.MaxMessageBytes)
+	text, err = r.spoolEncoded(own)
 	if errors.Is(draftStatus(err), syncBadItem) {
 		limit := apitypes.FormatSize(author.MaxMessageBytes)
 		return nil, r.refuse(*m, fmt.Sprintf("This message is too large to send. The maximum size is %s.", limit))
@@ -146,9 +153,12 @@ func (r *request) addOriginal(m *outbox.Message, text []byte) ([]byte, error) {
 }
 
 // send hands a message to the outbox. It takes the sender from the header, and the recipients too unless m has some.
-func (r *request) send(m outbox.Message, text []byte, choices outbox.ClientOptions) error {
-	envelope, err := mime.ReadEnvelope(bytes.NewReader(text), int64(len(text)))
-	if err != nil || len(envelope.From) == 0 {
+func (r *request) send(m outbox.Message, text *io.SectionReader, choices outbox.ClientOptions) error {
+	envelope, err := mime.ReadEnvelope(text, text.Size())
+	if err != nil {
+		return err
+	}
+	if len(envelope.From) == 0 {
 		return invalidMIME
 	}
 	m.From = envelope.From[0].Mailbox + "@" + envelope.From[0].Host
@@ -163,7 +173,7 @@ func (r *request) send(m outbox.Message, text []byte, choices outbox.ClientOptio
 			return r.refuse(m, fmt.Sprintf("“%s” is not a valid email address.", invalid[0]))
 		}
 	}
-	err = r.d.Outbox.SendForClient(r.ctx, r.who, m, bytes.NewReader(text), choices)
+	err = r.d.Outbox.SendForClient(r.ctx, r.who, m, reopen(text), choices)
 	refusal, isRefused := errors.AsType[*outbox.Refusal](err)
 	switch {
 	case !isRefused:

@@ -17,7 +17,7 @@ const (
 	maxWaiting = 1500
 	// manyWaiting is the number from which the garbage collector may no longer double the memory that they hold.
 	manyWaiting = 300
-	// maxLargeRequests is how many requests of one user may hold a whole message in memory.
+	// maxLargeRequests is how many requests of one user may hold a whole message, in memory or in a spool.
 	maxLargeRequests = 2
 	// maxAccepted bounds the remembered credentials. Forgetting them costs each device one request.
 	maxAccepted = 50_000

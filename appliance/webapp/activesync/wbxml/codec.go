@@ -1,9 +1,12 @@
 package wbxml
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 )
 
@@ -27,23 +30,46 @@ const (
 	hasAttributes = 0x80
 )
 
-// ErrInvalid is wrapped by every error of Decode.
+// ErrInvalid is wrapped by every error of Decode and DecodeFrom, except those of the reader.
 var ErrInvalid = errors.New("invalid WBXML")
 
 var errTruncated = fmt.Errorf("%w: the document is truncated", ErrInvalid)
 
 type decoder struct {
-	rest     string
-	page     byte
-	elements int
+	document      *io.SectionReader
+	deferredNames []string
+	in            *bufio.Reader
+	offset        int64 // of the next byte of in
+	page          byte
+	elements      int
 }
 
-// Decode parses a document. It leaves out the elements whose tags it does not know. Values share the document's memory.
+// span is the position of a string or byte array in a document.
+type span struct{ offset, sizeBytes int64 }
+
+// Decode parses a document. It leaves out the elements whose tags it does not know.
 func Decode(document string) (*Node, error) {
-	if len(document) < len(header) || document[1:len(header)] != header[1:] {
-		return nil, fmt.Errorf("%w: unsupported header", ErrInvalid)
+	return DecodeFrom(io.NewSectionReader(strings.NewReader(document), 0, int64(len(document))))
+}
+
+// DecodeFrom is like Decode, but defers the values of the elements with the given names: they stay in the document, where only
+// Node.Open and Node.Load read them. A value that consists of several strings or byte arrays is not deferred.
+func DecodeFrom(document *io.SectionReader, deferredNames ...string) (*Node, error) {
+	d := &decoder{
+		document:      document,
+		deferredNames: deferredNames,
+		in:            bufio.NewReader(io.NewSectionReader(document, 0, document.Size())),
 	}
-	d := &decoder{rest: document[len(header):]}
+	for i := range len(header) {
+		b, err := d.readByte()
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 && b != header[i] { // any version is accepted
+			return nil, fmt.Errorf("%w: unsupported header", ErrInvalid)
+		}
+	}
+
 	top := &Node{}
 	if err := d.readContent(top, 0); err != nil {
 		return nil, err
@@ -54,19 +80,20 @@ func Decode(document string) (*Node, error) {
 	return top.Children[0], nil
 }
 
+func (d *decoder) remainingBytes() int64 { return d.document.Size() - d.offset }
+
 func (d *decoder) readByte() (byte, error) {
-	if d.rest == "" {
+	if d.remainingBytes() == 0 {
 		return 0, errTruncated
 	}
-	b := d.rest[0]
-	d.rest = d.rest[1:]
-	return b, nil
+	d.offset++
+	return d.in.ReadByte()
 }
 
 // readContent reads up to the end of an element or, at depth 0, of the document.
 func (d *decoder) readContent(n *Node, depth int) error {
-	var texts []string
-	for depth > 0 || d.rest != "" {
+	var texts []span
+	for depth > 0 || d.remainingBytes() > 0 {
 		b, err := d.readByte()
 		if err != nil {
 			return err
@@ -74,14 +101,17 @@ func (d *decoder) readContent(n *Node, depth int) error {
 		if b == end && depth > 0 {
 			break
 		}
+		var text span
 		switch b {
 		case switchPage:
 			d.page, err = d.readByte()
-		case inlineString, opaqueData:
-			var text string
-			text, err = d.readValue(b)
+		case inlineString:
+			text, err = d.skipString()
 			texts = append(texts, text)
-			n.IsOpaque = n.IsOpaque || b == opaqueData
+		case opaqueData:
+			text, err = d.skipOpaque()
+			texts = append(texts, text)
+			n.IsOpaque = true
 		default:
 			err = d.readElement(n, b, depth+1)
 		}
@@ -92,8 +122,14 @@ func (d *decoder) readContent(n *Node, depth int) error {
 			return fmt.Errorf("%w: more than %d elements", ErrInvalid, MaxElements)
 		}
 	}
-	n.Value = strings.Join(texts, "")
-	return nil
+
+	if len(texts) == 1 && slices.Contains(d.deferredNames, n.Name) {
+		n.deferred = io.NewSectionReader(d.document, texts[0].offset, texts[0].sizeBytes)
+		return nil
+	}
+	value, err := readSpans(d.document, texts)
+	n.Value = value
+	return err
 }
 
 func (d *decoder) readElement(parent *Node, tag byte, depth int) error {
@@ -115,27 +151,57 @@ func (d *decoder) readElement(parent *Node, tag byte, depth int) error {
 	return d.readContent(n, depth)
 }
 
-func (d *decoder) readValue(kind byte) (string, error) {
-	if kind == inlineString {
-		text, rest, ok := strings.Cut(d.rest, "\x00")
-		if !ok {
-			return "", errTruncated
+func (d *decoder) skipString() (span, error) {
+	start := d.offset
+	for {
+		text, err := d.in.ReadSlice(0)
+		d.offset += int64(len(text))
+		if err == io.EOF {
+			return span{}, errTruncated
 		}
-		d.rest = rest
-		return text, nil
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return span{start, d.offset - start - 1}, err
+		}
 	}
-	length := 0
+}
+
+func (d *decoder) skipOpaque() (span, error) {
+	var length int64
 	for hasMore := true; hasMore; {
 		b, err := d.readByte()
-		length = length<<7 | int(b&0x7f)
-		if err != nil || length > len(d.rest) {
-			return "", errTruncated
+		if err != nil {
+			return span{}, err
+		}
+		length = length<<7 | int64(b&0x7f)
+		if length > d.remainingBytes() {
+			return span{}, errTruncated
 		}
 		hasMore = b&0x80 != 0
 	}
-	data := d.rest[:length]
-	d.rest = d.rest[length:]
-	return data, nil
+
+	data := span{d.offset, length}
+	d.offset += length
+	_, err := d.in.Discard(int(length))
+	return data, err
+}
+
+// readSpans returns the concatenated content of spans.
+func readSpans(document io.ReaderAt, spans []span) (string, error) {
+	var sizeBytes int64
+	for _, s := range spans {
+		sizeBytes += s.sizeBytes
+	}
+
+	value := make([]byte, sizeBytes)
+	rest := value
+	for _, s := range spans {
+		n, err := document.ReadAt(rest[:s.sizeBytes], s.offset)
+		if int64(n) < s.sizeBytes {
+			return "", fmt.Errorf("read WBXML value: %w", err)
+		}
+		rest = rest[n:]
+	}
+	return string(value), nil
 }
 
 type encoder struct {

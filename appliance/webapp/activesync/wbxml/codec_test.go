@@ -3,6 +3,7 @@ package wbxml
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 )
@@ -50,11 +51,23 @@ func TestBadDocumentsAreRefused(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add(sample)
 	f.Add(header + "\x45\x7f\x05\x01\x03a\x00\xc3\x01\x00\x01")
+	f.Add(header + "\x45\x03" + strings.Repeat("a", 5000) + "\x00\x01")
 	f.Fuzz(func(t *testing.T, document string) {
 		root, err := Decode(document)
 		if err != nil {
 			return
 		}
+		deferred, err := DecodeFrom(Opaque("", document).Open(), root.Name, "Mime")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if value, err := io.ReadAll(deferred.Open()); err != nil || string(value) != root.Value {
+			t.Errorf("%q was deferred as %q, %v", root.Value, value, err)
+		}
+		if err := deferred.Load(); err != nil || deferred.String() != root.String() {
+			t.Errorf("%s was loaded as %s, %v", root, deferred, err)
+		}
+
 		data, _ := Encode(root)
 		if again, err := Decode(string(data)); err != nil || again.String() != root.String() {
 			t.Errorf("%s became %s, %v", root, again, err)

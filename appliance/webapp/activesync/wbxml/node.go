@@ -4,6 +4,7 @@ package wbxml
 
 import (
 	"cmp"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,8 @@ type Node struct {
 	Value    string
 	IsOpaque bool // Value is a byte array
 	Children []*Node
+
+	deferred *io.SectionReader // replaces Value; see DecodeFrom
 }
 
 // New returns an element with those children that are not nil. The name may have a namespace, as in "AirSync:Sync".
@@ -144,6 +147,33 @@ func (n *Node) Text(path ...string) string {
 		return found.Value
 	}
 	return ""
+}
+
+// Open returns a reader of the value of the element at a path, which may be deferred.
+func (n *Node) Open(path ...string) *io.SectionReader {
+	found := n.Find(path...)
+	if found != nil && found.deferred != nil {
+		return io.NewSectionReader(found.deferred, 0, found.deferred.Size())
+	}
+	text := strings.NewReader(found.Text())
+	return io.NewSectionReader(text, 0, text.Size())
+}
+
+// Load reads the deferred values of n and its descendants into memory.
+func (n *Node) Load() (err error) {
+	for _, child := range n.Elements() {
+		if err := child.Load(); err != nil {
+			return err
+		}
+	}
+	if n == nil || n.deferred == nil {
+		return nil
+	}
+	n.Value, err = readSpans(n.deferred, []span{{0, n.deferred.Size()}})
+	if err == nil {
+		n.deferred = nil
+	}
+	return err
 }
 
 // Int returns the value of a child, or fallback if that is not a number from 0 to 2^31-1.
