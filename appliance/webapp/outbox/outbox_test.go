@@ -117,7 +117,7 @@ func TestUndoRestoresDraft(t *testing.T) {
 }
 
 func TestLargeMessageIsStoredWhole(t *testing.T) {
-	for _, size := range []int{2 << 20, 2<<20 + 1} { // around the size of a chunk
+	for _, size := range []int{1536 << 10, 1536<<10 + 1} { // around the size of a chunk
 		inOffice(t, func(o *office) {
 			o.start()
 			text := (content("a") + strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyz\r\n", size/38))[:size]

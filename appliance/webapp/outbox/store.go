@@ -21,8 +21,9 @@ import (
 	"posthouse/transport"
 )
 
-// chunkBytes is the size of the rows that hold a message's content.
-const chunkBytes = 2 << 20
+// chunkBytes is the size of the rows that hold a message's content. Readers accept any size. A chunk should fit into one
+// transaction of the view (1.8 MiB with the default memtable), because the view writes a larger record twice.
+const chunkBytes = 1536 << 10
 
 // RowPrefix returns the prefix of the keys under which a mailbox's outbox is stored in the key-value store.
 func RowPrefix(m mesh.MailboxID) string { return part.SettingsRows(m) + "outbox/" }
