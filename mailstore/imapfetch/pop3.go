@@ -233,6 +233,9 @@ func (in *pop3Inbox) Fetch(m InboxMessage, w io.Writer) error {
 	}
 
 	sizeBytes, err := in.copyText(w)
+	if err == nil && sizeBytes != m.SizeBytes {
+		err = in.checkResponseEnded()
+	}
 	switch {
 	case err != nil:
 		in.drop()
@@ -241,6 +244,21 @@ func (in *pop3Inbox) Fetch(m InboxMessage, w io.Writer) error {
 		return fmt.Errorf("%s did not return message %d", in.host, m.number)
 	case sizeBytes > in.maxBytes:
 		return ErrOversized
+	}
+	return nil
+}
+
+// checkResponseEnded finds a server that has not stuffed a line with a single dot, which then seemed to end the message.
+func (in *pop3Inbox) checkResponseEnded() error {
+	if err := in.w.send("NOOP"); err != nil {
+		return err
+	}
+	line, err := in.w.line()
+	if err != nil {
+		return err
+	}
+	if !strings.HasPrefix(line, "+OK") || in.w.r.Buffered() > 0 {
+		return errors.New("the server continues after the end of a message; use IMAP")
 	}
 	return nil
 }

@@ -33,8 +33,11 @@ func fetchByPOP3(t testing.TB, responses string) (texts []string) {
 func FuzzPOP3YieldsOnlyWholeMessages(f *testing.F) {
 	const listing = "+OK\n1 4\n.\n+OK\n1 a\n.\n"
 	for responses, want := range map[string]string{
-		listing + "+OK\n..x\n.\n":                               ".x\n",
-		listing + "+OK\n0123456789abcdef.\n.\r\n":               "0123456789abcdef.\n",
+		listing + "+OK\n..x\n.\n+OK\n":                          ".x\n",
+		listing + "+OK\n0123456789abcdef.\n.\r\n+OK\n":          "0123456789abcdef.\n",
+		listing + "+OK\nabc\n.\n":                               "abc\n",
+		listing + "+OK\na\n.\nnot stuffed\n.\n+OK\n":            "",
+		listing + "+OK\na\n.\n\nb\n.\n+OK\n":                    "",
 		listing + "+OK\ncut short\n":                            "",
 		listing + "+OK\nlarger than the maximum\n.\n":           "",
 		"+OK\n1 4\n2 4\n.\n+OK\n2 a\n.\n+OK\nx\n.\n":            "",
