@@ -273,5 +273,8 @@ func (r *run) homeError(err error) error {
 	if err == nil {
 		return nil
 	}
+	if errors.Is(err, peer.ErrOffline) {
+		err = peer.ErrOffline // without the request's path
+	}
 	return fmt.Errorf("%s: %w", r.state.NodeName(r.to.Home), err)
 }

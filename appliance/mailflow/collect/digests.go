@@ -155,7 +155,7 @@ func (s *Service) serveMatch(ctx context.Context, _ peer.Caller, q matchQuery) (
 		return result, err
 	}
 
-	if err := s.addAges(q, &result, changes); err != nil {
+	if err := s.addAges(q, all, &result, changes); err != nil {
 		return result, err
 	}
 

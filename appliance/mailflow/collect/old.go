@@ -75,8 +75,8 @@ func (s *Service) serveOld(ctx context.Context, _ peer.Caller, q oldListing) (no
 	return none, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, last)
 }
 
-// addAges sets the ages in result, or else NeedsOldListing. It adds the deletion of the rows of unlisted UIDs to changes.
-func (s *Service) addAges(q matchQuery, result *matchResult, changes map[string][]byte) error {
+// addAges sets the ages in result, or else NeedsOldListing. It adds the updates of the rows to changes.
+func (s *Service) addAges(q matchQuery, digests map[string]digestRow, result *matchResult, changes map[string][]byte) error {
 	since, err := s.h.Store.Rows().Get(sinceRow(q.Mailbox, q.Account))
 	if err != nil {
 		return err
@@ -107,7 +107,49 @@ func (s *Service) addAges(q matchQuery, result *matchResult, changes map[string]
 			}
 		}
 	}
+
+	for name := range digests { // collected mail is recognized by its content
+		_, key, _ := strings.Cut(name, "/")
+		delete(stored, key)
+	}
+	var vanished [][]byte
+	for key, row := range stored {
+		if _, isUnlisted := changes[prefix+key]; isUnlisted {
+			vanished = append(vanished, row)
+		}
+		if len(q.Keys) == 0 { // the provider may be restoring the inbox
+			delete(changes, prefix+key)
+		}
+	}
+	for i, age := range findRenumbered(vanished, q.SizesBytes, result.Ages) {
+		result.Ages[i] = age
+		changes[prefix+q.Keys[i].String()] = oldRow(q.SizesBytes[i], age)
+	}
 	return nil
+}
+
+// findRenumbered returns the ages of old messages that are listed under new UIDs, by their index. Their content was never
+// read, so the sizes must show that: most of those in the vanished rows have to be back. A listing begins with the oldest.
+func findRenumbered(vanished [][]byte, sizesBytes []int64, ages []byte) map[int]byte {
+	missing := map[string]int{}
+	for _, row := range vanished {
+		missing[string(row)]++
+	}
+
+	found := map[int]byte{}
+	for i, sizeBytes := range sizesBytes {
+		for _, age := range []byte{oldMail, skippedMail} {
+			row := string(oldRow(sizeBytes, age))
+			if ages[i] == newMail && missing[row] > 0 {
+				missing[row]--
+				found[i] = age
+			}
+		}
+	}
+	if 2*len(found) <= len(vanished) {
+		return nil
+	}
+	return found
 }
 
 // sendOldListing gives the home the listing of the account's test, or else that of this run.

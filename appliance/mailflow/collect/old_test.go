@@ -96,3 +96,41 @@ func TestOnlyNewMailCanBeCollected(t *testing.T) {
 		}
 	})
 }
+
+func TestSkippedMailStaysOldAfterARenumbering(t *testing.T) {
+	forEachProtocol(t, "", true, func(f *fixture) {
+		f.put(1, "old")
+		f.put(2, "older")
+		_, err := f.addAgain(true)
+		f.must(err)
+		f.run(1)
+
+		restored := f.messages
+		f.messages = nil
+		f.run(1)
+		f.messages = restored
+		f.generation++
+		f.put(3, "new") // with the size of an old one
+		f.run(3)
+		f.expect("new", "old older")
+
+		f.messages = nil // the owner has deleted them
+		f.put(4, "two")
+		f.run(3)
+		f.expect("new two", "")
+	})
+}
+
+func TestNewMailDoesNotInheritTheAgeOfCollectedMail(t *testing.T) {
+	forEachProtocol(t, "", true, func(f *fixture) {
+		f.put(1, "old")
+		_, err := f.addAgain(false)
+		f.must(err)
+		f.run(2)
+		f.expect("old", "")
+
+		f.put(2, "new")
+		f.run(1)
+		f.expectOld("new", time.Time{}, false)
+	})
+}
