@@ -253,6 +253,8 @@ type Leg struct {
 	Accepted time.Time // when this node accepted it, by its own clock
 	// Lane is below Lanes. A carrier keeps the order of the legs within a lane, and may send lanes side by side.
 	Lane int
+	// WasReleased is true if someone has released the leg from a hold or the quarantine.
+	WasReleased bool
 }
 
 // The queue divides the mail for another office among lanes by size. It starts a leg only while its lane has fewer than

@@ -126,6 +126,7 @@ func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan stru
 				rc.Delayed = rc.Delayed || r.Rcpts[i].Delayed
 				out.Rcpts = append(out.Rcpts, rc)
 				out.Attempts = max(out.Attempts, r.Rcpts[i].Attempts)
+				out.WasReleased = out.WasReleased || r.Rcpts[i].Released != 0
 			}
 		}
 	}

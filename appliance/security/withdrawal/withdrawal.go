@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,21 +31,37 @@ func (o *Holder) Stamp(env *transport.Envelope) {
 	}
 }
 
-// hasLostAccess reports whether the author was disabled, deleted or given another password since the message's Stamp.
-func hasLostAccess(state *domain.Machine, env *transport.Envelope) bool {
+// followsWithdrawal reports whether the author had been disabled, deleted or given another password when the entry office,
+// which did not know that, took the message. It is false again once a disabled or deleted author is back.
+func followsWithdrawal(state *domain.Machine, env *transport.Envelope) bool {
 	if env.StateIndex == 0 || env.Login == "" || !env.Original.IsZero() {
 		return false
 	}
 	u, exists := state.Login(env.Login)
-	return !exists || u.Disabled || u.CredVersion > env.CredVersion
+	if exists && !u.Disabled && u.CredVersion <= env.CredVersion {
+		return false
+	}
+
+	// The journal has the address at the time of each change, so after a rename or a deletion anyone's withdrawal counts.
+	suffix := ""
+	if exists && u.Address == env.Login {
+		suffix = " " + u.Address
+	}
+	missed, isComplete := state.CommandsSince(env.StateIndex)
+	return !isComplete || slices.ContainsFunc(missed, func(e domain.Entry) bool {
+		return isWithdrawal(e) && strings.HasSuffix(e.Text, suffix) && e.At.Std().Before(env.EntryTime)
+	})
 }
 
-// hadMissedChanges reports whether the master had made a change that the entry office lacked when it took the message.
-// The journal does not say which change withdrew the access, so any counts.
-func hadMissedChanges(state *domain.Machine, env *transport.Envelope) bool {
-	later, isComplete := state.CommandsSince(env.StateIndex)
-	precedesMessage := func(e domain.Entry) bool { return e.At.Std().Before(env.EntryTime) }
-	return !isComplete || slices.ContainsFunc(later, precedesMessage)
+// isWithdrawal reports whether a change took a user's access away. The journal's texts are part of the stored format.
+func isWithdrawal(e domain.Entry) bool {
+	switch e.Kind {
+	case domain.KindDeleteUser, domain.KindSetPassword:
+		return e.Res.Code == domain.OK
+	case domain.KindUpdateUser:
+		return strings.Contains(e.Text, "log-in (now off)")
+	}
+	return false
 }
 
 // CheckRelayed returns the reply to a message from an office that has applied the changes up to senderIndex, or nil. An
@@ -53,7 +70,7 @@ func (o *Holder) CheckRelayed(env *transport.Envelope, senderIndex uint64) *tran
 	state := o.h.Company.State()
 	index, _ := state.Applied()
 	isBehind := senderIndex != 0 && senderIndex < index
-	if isBehind && hasLostAccess(state, env) && hadMissedChanges(state, env) {
+	if isBehind && followsWithdrawal(state, env) {
 		return errWithdrawn
 	}
 	return nil
@@ -69,13 +86,11 @@ type Holder struct {
 	mu sync.Mutex
 	// pending has the authors of the messages that are to be held.
 	pending map[queue.ID]string
-	// held has the messages that were held since the start. If one is due again, an administrator has released it.
-	held map[queue.ID]bool
 }
 
 // NewHolder returns a Holder.
 func NewHolder(h part.Host) *Holder {
-	return &Holder{h: h, pending: map[queue.ID]string{}, held: map[queue.ID]bool{}}
+	return &Holder{h: h, pending: map[queue.ID]string{}}
 }
 
 // Part returns the task that holds the messages which Guard has found.
@@ -87,16 +102,19 @@ func (o *Holder) hold(ctx context.Context) (time.Duration, error) {
 	o.mu.Lock()
 	authors := maps.Clone(o.pending)
 	o.mu.Unlock()
-	if _, err := o.h.Store.Queue().Hold(ctx, slices.Sorted(maps.Keys(authors))...); err != nil {
+	held, err := o.h.Store.Queue().Hold(ctx, slices.Sorted(maps.Keys(authors))...)
+	if err != nil {
 		return 0, err
 	}
 
 	o.mu.Lock()
 	for id := range authors {
 		delete(o.pending, id)
-		o.held[id] = true
 	}
 	o.mu.Unlock()
+	if held == 0 {
+		return task.UntilWoken, nil
+	}
 
 	for _, author := range slices.Compact(slices.Sorted(maps.Values(authors))) {
 		if err := o.notify(ctx, author); err != nil {
@@ -117,17 +135,13 @@ func (o *Holder) notify(ctx context.Context, author string) error {
 func (o *Holder) mustWait(leg *transport.Leg) bool {
 	state := o.h.Company.State()
 	env := &leg.Envelope
-	if env.EntryNode != o.h.Offices.Self() || !hasLostAccess(state, env) || !hadMissedChanges(state, env) {
+	if leg.WasReleased || env.EntryNode != o.h.Offices.Self() || !followsWithdrawal(state, env) {
 		return false
 	}
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	id := queue.ID(leg.Seq)
-	if o.held[id] {
-		return false
-	}
-	o.pending[id] = env.Login
+	o.pending[queue.ID(leg.Seq)] = env.Login
 	return true
 }
 
