@@ -21,7 +21,9 @@ func (r *Recovery) RecoverFromNewerBackup(ctx context.Context, at time.Time) err
 	cl := r.cl
 	r.renewing.Lock()
 	defer r.renewing.Unlock()
-	if !at.After(cl.Record.Get().RenewedAt) {
+	rec := cl.Record.Get()
+	wasClockAhead := rec.RenewedAt.After(cl.Now()) && rec.RenewedAt.After(rec.NewerBackup)
+	if !at.After(rec.RenewedAt) && !wasClockAhead {
 		return nil
 	}
 
