@@ -218,7 +218,9 @@ func (n *Node) operations() []api.Route {
 	for _, p := range n.parts {
 		all = append(all, p.Ops...)
 	}
-	return api.Guard(api.Guard(all, n.accounts.CheckRank), apitokens.CheckRequest)
+	all = api.Guard(all, n.accounts.CheckRank)
+	all = api.Guard(all, apitokens.CheckRequest)
+	return api.Restrict(all, n.cluster.CheckOffered)
 }
 
 // streamGrace is how long a handler has to send its last response when the node stops. Its stream is then reset.

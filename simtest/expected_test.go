@@ -146,11 +146,18 @@ func TestAnUnverifiedOfficeReachesOnlyThePostmaster(t *testing.T) {
 			}
 			knowsBusyTimes := func() bool {
 				q := apitypes.FreeBusyRequest{Address: "hq@" + Domain, From: time.Now(), To: time.Now().Add(time.Hour)}
-				busy, err := api.FreeBusy.Call(Ctx(), brno.API(), q)
+				busy, err := api.FreeBusy.Call(api.WithPeer(Ctx(), 1), brno.API(), q) // past the office's own refusal
 				return err == nil && !busy.AsOf.IsZero()
 			}
 			if knowsBusyTimes() {
 				t.Error("brno shows free/busy times")
+			}
+
+			_, administrators := api.Administrators.Call(Ctx(), brno.API())
+			_, rules := api.CompanyRules.Call(Ctx(), brno.API())
+			_, accounts := api.CollectedMailboxes.Call(Ctx(), brno.API())
+			for _, err := range []error{administrators, rules, accounts} {
+				expectRefusal(t, err, "This is not available until the code of this office has been compared")
 			}
 
 			code := brno.sees("brno").ComparisonCode

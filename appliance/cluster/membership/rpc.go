@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -135,11 +134,6 @@ func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	}
 	io.Copy(io.Discard, io.LimitReader(conn, 1)) // wait until the peer has read the reply
 	return nil
-}
-
-// isOpenToUnverified reports whether an unverified office needs a method to stay a member and show its code.
-func isOpenToUnverified(method string) bool {
-	return slices.Contains([]string{callHello, callStanding, callState, callCommand, CallSign, CallReach}, method)
 }
 
 func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte, error) {

@@ -54,6 +54,24 @@ func Guard(routes []Route, check func(ctx context.Context, o Operation, request 
 	return guarded
 }
 
+// Restrict is like Guard for a check that needs no request, and so also applies to a Read.
+func Restrict(routes []Route, check func(context.Context, Operation) error) []Route {
+	restricted := Guard(routes, func(ctx context.Context, o Operation, _ any) error { return check(ctx, o) })
+	for i, route := range routes {
+		if route.handler == nil {
+			continue
+		}
+		restricted[i].handler = func(w http.ResponseWriter, r *http.Request) {
+			if err := check(r.Context(), route.Operation); err != nil {
+				WriteError(w, err)
+				return
+			}
+			route.handler(w, r)
+		}
+	}
+	return restricted
+}
+
 // The compiler generates the methods of Read and Op for each of several hundred operations, in every
 // package that uses them. They therefore only convert types and leave the work to ordinary functions.
 
