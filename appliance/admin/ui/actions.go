@@ -78,12 +78,12 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		case d.Text == "":
 			if q.person && (!d.Quiet || warning != "") {
 				message := q.withHandovers(cmp.Or(d.Message, q.done, answer(r.URL.Path)))
-				d.Back = s.say(r, d.Back, strings.TrimSpace(message+" "+warning))
+				d.Back = s.say(r, d.Back, message, warning)
 			}
 			http.Redirect(w, r, d.Back, http.StatusSeeOther)
 		default:
-			d.Text = strings.TrimSpace(q.withHandovers(d.Text) + " " + warning)
-			s.render(w, r, http.StatusOK, "done", map[string]any{"Title": "Done", "Done": d})
+			d.Text = q.withHandovers(d.Text)
+			s.render(w, r, http.StatusOK, "done", map[string]any{"Title": "Done", "Done": d, "Warning": warning})
 		}
 	}
 }

@@ -116,13 +116,20 @@ func (q *inquiry) withHandovers(message string) string {
 }
 
 // say stores a message for the session's next page, and returns that page's URL.
-func (s *Server) say(r *http.Request, page, text string) string {
-	s.withSession(r, func(x *session) { x.said, page = text, withFlag(page, saidField) })
+func (s *Server) say(r *http.Request, page, text, warning string) string {
+	s.withSession(r, func(x *session) {
+		x.said = text
+		x.warning = warning
+		page = withFlag(page, saidField)
+	})
 	return page
 }
 
-// said returns and clears the message that say stored.
-func (s *Server) said(r *http.Request) (text string) {
-	s.withSession(r, func(x *session) { text, x.said = x.said, "" })
-	return text
+// said returns and clears the message and the warning that say stored.
+func (s *Server) said(r *http.Request) (text, warning string) {
+	s.withSession(r, func(x *session) {
+		text, x.said = x.said, ""
+		warning, x.warning = x.warning, ""
+	})
+	return text, warning
 }

@@ -67,6 +67,7 @@ type frame struct {
 	Search      string          // the search text
 	ActionError *apitypes.Error // why the submitted action failed
 	Message     string          // the result of the submitted action
+	Warning     string          // what that action has not achieved
 	Languages   []tongue        // links to the page in each language
 	Body        any
 	// RefreshSeconds is set by a page that only shows the state of the mesh. It is compressed, and updated in place at
@@ -129,7 +130,7 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 		} else if r.URL.Query().Has(undoneField) {
 			x.ActionError = &apitypes.Error{Text: "The action was not completed. Try again."}
 		} else if r.URL.Query().Has(saidField) {
-			x.Message = s.said(r)
+			x.Message, x.Warning = s.said(r)
 		}
 		var err error
 		isAuditing := who.Role == apitypes.Auditor &&

@@ -75,6 +75,7 @@ type session struct {
 	at          string        // see own.WebmailURL
 	typed       typed
 	said        string // see Server.say
+	warning     string // accompanies said
 	join        joinCommand
 	relayTest   relayTest
 }
