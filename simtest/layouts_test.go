@@ -168,6 +168,27 @@ func TestAHungDiskStopsCollecting(t *testing.T) {
 	})
 }
 
+func TestAnotherCandidateCollectsWhileTheMastersDiskIsFull(t *testing.T) {
+	forEachLayout(t, 2, func(t *testing.T, w *World, provider *oldservertest.Server) {
+		hq := w.Office("hq")
+		provider.AddMessages("shop", "welcome", 1)
+		succeeds(t, api.AddCollectedMailbox.Do(Ctx(), hq.API(), collectedShop(plzenUser)))
+		w.awaitCollection(hq.API(), func(r apitypes.CollectRun) bool { return r.Delivered == 1 })
+
+		hq.Fill(0)
+		provider.AddMessages("shop", "order 0", 1)
+		time.Sleep(5 * time.Minute)
+		if hasSubstitute := len(candidates(w.Offices)) > 1; w.got("plzen", "order", 1) != hasSubstitute {
+			t.Errorf("another candidate exists: %t, but the message has arrived: %t", hasSubstitute, !hasSubstitute)
+		}
+
+		hq.Fill(-1)
+		time.Sleep(2 * time.Minute)
+		provider.AddMessages("shop", "order 1", 1)
+		w.Until("each message has arrived once", 5*time.Minute, func() bool { return w.got("plzen", "order", 2) })
+	})
+}
+
 func TestARevertRightAfterADeliveryIsFound(t *testing.T) {
 	forEachLayout(t, 2, func(t *testing.T, w *World, _ *oldservertest.Server) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
@@ -249,6 +270,39 @@ func TestANewerBackupStartsTheRecovery(t *testing.T) {
 	})
 }
 
+func TestAWrongClockDuringARecoveryHidesNoLaterRevert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWorld(t, "hq")
+		defer w.Close()
+		w.otherHosts = map[string]netip.Addr{bucketHost: netip.MustParseAddr("203.0.113.90")}
+		w.Found()
+		hq := w.Office("hq")
+		s := &pointStory{lifecycle: &lifecycle{t: t, w: w}, zone: time.UTC, at: "hq"}
+		s.must(api.ChangeBackup.Do(Ctx(), hq.API(), apitypes.BackupChange{To: bucketURL, Bucket: s.startBucket()}))
+		s.wantBackup(hq, "")
+
+		for _, offset := range []time.Duration{10 * time.Minute, 0} {
+			before, _ := w.uids(t, "hq")
+			hq.Stop()
+			old := hq.image(t)
+			hq.Start()
+			time.Sleep(steady)
+			s.wantBackup(hq, "")
+
+			hq.Stop()
+			hq.restore(t, old)
+			hq.Clock(offset)
+			hq.Start()
+			time.Sleep(steady)
+			if now, _ := w.uids(t, "hq"); now <= before {
+				t.Errorf("with the clock %v ahead, UIDVALIDITY is %d after %d", offset, now, before)
+			}
+			s.must(api.DeclineRestore.Do(Ctx(), hq.API(), apitypes.RestoreRefusal{Office: "hq"}))
+			hq.Clock(0)
+		}
+	})
+}
+
 func TestMailSubmittedAfterAWithdrawalIsHeld(t *testing.T) {
 	forEachLayout(t, 2, func(t *testing.T, w *World, _ *oldservertest.Server) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
@@ -266,6 +320,8 @@ func TestMailSubmittedAfterAWithdrawalIsHeld(t *testing.T) {
 		w.Outside.Shut()
 		w.Cut("plzen").FromAll()
 		time.Sleep(steady)
+		warningAfter(apitypes.UserChange{Address: "hq@" + Domain, Password: new(testPassword)}) // not the author's
+		time.Sleep(time.Second)
 		w.Send(1).By("plzen").To(to)
 		time.Sleep(time.Second)
 		if got := warningAfter(apitypes.UserChange{Address: "plzen@" + Domain, Disabled: new(true)}); !strings.HasSuffix(got, "there: plzen.") {
@@ -285,10 +341,16 @@ func TestMailSubmittedAfterAWithdrawalIsHeld(t *testing.T) {
 			t.Fatalf("the later message has left; hq has %q", inbox)
 		}
 
-		released, err := api.QueueRelease.Call(Ctx(), hq.API(), apitypes.QueueSelector{Office: "plzen", All: true})
+		w.Outside.Shut()
+		w.Cut("plzen").FromAll()
+		released, err := api.QueueRelease.Call(Ctx(), plzen.API(), apitypes.QueueSelector{All: true})
 		if err != nil || released != 2 {
 			t.Fatalf("released %d, %v; the queue of plzen has %d messages", released, err, plzen.Status().QueuedMessages)
 		}
-		w.Until("the released message leaves", time.Minute, func() bool { return hasLeft("c2-0") })
+		plzen.Stop()
+		w.HealAll()
+		w.Outside.Open()
+		plzen.Start()
+		w.Until("the released message leaves", 10*time.Minute, func() bool { return hasLeft("c2-0") })
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/domain"
 )
 
 func TestOfficeStartedAloneServesItsUsers(t *testing.T) {
@@ -258,5 +259,25 @@ func TestOfficeReturnsToUnknownMaster(t *testing.T) {
 			t.Error("brno has another id or key")
 		}
 		w.works("after all")
+	})
+}
+
+// The office's own copy of the domain state lacks the report, as after a brief run of an older version.
+func TestAnOfficeCorrectsAVersionThatItLearnsOfAfterItsStart(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		company := w.Office("hq").process().node.Company()
+		current, err := company.NodeByName("plzen")
+		succeeds(t, err)
+		w.Stop("plzen")
+		_, err = company.Propose(Ctx(), &domain.ReportVersion{Node: current.ID, Version: "1.3", Level: domain.Level - 1})
+		succeeds(t, err)
+
+		cut := w.Cut("plzen").FromAll()
+		w.Start("plzen")
+		cut.For(steady)
+		w.Until("the version is corrected", time.Minute, func() bool {
+			x, _ := company.State().Node(current.ID)
+			return x.Version == current.Version && x.Level == domain.Level
+		})
 	})
 }

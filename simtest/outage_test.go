@@ -185,6 +185,64 @@ func TestFailoverDuringAnOutageSessionLosesNothing(t *testing.T) {
 	})
 }
 
+func TestAnOutageReplyThatIsRepeatedAtTheHomeLeavesOnce(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		s := newOutageStory(t, w)
+		s.killHome()
+		u := s.praha.openWebmail(t, "plzen")
+		draft := forwardPrices(u, "repeated")
+		u.post(draft, "send")
+
+		s.plzen.Start()
+		w.Until("the home serves the pages", time.Minute, func() bool { return !strings.Contains(u.get("/webmail").body, replicaBanner) })
+		for range 2 { // at once, and after the copy has reached Sent
+			if r := u.post(draft, "send"); !strings.Contains(alertText(r.body), "is being sent") {
+				t.Errorf("the repetition has status %d: %s", r.status, alertText(r.body))
+			}
+			s.awaitForwards("repeated")
+		}
+	})
+}
+
+func TestMailOfALeaverAtACutOffReplicaIsHeld(t *testing.T) {
+	for _, outage := range []time.Duration{time.Second, 3 * time.Minute} {
+		t.Run(outage.String(), func(t *testing.T) { testLeaverAtReplica(t, outage) })
+	}
+}
+
+// testLeaverAtReplica restores the line some time after the message was written.
+func testLeaverAtReplica(t *testing.T, outage time.Duration) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		const to = "keep@" + outsideDomain
+		s := newOutageStory(t, w)
+		s.must(api.PlaceReplicas.Do(Ctx(), s.hq.API(), apitypes.ReplicaPlacement{Office: "plzen", At: "praha"}))
+		time.Sleep(time.Minute)
+		s.replicate(s.plzen)
+		w.Cut("praha").FromAll()
+		w.Cut("praha").From("outside")
+		time.Sleep(time.Minute)
+
+		ctx, withdrawals := api.TrackWithdrawals(Ctx())
+		s.must(api.OffboardUser.Do(ctx, s.hq.API(), apitypes.Offboarding{Address: plzenUser}))
+		if got := withdrawals.Warning(ctx, s.hq.API()); !strings.HasSuffix(got, "there: praha.") {
+			t.Errorf("the warning is %q", got)
+		}
+		time.Sleep(time.Second)
+		u := s.praha.openWebmail(t, "plzen")
+		u.expect("/webmail", replicaBanner)
+		u.post(newWebDraft("customers", plzenUser, to), "send")
+
+		time.Sleep(outage)
+		w.HealAll()
+		time.Sleep(5 * time.Minute)
+		left := len(w.Outside.acceptances(delivery{"customers", to}))
+		if held := s.praha.Status().QueuedOnHold; left > 0 || held == 0 {
+			t.Errorf("the message has left %d times, and %d recipients are on hold", left, held)
+		}
+		u.expect("/webmail", "!prices")
+	})
+}
+
 // requestAsOffice requests a page of the replica from hq, as an office that vouches for a user.
 func (s outageStory) requestAsOffice(from *Office, address, path string) int {
 	mux := http.NewServeMux()

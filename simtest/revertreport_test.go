@@ -112,3 +112,32 @@ func TestRevertAlertSaysWhatIsMissingAndWhatCameBack(t *testing.T) {
 		}
 	})
 }
+
+// The second copy still has the first revert's report, whose acknowledgment is lost with the second revert.
+func TestTheAlertAboutASecondRevertHasItsOwnTime(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		hq, plzen := w.Office("hq"), w.Office("plzen")
+		for _, prefix := range []string{"first", "second"} {
+			time.Sleep(3 * time.Minute)
+			w.mail("hq", "plzen", prefix+" kept", 1)
+			time.Sleep(steady)
+			succeeds(t, w.Snapshot("plzen"))
+			copied := time.Now()
+			if plzen.has(alerts.RolledBack) {
+				succeeds(t, api.AcknowledgeAlerts.Do(Ctx(), hq.API(), apitypes.AlertAcknowledgment{Office: "plzen", Name: alerts.RolledBack}))
+			}
+
+			w.mail("hq", "plzen", prefix+" lost", 1)
+			time.Sleep(steady)
+			succeeds(t, w.Resume("plzen"))
+			time.Sleep(steady)
+			w.Until("the office is readmitted", 2*time.Minute, w.isHealthy)
+
+			report, _ := revertReport(t, plzen, hq)
+			if early := copied.Sub(report.BackupTime); early < 0 || early > 2*steady {
+				t.Errorf("the %s copy was made at %v, and the report says %v", prefix, copied, report.BackupTime)
+			}
+			awaitRevertAlert(t, plzen, "changes from after "+apitypes.FormatTime(report.BackupTime, time.Now()))
+		}
+	})
+}

@@ -55,7 +55,7 @@ func (p *mailProvider) collect(scheme, to string, messages []string) {
 	p.collectAs(scheme, scheme, to, messages)
 }
 
-func (p *mailProvider) collectAs(name, scheme, to string, messages []string) {
+func (p *mailProvider) fill(name string, messages []string) {
 	for _, folder := range []string{"", "new", "cur", "tmp"} {
 		dir := filepath.Join(p.mail, name, folder)
 		p.must(os.Mkdir(dir, 0o755))
@@ -64,6 +64,10 @@ func (p *mailProvider) collectAs(name, scheme, to string, messages []string) {
 	for i, text := range messages {
 		p.put(name, i, text)
 	}
+}
+
+func (p *mailProvider) collectAs(name, scheme, to string, messages []string) {
+	p.fill(name, messages)
 	p.typed("hq", "old\n", "collect", "add", name, "--server", scheme+"://"+p.addresses[scheme], "--user", name, "--to", to,
 		"--fingerprint", p.fingerprint, "--delete", "on", "--yes")
 }
@@ -195,6 +199,37 @@ func TestPartTwinsOfTheOnlyCandidateTakeNoMail(t *testing.T) {
 	if len(got) != 2 {
 		t.Errorf("the original has %q", got)
 	}
+}
+
+func TestPartAMasterOnRelease13IsReportedAndReplacedAsCollector(t *testing.T) {
+	t.Parallel()
+	older := program(t, "1.3")
+	m := Up(t, "hq", "plzen")
+	current := m.bin
+	eva := m.User("plzen", 0)
+	p := newMailProvider(m)
+	p.collect("imaps", eva.Address, nil)
+	m.typed("hq", "", "mail-rule", "add", "Macros", "--if", "attachment=docm", "--action", "reject")
+
+	m.replace("hq", older)
+	m.WaitFor("plzen has the alert", time.Minute, func() bool { return m.hasAlert("plzen", alerts.SettingsIgnored) })
+	status, err := m.Status("plzen")
+	p.must(err)
+	const want = "hq runs an older version of Posthouse, which ignores these settings: collected mailboxes, company mail rules."
+	if !slices.ContainsFunc(status.Conditions, func(c alerts.Condition) bool { return c.Text == want }) {
+		t.Errorf("the alerts are %+v", status.Conditions)
+	}
+
+	p.put("imaps", 0, Text("order", "joe@example.net", eva.Address))
+	m.WaitFor("plzen collects", time.Minute, func() bool {
+		api.CollectNow.Do(t.Context(), api.NewSocketClient(m.Node("plzen").ControlSocket), apitypes.CollectedMailboxRef{Name: "imaps"})
+		inbox, _ := m.Inbox(eva)
+		return slices.Contains(inbox, "order")
+	})
+
+	m.replace("hq", current)
+	m.WaitFor("the alert ends", time.Minute, func() bool { return !m.hasAlert("plzen", alerts.SettingsIgnored) })
+	m.typed("hq", "", "update", "finalize", "--yes")
 }
 
 // peakAnonymousBytes returns the most anonymous memory that a process has used while f ran.

@@ -1,10 +1,6 @@
 package processes
 
 import (
-	"net"
-	"os"
-	"path/filepath"
-	"strconv"
 	"testing"
 
 	"posthouse/appliance/webapp/browsertest"
@@ -15,14 +11,9 @@ func TestPartConsoleSetsACopyLimit(t *testing.T) {
 	t.Parallel()
 	b := browsertest.Start(t)
 	m := Up(t, "hq", "plzen")
-	n, admin := m.Node("hq"), m.State().Admin
-	origin := "https://" + net.JoinHostPort(n.Address, strconv.Itoa(n.Ports.HTTPS))
+	origin := m.openConsole(b)
 	const page, row = "/replicas", "#limit-plzen "
 	const edit, rate, hours, save = row + "summary", row + "[name=limit]", row + "[name=hours]", row + "button"
-	b.Open(origin + "/login")
-	b.Fill("[name=name]", admin.Name)
-	b.Fill("[name=password]", admin.Password+"\n")
-	b.WaitVisible("#state")
 
 	b.Open(origin + page)
 	b.Click(edit)
@@ -34,9 +25,7 @@ func TestPartConsoleSetsACopyLimit(t *testing.T) {
 	b.Click(save)
 	b.WaitText(row, "1 Mbit/s, 07:00-18:00")
 	b.Click(edit)
-	if dir := os.Getenv("PICTURES"); dir != "" {
-		b.Screenshot(filepath.Join(dir, "copy-limit.png"))
-	}
+	savePicture(b, "copy-limit")
 	b.Audit()
 
 	// Changes to the rate and to the hours, from two open forms, both count.
