@@ -75,6 +75,7 @@ func TestOldNamesSendAndPrintTheSame(t *testing.T) {
 	requests := make(chan string, 1)
 	socket := serveAPI(t, api.Handler([]api.Route{
 		api.Status.Handle(func(context.Context) (apitypes.Status, error) { return apitypes.Status{Domain: "company.test"}, nil }),
+		api.OfficesBehind.Handle(func(context.Context) ([]string, error) { return nil, nil }),
 		record(api.ChangeMembers, requests), record(api.ChangeSharedMailbox, requests), record(api.ChangeUpdates, requests),
 		record(api.CreateToken, requests), record(api.CreateAPIToken, requests), record(api.FreeBusy, requests),
 		record(api.ApproveJoin, requests), record(api.ChangeFilter, requests),
@@ -139,4 +140,14 @@ func TestNoOldNameHidesACommand(t *testing.T) {
 			t.Errorf("%s has a name twice: %v", c.CommandPath(), names)
 		}
 	})
+}
+
+func TestOnlyAWithdrawalWarnsThatTheOfficesWereNotChecked(t *testing.T) {
+	socket := serveAPI(t, api.Handler([]api.Route{record(api.ChangeSharedMailbox, make(chan string, 2))}, nil))
+	for verb, isWithdrawal := range map[string]bool{"add": false, "remove": true} {
+		code, _, stderr := runLine(t, socket, "shared member "+verb+" info@company.test eva@company.test")
+		if code != exOK || strings.Contains(stderr, "Could not check") != isWithdrawal {
+			t.Errorf("%s: exit code %d: %s", verb, code, stderr)
+		}
+	}
 }

@@ -24,7 +24,8 @@ func withdrawsAccess(o Operation, request any) bool {
 	case apitypes.Offboarding:
 		return q.LastDay == ""
 	case apitypes.SharedMailboxChange:
-		return o == ChangeSharedMailbox
+		replacesAccess := q.Members != nil || q.Readers != nil || q.ReadableByAll != nil
+		return o == ChangeSharedMailbox && (replacesAccess || len(q.Remove) > 0)
 	}
 	return slices.Contains(withdrawing, o)
 }
@@ -46,13 +47,17 @@ func noteWithdrawal(ctx context.Context, o Operation, request any) {
 	}
 }
 
-// Warning names the offices at which the withdrawn access still works. It is "" if there are none, or if c cannot tell.
+// Warning names the offices at which the withdrawn access still works. It is "" if there are none.
 func (w *Withdrawals) Warning(ctx context.Context, c *Client) string {
 	if !w.hasAny.Load() {
 		return ""
 	}
 	behind, err := OfficesBehind.Call(ctx, c)
-	if err != nil || len(behind) == 0 {
+	if err != nil {
+		return phrase.New("Could not check that all offices have applied the change. " +
+			"The former access still works at any that is offline.").String()
+	}
+	if len(behind) == 0 {
 		return ""
 	}
 	return phrase.New("These offices have not applied the change yet, so the former access still works there: %s.",
