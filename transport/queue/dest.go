@@ -84,10 +84,11 @@ type dest struct {
 	changed map[uint64]struct{} // rows that changed while filling
 
 	listed, running bool
-	retrying        bool          // the running carry counts in Queue.retrying
-	woken           bool          // Wake was called during the carry
-	timer           time.Duration // earliest pending timer, 0 for none
-	failures        int           // consecutive
+	interrupt       context.CancelFunc // ends the latest carry; nil before the first
+	retrying        bool               // the running carry counts in Queue.retrying
+	woken           bool               // Wake was called during the carry
+	timer           time.Duration      // earliest pending timer, 0 for none
+	failures        int                // consecutive
 	notBefore       time.Duration
 	room            time.Duration // recipients deferred before this time are due; see Queue.Room
 	lastErr         string        // why the last carry ended

@@ -261,6 +261,12 @@ func (q *Queue) record(n legID, cs []change, before ...log.Entry) {
 
 // carry runs the carrier of one destination once.
 func (q *Queue) carry(ctx context.Context, d *dest) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	q.mu.Lock()
+	d.interrupt = cancel
+	q.mu.Unlock()
+
 	s := &source{q: q, d: d}
 	ready, err := q.prepareCarry(ctx, d)
 	tried := false
@@ -272,6 +278,18 @@ func (q *Queue) carry(ctx context.Context, d *dest) {
 		}
 	}
 	q.endCarry(ctx, s, tried, err)
+}
+
+// InterruptExternal ends the attempts at external domains as a shutdown does, so that a hold need not wait for a lookup or a
+// connection that will time out. Their legs are due again at once.
+func (q *Queue) InterruptExternal() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, d := range q.dests {
+		if d.key.Scope == transport.ScopeOutside && d.interrupt != nil {
+			d.interrupt()
+		}
+	}
 }
 
 // prepareCarry fills the window and reports whether a leg is ready.

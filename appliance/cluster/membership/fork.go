@@ -59,7 +59,8 @@ func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, extraEpoc
 		}
 		return err
 	}
-	// This waits for the deliveries in progress, so it follows the renewal.
+	// This waits for the deliveries in progress, so it follows the renewal. The closed gate keeps them from starting again.
+	cl.Store.Queue().InterruptExternal()
 	if err := r.whileDiskIsFull(ctx, cl.d.Queue.HoldOutbound); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
