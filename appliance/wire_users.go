@@ -171,7 +171,10 @@ func (in watchedIntake) Accept(ctx context.Context, env *transport.Envelope, rcp
 
 // openListeners is the last step of startup. See listeners.Service.Open.
 func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
-	in := watchedIntake{newIntake(n, routing.Intake{Router: n.router, Queue: n.queue, OnAccept: n.counters.Accepted}), n.diskWatch}
+	router := routing.Intake{Router: n.router, Queue: n.queue, OnAccept: n.counters.Accepted}
+	in := watchedIntake{newIntake(n, router), n.diskWatch}
+	router.Once = true
+	once := watchedIntake{newIntake(n, router), n.diskWatch}
 	return mailListeners(n).Open(g, listeners.Mail{
 		SMTP: smtpd.Deps{Recipients: routing.Recipients{Router: n.router}, Senders: routing.Senders{Router: n.router}, Intake: in,
 			Rejected: n.counters.Rejected, CheckSize: n.router.CheckDeclaredSize,
@@ -189,7 +192,7 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 			}
 			return nil
 		},
-		Accept: in.Accept,
+		Accept: once.Accept,
 		OnIMAP: func(server *imapd.Server, endAll func()) {
 			n.sharing.SetIMAPServer(server)
 			n.cluster.Recovery.SetCut(endAll)

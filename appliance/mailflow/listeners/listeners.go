@@ -64,7 +64,7 @@ type Mail struct {
 	}
 	// CheckAccepting returns an error if this office no longer accepts mail from local programs.
 	CheckAccepting func() error
-	// Accept queues a message from a local program.
+	// Accept queues a message from a local program, once for its ID.
 	Accept func(context.Context, *transport.Envelope, []transport.Recipient, io.Reader) (queueID string, err error)
 	// OnIMAP receives the IMAP server before it serves its first session. endAll ends the sessions of all local users.
 	OnIMAP func(server *imapd.Server, endAll func())

@@ -34,11 +34,11 @@ func (s *Service) servePrograms(g *lifecycle.Group, m Mail) {
 	d := sendmail.Deps{
 		Host: func() string { return s.h.Config.Host }, Domain: s.h.Company.Name, MaxMessageBytes: s.h.Company.MaxMessageBytes, Log: log,
 		AddressExists: func(a mesh.Address) bool { return len(m.Router.Resolve(a).Targets) > 0 },
-		QueueMessage: func(ctx context.Context, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
+		QueueMessage: func(ctx context.Context, id transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
 			if err := m.CheckAccepting(); err != nil {
 				return "", err
 			}
-			env := &transport.Envelope{Origin: transport.OriginDevice, Helo: "localhost"}
+			env := &transport.Envelope{ID: id, Origin: transport.OriginDevice, Helo: "localhost"}
 			if from != (mesh.Address{}) {
 				env.From = from.String()
 			}

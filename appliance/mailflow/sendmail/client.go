@@ -2,6 +2,7 @@ package sendmail
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -26,16 +27,17 @@ type Options struct {
 const patience = 30 * time.Second
 
 // Send submits a message to the node listening on socket. It retries for up to 30 seconds while the
-// node is unavailable. If the node stops after storing the message but before responding, the
-// message is delivered twice.
+// node is unavailable. All attempts have the same random ID, by which the node recognizes a message
+// that it has stored without responding.
 func Send(ctx context.Context, socket string, m Options, body io.Reader) error {
 	text := &spool{}
 	defer text.close()
 	if err := text.fill(body); err != nil {
 		return fmt.Errorf("read message: %w", err)
 	}
+	id := rand.Text()
 	for end := time.Now().Add(patience); ; {
-		err := send(ctx, socket, m, text)
+		err := send(ctx, socket, id, m, text)
 		var e *apitypes.Error
 		if !errors.As(err, &e) || e.Kind != apitypes.Unavailable || time.Now().After(end) {
 			return err
@@ -48,8 +50,8 @@ func Send(ctx context.Context, socket string, m Options, body io.Reader) error {
 	}
 }
 
-func send(ctx context.Context, socket string, m Options, text *spool) error {
-	q := url.Values{"to": m.To}
+func send(ctx context.Context, socket, id string, m Options, text *spool) error {
+	q := url.Values{"to": m.To, "id": {id}}
 	if m.UseHeaderRecipients {
 		q.Set("header", "")
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"posthouse/mesh"
+	"posthouse/transport"
 )
 
 func TestLongRecipientListsAreNeverTruncated(t *testing.T) {
@@ -40,7 +41,7 @@ func TestLongRecipientListsAreNeverTruncated(t *testing.T) {
 			s := New(Deps{Host: func() string { return "hq.company.test" }, Domain: func() string { return "company.test" },
 				MaxMessageBytes: func() int64 { return 1 << 20 }, AddressExists: func(mesh.Address) bool { return false },
 				Log: slog.New(slog.DiscardHandler),
-				QueueMessage: func(_ context.Context, _ mesh.Address, to []mesh.Address, _ io.Reader) (string, error) {
+				QueueMessage: func(_ context.Context, _ transport.MessageID, _ mesh.Address, to []mesh.Address, _ io.Reader) (string, error) {
 					accepted = len(to)
 					return "1", nil
 				}})

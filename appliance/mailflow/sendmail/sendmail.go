@@ -12,6 +12,7 @@ package sendmail
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"log/slog"
@@ -38,8 +39,8 @@ type Deps struct {
 	// AddressExists reports whether the address belongs to a recipient in the company.
 	AddressExists func(mesh.Address) bool
 	// QueueMessage queues a message with CRLF line endings and returns the queue ID once the message is
-	// on disk. The from address is zero for the null sender.
-	QueueMessage func(ctx context.Context, from mesh.Address, to []mesh.Address, body io.Reader) (queueID string, err error)
+	// on disk. The from address is zero for the null sender. It ignores a repeated id, unless that is zero.
+	QueueMessage func(ctx context.Context, id transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error)
 	// MaxMessageBytes returns the maximum message size.
 	MaxMessageBytes func() int64
 	Log             *slog.Logger
@@ -160,7 +161,12 @@ func (s *Server) take(r *http.Request) (string, error) {
 	if author.Name == "" {
 		author.Name = user + " at " + s.d.Host()
 	}
-	queued, err := s.d.QueueMessage(r.Context(), from, to, io.MultiReader(bytes.NewReader(signed(head, author)), rest))
+	var id transport.MessageID
+	if q.Get("id") != "" {
+		hash := sha256.Sum256([]byte("sendmail\x00" + user + "\x00" + q.Get("id"))) // so that it cannot be another message's
+		copy(id[:], hash[:])
+	}
+	queued, err := s.d.QueueMessage(r.Context(), id, from, to, io.MultiReader(bytes.NewReader(signed(head, author)), rest))
 	if err == nil {
 		s.d.Log.Info("accepted message from local program", "user", user, "msg_id", queued, "from", from.String(), "rcpts", len(to))
 	}

@@ -37,7 +37,7 @@ func serve(t *testing.T, got *taken) string {
 		MaxMessageBytes: func() int64 { return 1000 },
 		Log:             slog.New(slog.DiscardHandler),
 		AddressExists:   func(a mesh.Address) bool { return a.Local == "anna" },
-		QueueMessage: func(_ context.Context, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
+		QueueMessage: func(_ context.Context, _ transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
 			for _, a := range to {
 				if a.Local == "nobody" {
 					return "", transport.Faultf(550, "5.1.1", "No such user here")
