@@ -108,12 +108,7 @@ func (m *Mailer) Alert(ctx context.Context, direct AlertSender, subject, text st
 // Submit queues a complete message that this office has written. If the recipient is refused, the error is a
 // *transport.Fault.
 func (m *Mailer) Submit(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error {
-	return m.SubmitFrom(ctx, env, to, bytes.NewReader(text))
-}
-
-// SubmitFrom is Submit for a message that may be large.
-func (m *Mailer) SubmitFrom(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
-	return m.submit(ctx, m.intake(false), env, to, text)
+	return m.submit(ctx, m.intake(false), env, to, bytes.NewReader(text))
 }
 
 func (m *Mailer) intake(once bool) routing.Intake {
@@ -137,7 +132,7 @@ func (m *Mailer) submit(ctx context.Context, in routing.Intake, env *transport.E
 
 // Forward implements rules.Deps.Send: it queues a user's forward or automatic reply, subject to the company's rules.
 func (m *Mailer) Forward(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
-	plan, err := m.planForward(env, to)
+	plan, err := m.planForward(m.intake(false), env, to)
 	if err != nil {
 		return err
 	}
@@ -161,7 +156,7 @@ func (m *Mailer) Forward(ctx context.Context, env *transport.Envelope, to transp
 
 // Reroute queues a message again, for a recipient whose address now leads elsewhere.
 func (m *Mailer) Reroute(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
-	plan, err := m.planForward(env, to)
+	plan, err := m.planForward(m.intake(false), env, to)
 	if err != nil {
 		return err
 	}
@@ -169,13 +164,24 @@ func (m *Mailer) Reroute(ctx context.Context, env *transport.Envelope, to transp
 	return m.enqueue(ctx, plan, env, text)
 }
 
-func (m *Mailer) planForward(env *transport.Envelope, to transport.Recipient) (*routing.Plan, error) {
+// SendCopy queues a copy of a message that the company's rules have seen. It ignores an ID that it has queued before.
+func (m *Mailer) SendCopy(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
+	plan, err := m.planForward(m.intake(true), env, to)
+	if err != nil {
+		return err
+	}
+	plan.SkipsRules = true
+	env.EntryTime = m.h.Now()
+	return m.enqueue(ctx, plan, env, text)
+}
+
+func (m *Mailer) planForward(in routing.Intake, env *transport.Envelope, to transport.Recipient) (*routing.Plan, error) {
 	if binding.IsPlaceholder(to.Address) {
 		return nil, rules.ErrNoRecipient
 	}
 	local := *env // the message may leave the company even if it came from outside
 	local.Origin, local.EntryNode = transport.OriginLocal, m.h.Offices.Self()
-	plan := m.intake(false).Decide(&local, []transport.Recipient{to})
+	plan := in.Decide(&local, []transport.Recipient{to})
 	if f := plan.Faults[0]; f != nil {
 		return nil, fmt.Errorf("%w: %w", rules.ErrNoRecipient, f)
 	}

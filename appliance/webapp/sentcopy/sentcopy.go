@@ -22,8 +22,8 @@ const sentCopy = "posthouse-sent-copy"
 
 // Mailer sends the messages that this office generates.
 type Mailer interface {
-	// SubmitFrom accepts a message for delivery. It returns a *transport.Fault if the recipient is rejected.
-	SubmitFrom(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error
+	// SendCopy accepts a message for delivery, without applying the company's rules again.
+	SendCopy(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error
 }
 
 // Outbox is the part of outbox.Outbox that learns of the messages that other offices have sent.
@@ -49,14 +49,31 @@ func (p *Service) Part() part.Part { return part.Part{Name: "sent copies", OnArr
 // SaveSentCopy sends a copy of a message to its author's Sent folder. It is used for messages
 // written at an office other than the author's home office.
 func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text io.Reader) error {
-	env := &transport.Envelope{From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
+	env := &transport.Envelope{Origin: transport.OriginLocal, From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
 	rand.Read(env.ID[:])
-	return p.mailer.SubmitFrom(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
+	return p.mailer.SendCopy(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
+}
+
+// noteSent tells the outbox about the draft of such a copy. A branch-only office may do that too, because only one that has
+// served the form knows the draft's ID.
+func (p *Service) noteSent(ctx context.Context, a *part.Arrival) error {
+	if a.Envelope.EnvID != sentCopy || a.Envelope.Origin != transport.OriginLocal {
+		return nil
+	}
+	author, exists := p.state.Login(a.Envelope.From)
+	if !exists || author.Mailbox != a.Recipient.Mailbox {
+		return nil
+	}
+	draftID := strings.Trim(a.Structure.Envelope.MessageID, "<>")
+	return p.outbox.NoteSentElsewhere(ctx, author.Mailbox, draftID)
 }
 
 // fileSentCopy is the delivery hook that files such a copy, or the copy of a message from a shared mailbox, in Sent. It
 // requires an authenticated sender from an office that is trusted for that user, so no one else can add to the folder.
 func (p *Service) fileSentCopy(ctx context.Context, a *part.Arrival) error {
+	if err := p.noteSent(ctx, a); err != nil {
+		return err
+	}
 	if a.Envelope.Login == "" {
 		return nil
 	}
@@ -65,8 +82,6 @@ func (p *Service) fileSentCopy(ctx context.Context, a *part.Arrival) error {
 	case !ok:
 	case a.Envelope.EnvID == sentCopy && u.Mailbox == a.Recipient.Mailbox:
 		a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
-		draftID := strings.Trim(a.Structure.Envelope.MessageID, "<>")
-		return p.outbox.NoteSentElsewhere(ctx, u.Mailbox, draftID)
 	case a.Recipient.ORcpt == sharing.SentCopyORcpt:
 		if box, ok := p.state.UserByMailbox(a.Recipient.Mailbox); ok && sharing.PermissionOf(p.state, u, box) == sharing.ReadWrite {
 			a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
