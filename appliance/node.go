@@ -213,8 +213,8 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 
 	n.withdrawals = withdrawal.NewHolder(n.host("queue"))
 	n.router = newRouter(n)
-	n.companyRules = newCompanyRules(n)
 	n.mailer = officemail.New(n.host("mail"), n.router)
+	n.companyRules = newCompanyRules(n)
 	n.localDelivery = newLocalDelivery(n)
 	n.relaying = newRelaying(n)
 	n.sending = newSending(n)

@@ -300,7 +300,7 @@ func newSending(n *Node) *sending {
 }
 
 func newCompanyRules(n *Node) *companyrules.Service {
-	return companyrules.New(n.host("filter"), companyrules.Deps{Routing: n.router.Routing,
+	return companyrules.New(n.host("filter"), companyrules.Deps{Routing: n.router.Routing, SendCopy: n.mailer.SendCopy,
 		IsForwardingBlocked: n.forwardingPolicy().Blocks, Trace: func(s tracking.Step) { n.history.Add(s) }})
 }
 

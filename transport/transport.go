@@ -116,8 +116,8 @@ type Envelope struct {
 	// collected. IsRead is its state there.
 	ReceivedUnix int64 `cbor:"25,keyasint,omitempty"`
 	IsRead       bool  `cbor:"26,keyasint,omitempty"`
-	// WasCopied is set if another office has accepted this message before, and has sent the rules' external copies.
-	WasCopied bool `cbor:"-"`
+	// Digest identifies the content of a collected message. It is "" if the recipient's home runs release 1.4.
+	Digest string `cbor:"27,keyasint,omitempty"`
 }
 
 // IsOld reports whether the message is old mail, which keeps its date and causes no outgoing mail.

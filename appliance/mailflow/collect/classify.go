@@ -114,7 +114,6 @@ func (r *run) classify(ctx context.Context) (err error) {
 		Mailbox:     r.to.Mailbox,
 		Account:     r.id(),
 		Quarantined: map[transport.MessageID]bool{},
-		Copied:      map[transport.MessageID]bool{},
 	}
 	var otherKeys []transport.MessageID // their receipts must stay for a master of release 1.4
 	for _, listed := range r.listed {
@@ -123,11 +122,8 @@ func (r *run) classify(ctx context.Context) (err error) {
 		if m.last.ID != m.key {
 			otherKeys = append(otherKeys, m.key)
 		}
-		switch queued, isQueued := r.queue[m.last.ID]; {
-		case queued.IsQuarantined:
+		if r.queue[m.last.ID].IsQuarantined {
 			r.query.Quarantined[m.last.ID] = true
-		case isQueued && !queued.HasExternalRecipient:
-			r.query.Copied[m.last.ID] = true
 		}
 	}
 	r.query.Listed = append(r.query.Listed, otherKeys...)

@@ -86,8 +86,8 @@ func passwordOwner(state *domain.Machine, secret setting.Secret) (name string, i
 	return "", false
 }
 
-// QueuedMessage is queueadmin.QueuedMessage, which documents the fields.
-type QueuedMessage = struct{ IsQuarantined, HasExternalRecipient bool }
+// QueuedMessage is queueadmin.QueuedMessage.
+type QueuedMessage = struct{ IsQuarantined bool }
 
 // Deps holds what a Service needs from other features.
 type Deps struct {
@@ -121,7 +121,9 @@ func New(h part.Host, d Deps) *Service {
 // Part returns the operations, tasks and alerts to register with the node.
 func (s *Service) Part() part.Part {
 	p := part.Part{
-		Name: "collect",
+		Name:        "collect",
+		OnArrival:   s.dropRepeat,
+		SeesOldMail: true,
 		Ops: []api.Route{
 			api.CollectedMailboxes.Handle(s.list),
 			api.AddCollectedMailbox.HandleWithConfirmation(s.confirmSaving, atMaster(s, api.AddCollectedMailbox, s.add)),

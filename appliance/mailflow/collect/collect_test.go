@@ -127,8 +127,8 @@ func TestTheFormatOfDigestRows(t *testing.T) {
 		t.Errorf("the digest is %s, want %s", got, want)
 	}
 
-	n := note{Holder: 1, Incarnation: 2, WasCopied: true}
-	if got := hex.EncodeToString(n.encode()); got != "0000000000000001"+"0000000000000002"+"01" {
+	n := note{Holder: 1, Incarnation: 2}
+	if got := hex.EncodeToString(n.encode()); got != "0000000000000001"+"0000000000000002" {
 		t.Errorf("the note is %s", got)
 	}
 	if got := hex.EncodeToString(oldRow(3, skippedMail)); got != "0000000000000003"+"73" {

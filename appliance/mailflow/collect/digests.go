@@ -86,8 +86,6 @@ type identifyQuery struct {
 type identity struct {
 	ID    transport.MessageID `json:"id"`
 	State byte                `json:"state"`
-	// WasCopied is that of its note.
-	WasCopied bool `json:"was_copied,omitempty"`
 }
 
 // newID returns the ID for content that has none yet. A used key would make the home drop the message as a repeat.
@@ -278,11 +276,7 @@ func (s *Service) serveIdentify(ctx context.Context, _ peer.Caller, q identifyQu
 	if state == delivered && !q.IsKeyUsed { // a master of release 1.4 knows the message only by its key
 		changes[receipts+q.Key.String()] = []byte{delivered}
 	}
-	notes, err := s.readNotes(q.Mailbox, q.Account, row.ID.String())
-	if err != nil {
-		return identity{}, err
-	}
-	return identity{row.ID, state, notes[row.ID].WasCopied}, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
+	return identity{row.ID, state}, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
 }
 
 // chooseID returns the ID that the content had under this UID, or under one that has left the provider, or else a new ID.

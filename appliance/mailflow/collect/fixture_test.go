@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
+	"posthouse/appliance/mailflow/collect/providertest"
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
@@ -28,7 +29,7 @@ import (
 
 // fixture is a master that collects a provider's inbox for a user at another office.
 type fixture struct {
-	*provider
+	*providertest.Inbox
 	t            *testing.T
 	master, home *parttest.Office
 	service      *Service // at the master
@@ -45,11 +46,10 @@ type fixture struct {
 	// accepted has the envelope of each accepted message, by its subject.
 	accepted map[string]transport.Envelope
 	// filter, if set, may refuse or quarantine a message.
-	filter    func(subject string) (isQuarantined bool, err error)
-	isTwin    bool
-	isAlone   bool // no other office confirms the master
-	isCopying bool // the queued messages have an external recipient
-	fullDisk  mesh.NodeID
+	filter   func(subject string) (isQuarantined bool, err error)
+	isTwin   bool
+	isAlone  bool // no other office confirms the master
+	fullDisk mesh.NodeID
 }
 
 type queuedMessage struct {
@@ -72,11 +72,12 @@ func forEachProtocol(t *testing.T, name string, isDeleting bool, test func(*fixt
 }
 
 func newFixture(t *testing.T, scheme string, isDeleting bool) *fixture {
-	f := &fixture{provider: &provider{generation: 1}, t: t, master: parttest.NewOffice(t), quarantine: map[transport.MessageID]bool{}}
+	f := &fixture{Inbox: &providertest.Inbox{Generation: 1}, t: t, master: parttest.NewOffice(t)}
+	f.quarantine = map[transport.MessageID]bool{}
 	f.accepted = map[string]transport.Envelope{}
-	f.tls, f.master.Env.OldServerRoots = testcert.For("provider.example")
+	f.TLS, f.master.Env.OldServerRoots = testcert.For("provider.example")
 	f.master.Env.SearchResolver = localResolver{}
-	f.master.Env.Dial = f.dial
+	f.master.Env.Dial = f.Dial
 	f.master.Open()
 	f.restartMaster()
 
@@ -164,7 +165,7 @@ func (f *fixture) queuedMessages(context.Context) (map[transport.MessageID]Queue
 		all[id] = QueuedMessage{IsQuarantined: true}
 	}
 	for _, m := range f.queue {
-		all[m.id] = QueuedMessage{HasExternalRecipient: f.isCopying}
+		all[m.id] = QueuedMessage{}
 	}
 	return all, nil
 }
@@ -173,7 +174,7 @@ func (f *fixture) queuedMessages(context.Context) (map[transport.MessageID]Queue
 func (f *fixture) save(c apitypes.CollectedMailboxChange) (apitypes.CollectedMailbox, error) {
 	c.Name = "shop"
 	saved, err := f.service.change(f.t.Context(), c)
-	f.sessions.Wait()
+	f.Sessions.Wait()
 	f.account = accountsKey.Get(f.master.State)[0]
 	return saved, err
 }
@@ -184,7 +185,7 @@ func (f *fixture) addAgain(isOnlyNew bool) (apitypes.CollectedMailbox, error) {
 	f.must(f.service.remove(f.t.Context(), apitypes.CollectedMailboxRef{Name: a.Name}))
 	saved, err := f.service.add(f.t.Context(), apitypes.CollectedMailboxChange{Name: a.Name, Server: &a.Server, User: &a.User,
 		Password: "secret", To: &f.user.Address, Delete: &a.Delete, OnlyNew: &isOnlyNew})
-	f.sessions.Wait()
+	f.Sessions.Wait()
 	if err == nil {
 		f.account = accountsKey.Get(f.master.State)[0]
 	}
@@ -223,7 +224,7 @@ func (f *fixture) run(count int) apitypes.CollectRun {
 		f.must(f.service.collectNow(f.t.Context(), apitypes.CollectedMailboxRef{Name: "shop"}))
 		_, err := f.service.step(f.t.Context())
 		f.must(err)
-		f.sessions.Wait()
+		f.Sessions.Wait()
 
 		if !f.isQueueStuck {
 			for _, m := range f.queue {
@@ -241,8 +242,8 @@ func (f *fixture) run(count int) apitypes.CollectRun {
 // runRelease14 does what a master of release 1.4 does without deletion, until the home has the receipts.
 func (f *fixture) runRelease14() {
 	q := receiptQuery{Mailbox: f.user.Mailbox, Account: f.account.id()}
-	for _, m := range f.messages {
-		q.Listed = append(q.Listed, messageID(q.Account, fmt.Sprintf("%d/%d", f.generation, m.uid)))
+	for _, m := range f.Messages {
+		q.Listed = append(q.Listed, messageID(q.Account, fmt.Sprintf("%d/%d", f.Generation, m.UID)))
 	}
 
 	for range 2 {
@@ -250,7 +251,7 @@ func (f *fixture) runRelease14() {
 		f.must(err)
 		for i, state := range states {
 			if state == noReceipt {
-				f.deliver(queuedMessage{q.Listed[i], f.messages[i].text()})
+				f.deliver(queuedMessage{q.Listed[i], f.Messages[i].Text()})
 			}
 		}
 	}
@@ -264,8 +265,8 @@ func (f *fixture) expect(inbox, atProvider string) {
 	}
 
 	var left []string
-	for _, m := range f.messages {
-		left = append(left, m.subject)
+	for _, m := range f.Messages {
+		left = append(left, m.Subject)
 	}
 	slices.Sort(left)
 	if got := strings.Join(left, " "); got != atProvider {

@@ -4,16 +4,18 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/part"
 	"posthouse/mesh/domain"
+	"posthouse/transport"
 )
 
 func TestNothingIsDeletedUntilAnotherOfficeAcceptsTheMachine(t *testing.T) {
 	forEachProtocol(t, "", true, func(f *fixture) {
-		f.hidesRetrieved = true
+		f.HidesRetrieved = true
 		f.isAlone = true
-		f.put(1, "a")
-		if last := f.run(3); !last.IsDeletionWaiting || last.Error != "" || f.retrievals != 1 {
-			f.t.Errorf("after %d retrievals, the last run is %+v", f.retrievals, last)
+		f.Put(1, "a")
+		if last := f.run(3); !last.IsDeletionWaiting || last.Error != "" || f.Retrievals != 1 {
+			f.t.Errorf("after %d retrievals, the last run is %+v", f.Retrievals, last)
 		}
 		f.expect("a", "a")
 
@@ -26,7 +28,7 @@ func TestNothingIsDeletedUntilAnotherOfficeAcceptsTheMachine(t *testing.T) {
 func TestAReceiptEndsWithItsQuarantine(t *testing.T) {
 	forEachProtocol(t, "", false, func(f *fixture) {
 		f.filter = func(string) (bool, error) { return true, nil }
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(1)
 		f.filter = nil
 
@@ -42,27 +44,40 @@ func TestAReceiptEndsWithItsQuarantine(t *testing.T) {
 	})
 }
 
-func TestARulesCopyLeavesOnce(t *testing.T) {
-	for _, isCopying := range []bool{true, false} {
-		forEachProtocol(t, "", false, func(f *fixture) {
-			f.isQueueStuck = true
-			f.isCopying = isCopying
-			f.put(1, "a")
-			f.run(2)
+func TestContentThatTheHomeHasForgottenArrivesOnce(t *testing.T) {
+	forEachProtocol(t, "", false, func(f *fixture) {
+		f.Put(1, "a")
+		f.Put(2, "a") // an identical message is no repeat while both are listed
+		f.run(2)
 
-			f.queue = nil // the next master has another queue
-			f.restartMaster()
-			f.isQueueStuck = false
-			f.run(2)
-			f.expect("a", "a")
-			if f.accepted["a"].WasCopied == isCopying {
-				f.t.Errorf("the copy was waiting: %v, and the next master sends it: %v", isCopying, !f.accepted["a"].WasCopied)
+		listed := f.accepted["a"]
+		forgotten := listed
+		forgotten.ID = transport.MessageID{1}
+		for env, isRepeat := range map[*transport.Envelope]bool{&listed: false, &forgotten: true} {
+			a := part.Arrival{Envelope: env, Recipient: &transport.Recipient{Mailbox: f.user.Mailbox}}
+			f.must(New(f.home.Host(), Deps{}).dropRepeat(f.t.Context(), &a))
+			if a.Done != isRepeat {
+				f.t.Errorf("%v is dropped: %t", env.ID, a.Done)
 			}
-			if notes, err := New(f.home.Host(), Deps{}).readNotes(f.user.Mailbox, f.account.id(), ""); err != nil || len(notes) > 0 {
-				f.t.Errorf("the notes are %v, %v", notes, err)
-			}
-		})
-	}
+		}
+	})
+}
+
+func TestForgottenContentDoesNotConfirmAReusedID(t *testing.T) {
+	forEachProtocol(t, "", true, func(f *fixture) {
+		f.isQueueStuck = true
+		f.Put(1, "new")
+		f.run(1)
+
+		forgotten := f.accepted["new"]
+		forgotten.Digest = "other"
+		a := part.Arrival{Envelope: &forgotten, Recipient: &transport.Recipient{Mailbox: f.user.Mailbox}}
+		f.must(New(f.home.Host(), Deps{}).dropRepeat(f.t.Context(), &a))
+		f.deliver(queuedMessage{forgotten.ID, "Subject: forgotten\r\n\r\nText\r\n"})
+		f.isQueueStuck = false
+		f.run(2)
+		f.expect("forgotten new", "")
+	})
 }
 
 func TestAnotherCandidateCollectsWhileTheMasterCannot(t *testing.T) {

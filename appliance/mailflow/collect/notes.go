@@ -9,26 +9,24 @@ import (
 	"posthouse/transport"
 )
 
-// note is what the home knows about a message that is not delivered yet, and that another master may fetch again. Its
+// note is what the home knows about a quarantined message, which another master may fetch again. Its
 // fields are stored in big-endian order.
 type note struct {
 	// Holder is the machine whose quarantine has the message, or 0. A restore or a revert changes its Incarnation.
 	Holder      mesh.NodeID
 	Incarnation uint64
-	// WasCopied is set once the external copies that the company's rules add have left.
-	WasCopied bool
 }
 
 func noteRows(m mesh.MailboxID, accountID string) string {
 	return receiptRows(m) + "notes/" + accountID + "/"
 }
 
-// readNotes returns the notes whose message IDs begin with a prefix.
-func (s *Service) readNotes(m mesh.MailboxID, accountID, idPrefix string) (map[transport.MessageID]note, error) {
+// readNotes returns the notes of an account.
+func (s *Service) readNotes(m mesh.MailboxID, accountID string) (map[transport.MessageID]note, error) {
 	prefix := noteRows(m, accountID)
 	found := map[transport.MessageID]note{}
 	var decodeErr error
-	err := s.h.Store.Rows().Scan(prefix+idPrefix, func(name string, value []byte) bool {
+	err := s.h.Store.Rows().Scan(prefix, func(name string, value []byte) bool {
 		var id transport.MessageID
 		var n note
 		decodeErr = id.UnmarshalText([]byte(strings.TrimPrefix(name, prefix)))
@@ -53,14 +51,9 @@ func (s *Service) hasHolderEnded(n note) bool {
 // nextNote returns the note of a message with the given state, after a query from a collector. A receipt of release 1.4
 // names no holder, and is attributed to that collector.
 func (s *Service) nextNote(n note, id transport.MessageID, state byte, q receiptQuery, collector mesh.NodeID) note {
-	if state == delivered {
-		return note{}
-	}
-	n.WasCopied = n.WasCopied || q.Copied[id]
-
 	switch x, isKnown := s.state.Node(collector); {
 	case state != quarantined:
-		return note{WasCopied: n.WasCopied}
+		return note{}
 	case isKnown && (q.Quarantined[id] || n.Holder == 0):
 		n.Holder = collector
 		n.Incarnation = x.Incarnation

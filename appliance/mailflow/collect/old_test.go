@@ -24,30 +24,30 @@ var march = time.Date(1999, 3, 1, 9, 0, 0, 0, time.UTC)
 
 // putOld stores a message that the provider received in March, and that was read there.
 func (f *fixture) putOld(uid int, subject string) {
-	m := f.put(uid, subject)
+	m := f.Put(uid, subject)
 	if strings.HasPrefix(f.account.Server, "pop3") {
-		m.header = "Received: by provider.example; Mon, 1 Mar 1999 09:00:00 +0000\r\nStatus: RO\r\n"
+		m.Header = "Received: by provider.example; Mon, 1 Mar 1999 09:00:00 +0000\r\nStatus: RO\r\n"
 	}
-	m.attributes = `FLAGS (\Seen) INTERNALDATE "01-Mar-1999 09:00:00 +0000" `
+	m.Attributes = `FLAGS (\Seen) INTERNALDATE "01-Mar-1999 09:00:00 +0000" `
 }
 
 func TestMailThatWasThereIsOld(t *testing.T) {
 	forEachProtocol(t, "", false, func(f *fixture) {
 		f.putOld(1, "old")
-		f.put(2, "undated")
+		f.Put(2, "undated")
 		saved, err := f.addAgain(false)
 		if err != nil || saved.Waiting == nil || *saved.Waiting != 2 {
 			f.t.Fatalf("the test returned %+v, %v", saved, err)
 		}
 
-		f.put(3, "new").header = "Date: Mon, 1 Mar 1999 09:00:00 +0000\r\n" // before the first run
+		f.Put(3, "new").Header = "Date: Mon, 1 Mar 1999 09:00:00 +0000\r\n" // before the first run
 		f.run(2)
 		f.expectOld("old", march, true)
 		f.expectOld("undated", time.Now(), false)
 		f.expectOld("new", time.Time{}, false)
 
 		f.restartMaster()
-		f.put(2, "reused ID")
+		f.Put(2, "reused ID")
 		f.putOld(4, "hidden")
 		f.run(1)
 		f.expectOld("reused ID", time.Time{}, false)
@@ -55,7 +55,7 @@ func TestMailThatWasThereIsOld(t *testing.T) {
 	})
 
 	forEachProtocol(t, "for another recipient", false, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(2)
 		f.expectOld("a", time.Time{}, false)
 
@@ -75,7 +75,7 @@ func TestOnlyNewMailCanBeCollected(t *testing.T) {
 			_, err := f.addAgain(true)
 			f.must(err)
 			f.restartMaster()
-			f.put(2, "new")
+			f.Put(2, "new")
 			if last := f.run(3); last.Skipped != 1 || last.Pending != 0 {
 				f.t.Errorf("the last run is %+v", last)
 			}
@@ -99,23 +99,23 @@ func TestOnlyNewMailCanBeCollected(t *testing.T) {
 
 func TestSkippedMailStaysOldAfterARenumbering(t *testing.T) {
 	forEachProtocol(t, "", true, func(f *fixture) {
-		f.put(1, "old")
-		f.put(2, "older")
+		f.Put(1, "old")
+		f.Put(2, "older")
 		_, err := f.addAgain(true)
 		f.must(err)
 		f.run(1)
 
-		restored := f.messages
-		f.messages = nil
+		restored := f.Messages
+		f.Messages = nil
 		f.run(1)
-		f.messages = restored
-		f.generation++
-		f.put(3, "new") // with the size of an old one
+		f.Messages = restored
+		f.Generation++
+		f.Put(3, "new") // with the size of an old one
 		f.run(3)
 		f.expect("new", "old older")
 
-		f.messages = nil // the owner has deleted them
-		f.put(4, "two")
+		f.Messages = nil // the owner has deleted them
+		f.Put(4, "two")
 		f.run(3)
 		f.expect("new two", "")
 	})
@@ -123,13 +123,13 @@ func TestSkippedMailStaysOldAfterARenumbering(t *testing.T) {
 
 func TestNewMailDoesNotInheritTheAgeOfCollectedMail(t *testing.T) {
 	forEachProtocol(t, "", true, func(f *fixture) {
-		f.put(1, "old")
+		f.Put(1, "old")
 		_, err := f.addAgain(false)
 		f.must(err)
 		f.run(2)
 		f.expect("old", "")
 
-		f.put(2, "new")
+		f.Put(2, "new")
 		f.run(1)
 		f.expectOld("new", time.Time{}, false)
 	})

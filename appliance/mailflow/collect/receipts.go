@@ -43,8 +43,6 @@ type receiptQuery struct {
 	// Listed has all messages that are at the provider, and Quarantined those of them that the caller has quarantined.
 	Listed      []transport.MessageID        `json:"listed"`
 	Quarantined map[transport.MessageID]bool `json:"quarantined,omitempty"`
-	// Copied has those that wait in the caller's queue, and have no external recipient there.
-	Copied map[transport.MessageID]bool `json:"copied,omitempty"`
 }
 
 func receiptRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "collected/" }
@@ -80,7 +78,7 @@ func (s *Service) serveReceipts(ctx context.Context, from peer.Caller, q receipt
 	if err != nil {
 		return nil, err
 	}
-	notes, err := s.readNotes(q.Mailbox, q.Account, "")
+	notes, err := s.readNotes(q.Mailbox, q.Account)
 	if err != nil {
 		return nil, err
 	}

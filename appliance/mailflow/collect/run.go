@@ -323,7 +323,9 @@ func (r *run) accept(ctx context.Context, found identity, listed imapfetch.Inbox
 		Collected: r.query.Account,
 		Helo:      r.inbox.Host(),
 		Body:      transport.Body8Bit,
-		WasCopied: found.WasCopied,
+	}
+	if r.remembered[listed.UID].digest != text.digest { // otherwise the home has no digest row
+		env.Digest = text.digest
 	}
 	r.markIfOld(env, listed, text)
 

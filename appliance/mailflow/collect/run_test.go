@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/mailflow/collect/providertest"
 	"posthouse/transport"
 )
 
@@ -16,14 +17,14 @@ func TestAMessageWithAReusedIDIsDelivered(t *testing.T) {
 	for _, isDeleting := range []bool{true, false} {
 		for _, days := range []time.Duration{0, 31} {
 			forEachProtocol(t, fmt.Sprintf("after %d days", days), isDeleting, func(f *fixture) {
-				f.put(1, "a")
+				f.Put(1, "a")
 				f.run(2)
-				f.messages = nil
+				f.Messages = nil
 				f.run(1)
 				f.home.ClockOffset.Add(int64(days * 24 * time.Hour))
 				f.run(1)
 
-				f.put(1, "b")
+				f.Put(1, "b")
 				f.run(4)
 				f.expect("a b", f.unlessDeleted("b"))
 			})
@@ -31,7 +32,7 @@ func TestAMessageWithAReusedIDIsDelivered(t *testing.T) {
 
 		forEachProtocol(t, "between two runs", isDeleting, func(f *fixture) {
 			for _, subject := range []string{"a", "bb", "ccc", "dddd"} {
-				f.put(1, subject)
+				f.Put(1, subject)
 				f.run(2)
 			}
 			f.expect("a bb ccc dddd", f.unlessDeleted("dddd"))
@@ -39,9 +40,9 @@ func TestAMessageWithAReusedIDIsDelivered(t *testing.T) {
 
 		forEachProtocol(t, "while the first is queued", isDeleting, func(f *fixture) {
 			f.isQueueStuck = true
-			f.put(1, "a")
+			f.Put(1, "a")
 			f.run(1)
-			f.put(1, "bb")
+			f.Put(1, "bb")
 			f.run(2)
 			f.expect("", "bb")
 
@@ -52,19 +53,19 @@ func TestAMessageWithAReusedIDIsDelivered(t *testing.T) {
 
 		forEachProtocol(t, "while the first is quarantined", isDeleting, func(f *fixture) {
 			f.filter = func(subject string) (bool, error) { return subject == "spam", nil }
-			f.put(1, "spam")
+			f.Put(1, "spam")
 			f.run(2)
-			f.put(1, "b")
-			f.put(2, "spam")
+			f.Put(1, "b")
+			f.Put(2, "spam")
 			f.run(3)
 			f.expect("b", strings.TrimSpace(f.unlessDeleted("b")+" spam"))
 		})
 	}
 
 	forEachProtocol(t, "with the same size before the deletion", true, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(1)
-		f.put(1, "b")
+		f.Put(1, "b")
 		f.run(1)
 		f.expect("a b", "b")
 
@@ -75,30 +76,30 @@ func TestAMessageWithAReusedIDIsDelivered(t *testing.T) {
 
 func TestAMessageIsNotCollectedTwice(t *testing.T) {
 	forEachProtocol(t, "when it stays listed", false, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(3)
-		if f.retrievals != 1 {
-			f.t.Errorf("the message was retrieved %d times", f.retrievals)
+		if f.Retrievals != 1 {
+			f.t.Errorf("the message was retrieved %d times", f.Retrievals)
 		}
 	})
 
 	forEachProtocol(t, "when it was hidden", false, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(2)
-		f.messages = nil
+		f.Messages = nil
 		f.run(1)
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(2)
 		f.expect("a", "a")
 	})
 
 	forEachProtocol(t, "when all IDs change", false, func(f *fixture) {
-		f.put(1, "a")
-		f.put(2, "b")
-		f.put(3, "b")
+		f.Put(1, "a")
+		f.Put(2, "b")
+		f.Put(3, "b")
 		f.run(2)
-		f.generation++
-		f.put(4, "c")
+		f.Generation++
+		f.Put(4, "c")
 		if last := f.run(2); last.Delivered != 4 {
 			f.t.Errorf("the last run is %+v", last)
 		}
@@ -107,8 +108,8 @@ func TestAMessageIsNotCollectedTwice(t *testing.T) {
 	})
 
 	forEachProtocol(t, "when the provider marks it as read", true, func(f *fixture) {
-		f.onRetrieve = func(m *providerMessage) { m.header = "Status: RO\r\n" }
-		f.put(1, "a")
+		f.OnRetrieve = func(m *providertest.Message) { m.Header = "Status: RO\r\n" }
+		f.Put(1, "a")
 		f.run(3)
 		f.expect("a", "")
 	})
@@ -116,8 +117,8 @@ func TestAMessageIsNotCollectedTwice(t *testing.T) {
 
 func TestAMessageThatChangesWithEachRetrievalIsGivenUp(t *testing.T) {
 	forEachProtocol(t, "", true, func(f *fixture) {
-		f.onRetrieve = func(m *providerMessage) { m.header = fmt.Sprintf("X-Count: %03d\r\n", f.retrievals) }
-		f.put(1, "a")
+		f.OnRetrieve = func(m *providertest.Message) { m.Header = fmt.Sprintf("X-Count: %03d\r\n", f.Retrievals) }
+		f.Put(1, "a")
 		f.run(10)
 		f.expect("a a a", "a")
 		f.expectAlerts(alerts.CollectionUnverified)
@@ -127,7 +128,7 @@ func TestAMessageThatChangesWithEachRetrievalIsGivenUp(t *testing.T) {
 func TestCollectingSurvivesARestartAfterEachStep(t *testing.T) {
 	forEachProtocol(t, "", true, func(f *fixture) {
 		for _, subject := range []string{"a", "b"} {
-			f.put(1, subject)
+			f.Put(1, subject)
 			f.filter = func(string) (bool, error) { panic("crash") }
 			f.run(1)
 			f.filter = nil
@@ -149,10 +150,10 @@ func TestCollectingSurvivesARestartAfterEachStep(t *testing.T) {
 
 func TestCollectingBesideRelease14(t *testing.T) {
 	forEachProtocol(t, "a receipt without a digest deletes nothing", true, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.runRelease14()
-		f.put(1, "b")
-		f.put(2, "c")
+		f.Put(1, "b")
+		f.Put(2, "c")
 		f.run(3)
 		f.expect("a c", "b")
 		f.expectAlerts(alerts.CollectionUnverified)
@@ -160,11 +161,11 @@ func TestCollectingBesideRelease14(t *testing.T) {
 
 	for _, isDeleting := range []bool{true, false} {
 		forEachProtocol(t, "an ID returns", isDeleting, func(f *fixture) {
-			f.put(1, "a")
+			f.Put(1, "a")
 			f.runRelease14()
-			f.messages = nil
+			f.Messages = nil
 			f.runRelease14()
-			f.put(1, "b")
+			f.Put(1, "b")
 			f.run(3)
 			f.expect("a b", f.unlessDeleted("b"))
 			f.expectAlerts()
@@ -172,19 +173,19 @@ func TestCollectingBesideRelease14(t *testing.T) {
 	}
 
 	forEachProtocol(t, "masters take turns", false, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.runRelease14()
-		f.put(2, "b")
+		f.Put(2, "b")
 		f.run(2)
 		f.runRelease14()
 
-		listed := f.messages
-		f.messages = nil
+		listed := f.Messages
+		f.Messages = nil
 		f.run(1)
-		f.messages = listed
+		f.Messages = listed
 		f.run(2)
 
-		f.put(2, "cc")
+		f.Put(2, "cc")
 		f.run(2)
 		f.home.ClockOffset.Add(int64(31 * 24 * time.Hour))
 		f.run(1)
@@ -196,15 +197,15 @@ func TestCollectingBesideRelease14(t *testing.T) {
 	forEachProtocol(t, "the home is older", true, func(f *fixture) {
 		f.rollBackHome()
 		for _, subject := range []string{"a", "b"} {
-			f.put(1, subject)
+			f.Put(1, subject)
 			f.run(2)
 		}
 		f.expect("a b", "")
 
-		f.put(2, "c")
+		f.Put(2, "c")
 		f.run(1)
 		f.restartMaster()
-		f.put(3, "d")
+		f.Put(3, "d")
 		f.run(1)
 		f.home.Serve(f.homePart)
 		f.run(2)
@@ -217,9 +218,9 @@ func TestASessionWithARefusedMessageIsNotCommitted(t *testing.T) {
 	for name, fault := range map[string]error{"filter": errFilterDown, "size": transport.Faultf(552, "5.3.4", "Too large")} {
 		for _, isDeleting := range []bool{true, false} {
 			forEachProtocol(t, name, isDeleting, func(f *fixture) {
-				f.hidesRetrieved = true
+				f.HidesRetrieved = true
 				f.refuse(fault)
-				f.put(1, "bad")
+				f.Put(1, "bad")
 				f.run(3)
 				f.expect("", "bad")
 
@@ -235,12 +236,12 @@ func TestASessionWithARefusedMessageIsNotCommitted(t *testing.T) {
 
 func TestAFailingMessageHoldsUpNoOther(t *testing.T) {
 	forEachProtocol(t, "refused by the filter", true, func(f *fixture) {
-		f.hidesRetrieved = true
+		f.HidesRetrieved = true
 		f.refuse(errFilterDown)
-		f.put(1, "bad1")
-		f.put(2, "a")
+		f.Put(1, "bad1")
+		f.Put(2, "a")
 		f.run(1)
-		f.put(3, "bad2")
+		f.Put(3, "bad2")
 		f.run(2)
 		f.expect("a", "bad1 bad2")
 		f.expectAlerts(alerts.CollectionFailing)
@@ -248,58 +249,58 @@ func TestAFailingMessageHoldsUpNoOther(t *testing.T) {
 
 	forEachProtocol(t, "refused under a reused ID", true, func(f *fixture) {
 		f.refuse(errFilterDown)
-		f.put(1, "aaa")
-		f.put(2, "b")
+		f.Put(1, "aaa")
+		f.Put(2, "b")
 		f.run(1)
-		f.hidesRetrieved = true
-		f.put(1, "bad")
+		f.HidesRetrieved = true
+		f.Put(1, "bad")
 		f.run(2)
 		f.expect("aaa b", "bad")
 	})
 
 	forEachProtocol(t, "ten are not returned", true, func(f *fixture) {
 		for uid := range 10 {
-			f.put(1+uid, "x").failure = "refuse"
+			f.Put(1+uid, "x").Failure = "refuse"
 		}
-		f.put(11, "a")
+		f.Put(11, "a")
 		f.run(2)
 		f.expect("a", "x x x x x x x x x x")
 	})
 
 	for _, failure := range []string{"refuse", "disconnect"} {
 		forEachProtocol(t, failure+" at the comparison", true, func(f *fixture) {
-			f.put(1, "a")
-			damaged := f.put(2, "b")
-			f.put(3, "c")
+			f.Put(1, "a")
+			damaged := f.Put(2, "b")
+			f.Put(3, "c")
 			f.run(1)
-			damaged.failure = failure
+			damaged.Failure = failure
 			f.run(2)
 			f.expect("a b c", "b")
 		})
 	}
 
 	forEachProtocol(t, "not listed with its size", true, func(f *fixture) {
-		f.put(1, "a")
-		damaged := f.put(2, "b")
-		damaged.isUnreadable = true
-		damaged.failure = "refuse"
-		f.put(3, "c")
+		f.Put(1, "a")
+		damaged := f.Put(2, "b")
+		damaged.IsUnreadable = true
+		damaged.Failure = "refuse"
+		f.Put(3, "c")
 		f.run(3)
 		f.expect("a c", "b")
 		f.expectAlerts(alerts.CollectionFailing)
 
-		f.put(2, "b")
+		f.Put(2, "b")
 		f.run(2)
 		f.expect("a b c", "")
 	})
 
 	forEachProtocol(t, "listed before mail that 1.4 has collected", false, func(f *fixture) {
 		for uid, subject := range strings.Fields("a b c d") {
-			f.put(2+uid, subject)
+			f.Put(2+uid, subject)
 		}
 		f.runRelease14()
 		f.run(1)
-		f.put(1, "x").isUnreadable = true
+		f.Put(1, "x").IsUnreadable = true
 		f.run(2)
 		f.expect("a b c d x", "a b c d x")
 	})
@@ -307,8 +308,8 @@ func TestAFailingMessageHoldsUpNoOther(t *testing.T) {
 	t.Run("DELE is refused", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t, "pop3s", true)
-			f.put(1, "a").isLocked = true
-			f.put(2, "b")
+			f.Put(1, "a").IsLocked = true
+			f.Put(2, "b")
 			f.run(2)
 			f.expect("a b", "a")
 		})
@@ -317,9 +318,9 @@ func TestAFailingMessageHoldsUpNoOther(t *testing.T) {
 
 func TestATwinCollectsNothing(t *testing.T) {
 	forEachProtocol(t, "from the start", true, func(f *fixture) {
-		f.put(1, "a")
+		f.Put(1, "a")
 		f.run(1)
-		f.put(2, "b")
+		f.Put(2, "b")
 		f.isTwin = true
 		if last := f.run(2); !strings.Contains(last.Error, "two machines") {
 			f.t.Errorf("the last run is %+v", last)
@@ -332,20 +333,20 @@ func TestATwinCollectsNothing(t *testing.T) {
 	})
 
 	forEachProtocol(t, "during a retrieval", true, func(f *fixture) {
-		f.hidesRetrieved = true
-		f.onRetrieve = func(*providerMessage) { f.isTwin = f.retrievals == 2 }
-		f.put(1, "a")
-		f.put(2, "b")
-		f.put(3, "c")
+		f.HidesRetrieved = true
+		f.OnRetrieve = func(*providertest.Message) { f.isTwin = f.Retrievals == 2 }
+		f.Put(1, "a")
+		f.Put(2, "b")
+		f.Put(3, "c")
 		f.run(1)
 		f.expect("a", "a b c")
 	})
 
 	forEachProtocol(t, "during the comparison", true, func(f *fixture) {
-		f.put(1, "a")
-		f.put(2, "b")
+		f.Put(1, "a")
+		f.Put(2, "b")
 		f.run(1)
-		f.onRetrieve = func(m *providerMessage) { f.isTwin = m.subject == "b" }
+		f.OnRetrieve = func(m *providertest.Message) { f.isTwin = m.Subject == "b" }
 		f.run(1)
 		f.expect("a b", "a b")
 	})
@@ -354,10 +355,10 @@ func TestATwinCollectsNothing(t *testing.T) {
 func TestADigestOutlastsTheDeliveryHistory(t *testing.T) {
 	forEachProtocol(t, "", false, func(f *fixture) {
 		f.refuse(errFilterDown)
-		f.put(1, "a")
-		f.put(2, "bad")
+		f.Put(1, "a")
+		f.Put(2, "bad")
 		f.run(2)
-		f.messages = nil
+		f.Messages = nil
 		f.run(1)
 		f.home.ClockOffset.Add(int64(31 * 24 * time.Hour))
 		f.run(1)
@@ -367,7 +368,7 @@ func TestADigestOutlastsTheDeliveryHistory(t *testing.T) {
 			names = append(names, strings.TrimPrefix(name, receiptRows(f.user.Mailbox)))
 			return true
 		}))
-		digest, err := digestOf(nil, strings.NewReader((&providerMessage{subject: "a"}).text()))
+		digest, err := digestOf(nil, strings.NewReader((&providertest.Message{Subject: "a"}).Text()))
 		f.must(err)
 		want := fmt.Sprintf("digests/%s/%s/%s", f.account.id(), digest, messageID(f.account.id(), "1/1"))
 		if !slices.Equal(names, []string{want}) {

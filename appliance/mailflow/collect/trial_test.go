@@ -19,8 +19,8 @@ func TestTheTestNamesWhatARunWouldLack(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t, c.scheme, true)
-			f.refusals = map[string]string{c.command: c.response}
-			f.capabilities = c.capabilities
+			f.Refusals = map[string]string{c.command: c.response}
+			f.Capabilities = c.capabilities
 			if _, err := f.addAgain(false); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%+v: got %v", c, err)
 			}
@@ -31,8 +31,8 @@ func TestTheTestNamesWhatARunWouldLack(t *testing.T) {
 func TestAServerWithoutCAPAIsCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, "pop3s", true)
-		f.refusals = map[string]string{"CAPA": "Unknown command"}
-		f.put(1, "a")
+		f.Refusals = map[string]string{"CAPA": "Unknown command"}
+		f.Put(1, "a")
 		f.run(2)
 		f.expect("a", "")
 	})
@@ -41,21 +41,21 @@ func TestAServerWithoutCAPAIsCollected(t *testing.T) {
 func TestThePauseBetweenSignInsIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, "pop3s", true)
-		f.loginDelay = 2 * time.Minute
-		f.put(1, "a").isLocked = true // so that every run has something to delete
+		f.LoginDelay = 2 * time.Minute
+		f.Put(1, "a").IsLocked = true // so that every run has something to delete
 		_, err := f.addAgain(false)
 		f.must(err)
 
 		for step := range 60 {
 			if step == 30 {
-				f.put(2, "b")
+				f.Put(2, "b")
 			}
 			f.run(1)
 			time.Sleep(30 * time.Second)
 		}
 		f.expect("a b", "a")
-		if f.earlySignIns > 0 {
-			t.Errorf("%d sign-ins were too early", f.earlySignIns)
+		if f.EarlySignIns > 0 {
+			t.Errorf("%d sign-ins were too early", f.EarlySignIns)
 		}
 	})
 }
@@ -63,7 +63,7 @@ func TestThePauseBetweenSignInsIsKept(t *testing.T) {
 func TestAMailboxInUseFailsOnlyAfterALongTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, "pop3s", false)
-		f.refusals = map[string]string{"PASS": "[IN-USE] locked"}
+		f.Refusals = map[string]string{"PASS": "[IN-USE] locked"}
 		for minute := range maxPostponed + 1 {
 			if last := f.run(1); strings.Contains(last.Error, "locked") != (minute == maxPostponed) {
 				t.Fatalf("after %d minutes, the last run is %+v", minute, last)
@@ -77,9 +77,9 @@ func TestTheFirstRunPassesFailingMessages(t *testing.T) {
 	for failure, count := range map[string]int{"refuse": 50, "disconnect": 10} {
 		forEachProtocol(t, failure, false, func(f *fixture) {
 			for uid := range count {
-				f.put(1+uid, "x").failure = failure
+				f.Put(1+uid, "x").Failure = failure
 			}
-			f.put(100, "a")
+			f.Put(100, "a")
 			last := f.run(1)
 			if len(f.inbox) != 1 || !strings.Contains(last.Error, `(message "1/1")`) {
 				f.t.Errorf("the inbox has %q, and the run is %+v", f.inbox, last)

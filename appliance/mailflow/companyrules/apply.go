@@ -120,9 +120,9 @@ func (s *Service) addCopy(m *routing.Message, r *rule) {
 				to.Bounces = ""
 			}
 			switch isExternal := to.Mailbox.IsZero(); {
-			case isExternal && m.Envelope.WasCopied:
 			case isExternal && m.Envelope.IsOld():
 				skip(to.Address, "Old mail is not copied to external addresses.")
+			case isExternal && isCopiedAtHome(m.Envelope):
 			case isExternal && m.Envelope.Junk:
 				skip(to.Address, "Spam is not copied to external addresses.")
 			case isExternal && strings.EqualFold(to.Address, m.Envelope.From): // its automatic replies would loop

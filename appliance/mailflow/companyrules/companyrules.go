@@ -3,6 +3,8 @@
 package companyrules
 
 import (
+	"context"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh/domain"
+	"posthouse/transport"
 	"posthouse/transport/route"
 )
 
@@ -45,6 +48,8 @@ type Deps struct {
 	Routing func() route.State
 	// IsForwardingBlocked reports whether the ban on external forwarding covers an address.
 	IsForwardingBlocked func(address string) bool
+	// SendCopy queues a message once for its ID, without applying the rules again.
+	SendCopy func(context.Context, *transport.Envelope, transport.Recipient, io.Reader) error
 	// Trace adds a step to the message trace.
 	Trace func(tracking.Step)
 }
@@ -73,6 +78,7 @@ func (s *Service) Part() part.Part {
 		},
 		References: &part.References{Kinds: []apitypes.ReferenceKind{apitypes.RefCompanyRule}, InCompany: s.references},
 		Conditions: s.conditions,
+		OnArrival:  s.copyCollected,
 	}
 }
 

@@ -74,8 +74,6 @@ func (m *Manager) MessageIDs(ctx context.Context, isQuarantined bool) (map[strin
 // without importing this package.
 type QueuedMessage = struct {
 	IsQuarantined bool
-	// HasExternalRecipient is set until the outcome for the last of them is known.
-	HasExternalRecipient bool
 }
 
 // QueuedMessages returns the messages in this office's queue and quarantine.
@@ -84,9 +82,6 @@ func (m *Manager) QueuedMessages(ctx context.Context) (map[transport.MessageID]Q
 	add := func(l queue.LegRow) {
 		message := all[l.Message]
 		message.IsQuarantined = message.IsQuarantined || l.Quarantined()
-		for _, to := range l.Recipients {
-			message.HasExternalRecipient = message.HasExternalRecipient || to.Mailbox.IsZero()
-		}
 		all[l.Message] = message
 	}
 

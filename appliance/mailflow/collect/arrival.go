@@ -1,0 +1,47 @@
+package collect
+
+import (
+	"context"
+
+	"posthouse/appliance/core/part"
+)
+
+// dropRepeat is the delivery hook that consumes a message whose content is already stored under another ID. That happens if
+// the home has lost a digest row while its message waited at the collector, and the provider has renumbered it since.
+func (s *Service) dropRepeat(ctx context.Context, a *part.Arrival) error {
+	env := a.Envelope
+	if env.Digest == "" || !env.Original.IsZero() || a.Recipient.IsHidden {
+		return nil
+	}
+	mailbox := a.Recipient.Mailbox
+	prefix := digestRows(mailbox, env.Collected) + env.Digest + "/"
+	sameContent, err := s.readDigests(prefix)
+	if err != nil {
+		return err
+	}
+
+	isKnown := false
+	isListed := false
+	for _, row := range sameContent {
+		isKnown = isKnown || row.ID == env.ID
+		isListed = isListed || row.ID == env.ID && row.GoneSince == 0
+	}
+	for _, row := range sameContent {
+		areListedTogether := isListed && row.GoneSince == 0
+		if row.ID == env.ID || areListedTogether {
+			continue
+		}
+		a.Done, err = s.h.Store.Mail().HasStored(row.ID, mailbox)
+		if a.Done || err != nil {
+			return err
+		}
+	}
+
+	if isKnown {
+		return nil
+	}
+	// Other content may have got this ID meanwhile, and would then count as delivered.
+	env.ID = identifyQuery{Account: env.Collected, Key: env.ID, Digest: env.Digest, IsKeyUsed: true}.newID()
+	row := digestRow{ID: env.ID, SizeBytes: unknownSize, GoneSince: s.h.TrustedNow().Unix()}
+	return writeReceipts(ctx, s.h.Store.Rows(), mailbox, map[string][]byte{prefix + env.ID.String(): row.encode()})
+}
