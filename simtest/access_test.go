@@ -17,9 +17,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// webSession is a browser that has signed in with the form.
-type webSession struct{ cookies []*http.Cookie }
-
 // request sends a GET request to an office, or a POST if form is not nil. It retries while the port is closed.
 func (s *webSession) request(o *Office, path string, form url.Values) *http.Response {
 	o.w.tb.Helper()

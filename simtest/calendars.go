@@ -105,8 +105,7 @@ func (w *World) book(user *Office, room string, slot int) (string, error) {
 	home := w.Home(user.Name)
 	isPast := func() bool { return !home.now().Before(w.slotTime(slot).Add(meetingLength)) }
 	b.isPast = isPast()
-	err := w.putMeeting(user, b.uid, slot, fmt.Sprintf(
-		"ORGANIZER:mailto:%s\r\nATTENDEE;PARTSTAT=ACCEPTED:mailto:%[1]s\r\nATTENDEE:mailto:%s\r\n", userAddress(user.Name, 1), b.room))
+	err := w.putMeeting(user, b.uid, slot, participants(user, b.room))
 	if err == nil {
 		b.isPast = b.isPast || isPast()
 		l.mu.Lock()

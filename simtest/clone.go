@@ -156,13 +156,14 @@ func (x *player) runClone(o *Office, hasMemory bool, d time.Duration) {
 	clone := w.clone(o.Name, hasMemory)
 	discard := sync.OnceFunc(func() { w.Discard(clone) })
 	x.setClone(&runningClone{original: o, discard: discard})
-	x.wg.Go(func() { w.Send(10).From(others[0].Name).Every(d / 10).To(o.Name) })
+	x.wg.Go(func() { w.Send(10).From(others[0].Name).Every(d / 10).To(o.nearestUser()) })
 	time.Sleep(min(d, cloneTime))
 	if d >= cloneTime && clone.Up() && others[0].process() == witness {
 		w.checked(MeshRules, 1)
 		if !others[0].has(alerts.Twins) {
 			w.violation(MeshRules, "%s does not report the clone of %s", others[0].Name, o.Name)
 		}
+		x.features.writeToClone(clone, o)
 	}
 	w.within(d-cloneTime, func() bool { return !clone.Up() })
 	discard()

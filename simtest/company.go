@@ -28,6 +28,7 @@ type Company struct {
 type Site struct {
 	Users, Rooms int
 	IsBranchOnly bool
+	IsRelay      bool // a relay server, which has no users
 }
 
 // Group is a group address. Its members are the first users of some offices.
@@ -72,6 +73,11 @@ func candidates(offices []*Office) []*Office {
 	return slices.DeleteFunc(slices.Clone(offices), func(o *Office) bool { return o.isBranchOnly })
 }
 
+// withUsers returns those of the offices that are not relay servers.
+func withUsers(offices []*Office) []*Office {
+	return slices.DeleteFunc(slices.Clone(offices), func(o *Office) bool { return o.isRelay })
+}
+
 // voters returns how many of the members have a vote.
 func (w *World) voters() int {
 	n := len(candidates(w.members()))
@@ -86,6 +92,9 @@ func (w *World) admin() *api.Client { return candidates(w.members())[0].API() }
 
 // tokenRequest returns the request for a token that gives the office its role.
 func (o *Office) tokenRequest() apitypes.TokenRequest {
+	if o.isRelay {
+		return apitypes.TokenRequest{Relay: true}
+	}
 	return apitypes.TokenRequest{Candidate: !o.isBranchOnly, BranchOnly: o.isBranchOnly}
 }
 
@@ -94,7 +103,8 @@ func (w *World) configure(p Plan) {
 	w.company, w.refusesTunnels = p.Company, true
 	for _, o := range w.Offices {
 		o.isBranchOnly = p.Sites[o.Name].IsBranchOnly
-		if p.usesCalendars() {
+		o.isRelay = p.Sites[o.Name].IsRelay
+		if p.usesCalendars() || p.has(EvUse) {
 			o.cfg.Listen.HTTPS = netip.AddrPortFrom(o.Addr, 443).String()
 		}
 	}
@@ -102,11 +112,7 @@ func (w *World) configure(p Plan) {
 
 // populate creates the company's colleagues, rooms and groups.
 func (w *World) populate() {
-	must := func(err error) {
-		if err != nil {
-			w.tb.Fatal(err)
-		}
-	}
+	must := w.mustSucceed
 	for _, o := range w.members() {
 		for n := 2; n <= w.company.Users(o.Name); n++ {
 			must(api.CreateUser.Do(Ctx(), w.admin(),

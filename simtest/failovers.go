@@ -347,7 +347,7 @@ func drillProblems(r apitypes.Replicas, members []string) (problems []string) {
 // checkReplicaList returns the problems that check finds in the list of replicas.
 func (w *World) checkReplicaList(check func(apitypes.Replicas, []string) []string) []string {
 	var members []string
-	for _, o := range w.members() {
+	for _, o := range withUsers(w.members()) {
 		members = append(members, o.Name)
 	}
 	list, err := api.Replicas.Call(Ctx(), w.admin())

@@ -121,6 +121,9 @@ func (w *World) Image(office string) error {
 
 // inboxSubjects checks the INBOX of an office's user and returns its subjects.
 func (w *World) inboxSubjects(o *Office) (map[string]bool, error) {
+	if o.isRelay {
+		return nil, nil
+	}
 	box, err := w.ledger.readInbox(o.Name, o)
 	if err != nil {
 		return nil, fmt.Errorf("read %s's INBOX: %w", o.Name, err)
@@ -189,7 +192,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 	asked := func(what string, f func(ctx context.Context, by *Office, node *api.Client) error) error {
 		err := fmt.Errorf("no other office is running")
 		_, ok := w.within(limit, func() bool {
-			for _, by := range w.members() {
+			for _, by := range candidates(w.members()) {
 				if p := by.process(); p != nil && by != o {
 					ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 					err = f(ctx, by, p.api)
@@ -304,7 +307,8 @@ func (x *player) patience() time.Duration { return x.r.Plan.Length + 10*time.Min
 func (x *player) loseDisk(o *Office, away time.Duration) {
 	w := x.w
 	defer w.lockMembership()()
-	if o.apart.Load() || len(w.members()) < 2 {
+	isOnlyCandidate := !o.isBranchOnly && len(candidates(w.members())) == 1 // only a backup could replace it
+	if o.apart.Load() || isOnlyCandidate {
 		return
 	}
 	x.allowLateMail(o, 2*x.patience())
@@ -322,10 +326,10 @@ func (x *player) loseDisk(o *Office, away time.Duration) {
 	x.lateMailAllowed[o.Name] = time.Now().Add(10 * time.Second)
 }
 
-// onlyVoter returns the other office if the mesh has two and o is the only voter, and nil otherwise.
+// onlyVoter returns the other master candidate if the mesh has two and o is the only voter, and nil otherwise.
 func (w *World) onlyVoter(o *Office) *Office {
-	offices := w.members()
-	if len(offices) != 2 {
+	offices := candidates(w.members())
+	if len(offices) != 2 || o.isBranchOnly {
 		return nil
 	}
 	other := offices[0]
@@ -336,7 +340,7 @@ func (w *World) onlyVoter(o *Office) *Office {
 	w.within(time.Minute, func() bool { // it may still be starting
 		members := other.Status().Members
 		alone = slices.ContainsFunc(members, func(m apitypes.Member) bool { return m.Name == o.Name && m.Role != string(mesh.RoleMember) })
-		return len(members) == 2
+		return len(members) == len(w.members())
 	})
 	if !alone {
 		return nil

@@ -35,7 +35,7 @@ func (l *Ledger) view(key viewKey) *inboxView {
 // Look reads the INBOXes of the offices' users, wherever they are served, and checks what must always hold:
 // no message is there twice, none that was seen is gone, and no UID names another message.
 func (l *Ledger) Look(offices ...*Office) {
-	for _, o := range offices {
+	for _, o := range withUsers(offices) {
 		for _, host := range l.w.hosts(o.Name) {
 			l.lookAt(o, host)
 		}

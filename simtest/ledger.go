@@ -239,7 +239,7 @@ func (w *World) officeOf(address string) *Office {
 func (l *Ledger) Check() {
 	w := l.w
 	boxes := map[string]*Inbox{}
-	for _, o := range w.Offices {
+	for _, o := range withUsers(w.Offices) {
 		if w.Home(o.Name).apart.Load() {
 			continue
 		}
@@ -422,7 +422,8 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	if len(took) < 2 {
 		return
 	}
-	if l.isReplyLost(d.subject, took) {
+	i := slices.IndexFunc(l.attempts, func(a *attempt) bool { return a.subject == d.subject })
+	if l.isReplyLost(l.attempts[i], took) {
 		l.repeated++
 		return
 	}
@@ -431,7 +432,7 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 }
 
 // isReplyLost reports whether the office that repeated a delivery could not know of the earlier ones. The caller holds l.mu.
-func (l *Ledger) isReplyLost(subject string, took []acceptance) bool {
+func (l *Ledger) isReplyLost(a *attempt, took []acceptance) bool {
 	// A message whose outcome a lost gateway had not reported may be sent again, also by another gateway.
 	isByLostGateway := func(t acceptance) bool {
 		return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.Addr == t.from && !t.at.Before(x.image) })
@@ -441,20 +442,16 @@ func (l *Ledger) isReplyLost(subject string, took []acceptance) bool {
 			return f.at == t.from && !t.at.Before(f.from) && !t.at.After(f.to)
 		})
 	}
-	return slices.ContainsFunc(took, isByLostGateway) || l.twoGateways(subject, took) || !slices.ContainsFunc(took[:len(took)-1], isRecorded)
+	return slices.ContainsFunc(took, isByLostGateway) || l.twoGateways(a, took) || !slices.ContainsFunc(took[:len(took)-1], isRecorded)
 }
 
 // twoGateways reports whether two gateways delivered a message because one of them stopped or was failed over before it reported the
 // result, its confirmation was lost, or the origin stopped before it recorded the result. The caller holds l.mu.
-func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
+func (l *Ledger) twoGateways(a *attempt, took []acceptance) bool {
 	if !slices.ContainsFunc(took, func(t acceptance) bool { return t.from != took[0].from }) {
 		return false
 	}
-	i := slices.IndexFunc(l.attempts, func(a *attempt) bool { return a.subject == subject })
-	if i < 0 {
-		return false
-	}
-	a, last := l.attempts[i], took[len(took)-1].at
+	last := took[len(took)-1].at
 	if l.w.hasLostConfirmation(a.at, took[0].at, last) {
 		return true
 	}
@@ -475,7 +472,7 @@ func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
 func (w *World) deliveredBy(took []acceptance) string {
 	var by []string
 	for _, t := range took {
-		for _, o := range w.Offices {
+		for _, o := range slices.Concat(w.Offices, w.clones) {
 			if o.Addr == t.from {
 				by = append(by, fmt.Sprintf("by %s at %v", o.Name, t.at.Sub(w.began).Round(time.Millisecond)))
 			}

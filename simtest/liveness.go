@@ -16,6 +16,7 @@ func (x *player) endFaults() {
 	w.keeper.FaultsEnd()
 	w.HealAll()
 	w.Outside.Open()
+	x.features.provider.misbehave(DropSessions, 0)
 	for _, o := range w.Offices {
 		o.crashAt.Store(0)
 		o.failSync.Store(0)
@@ -89,6 +90,7 @@ func (x *player) checkRecovery() {
 			}
 		}
 	}
+	x.features.settle()
 	began, asked := time.Now(), time.Time{}
 	_, ok = w.within(outsideLimit, func() bool {
 		if time.Since(asked) > 30*time.Second {
@@ -125,9 +127,26 @@ func (x *player) checkRecovery() {
 	x.checkRevoked()
 	x.checkReplicas()
 	w.ledger.Check()
+	x.features.check()
+	x.checkGreen()
 	w.checkBookings()
 	w.checkArchive()
 	w.checkBackups()
+}
+
+// checkGreen checks that no office reports good health while it has mail that waits for an administrator.
+func (x *player) checkGreen() {
+	for _, o := range x.w.members() {
+		var s apitypes.Status
+		_, isTrue := x.w.within(drainLimit, func() bool { // an alert may be on its way
+			s = o.Status()
+			return s.Health.Level != "ok" || waiting(s) == 0
+		})
+		x.w.checked(GreenIsTrue, 1)
+		if !isTrue {
+			x.w.violation(GreenIsTrue, "%s reports %q, but its mail for %d recipients is stuck", o.Name, s.Health.Summary, waiting(s))
+		}
+	}
 }
 
 // drained reports whether no office has mail queued for a node or a mailbox.

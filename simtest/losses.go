@@ -108,7 +108,7 @@ func (l *Ledger) excused(a *attempt, r string) bool {
 			return true
 		case failover != nil && x.o == o && a.after.After(failover.asOf): // accepted too recently to be in the replica
 			return true
-		case x.o == o && a.when.After(held.Add(-time.Second)):
+		case x.o == o && a.after.After(held.Add(-time.Second)): // a queue shows a message only once it is synced
 			return true
 		case outside && (x.o == o || x.o.gateway) && !x.image.IsZero(): // held for an administrator's decision
 			return true

@@ -73,6 +73,7 @@ type Office struct {
 	runFiles atomic.Pointer[environment.Files] // holds the files outside the data directory, or nil for the real disk
 
 	isBranchOnly   bool         // set before it starts
+	isRelay        bool         // set before it starts
 	surveyBookings atomic.Int32 // of its first room
 
 	userHome        atomic.Pointer[Office]   // hosts the office's user after a failover; nil means this office

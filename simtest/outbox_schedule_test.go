@@ -34,8 +34,6 @@ func pickerZone(t *testing.T, page string) *time.Location {
 	return zone
 }
 
-const pickedTimeLayout = "2006-01-02T15:04"
-
 // schedulingAuthor schedules messages and has the mailbox moved while offices lose power at random.
 type schedulingAuthor struct {
 	*unluckyAuthor

@@ -26,6 +26,8 @@ type Outside struct {
 	wg    sync.WaitGroup
 	got   map[delivery][]acceptance
 	tries map[delivery]int
+	// contents has every marked message that was transferred.
+	contents []content
 }
 
 // delivery is one message to one recipient.
@@ -124,6 +126,7 @@ func (o *Outside) serve(c net.Conn) {
 			}
 			say("354 go on")
 			subject, unsubscribeURL, text, inBody := "", "", []byte(nil), false
+			header := ""
 			for {
 				line, err := r.ReadString('\n')
 				if err != nil {
@@ -140,10 +143,16 @@ func (o *Outside) serve(c net.Conn) {
 				} else if s, ok := strings.CutPrefix(line, "List-Unsubscribe: <"); ok {
 					unsubscribeURL, _, _ = strings.Cut(s, ">")
 				}
+				if !inBody {
+					header += line + "\r\n"
+				}
 				inBody = inBody || line == ""
 			}
 			if isTest(subject) && string(text) != body(subject, o.w.ledger.size(subject)) {
 				o.w.violation(OneOutcome, "%s was altered on its way to the external recipients %v (%d bytes)", subject, rcpts, len(text))
+			}
+			if !isTest(subject) {
+				subject = o.identify(subject, header+string(text))
 			}
 			switch answer := o.take(subject, unsubscribeURL, text, from, rcpts); answer {
 			case "":
@@ -162,6 +171,18 @@ func (o *Outside) serve(c net.Conn) {
 			say("500 5.5.2 what?")
 		}
 	}
+}
+
+// identify returns the name of a marked message, whose content it records, and otherwise the subject.
+func (o *Outside) identify(subject, message string) string {
+	c := readContent(message)
+	if c.name == "" || c.isReport {
+		return subject
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.contents = append(o.contents, c)
+	return c.name
 }
 
 // take returns the reply to a message, or "" to disconnect.

@@ -66,7 +66,7 @@ func TestLostPhonesAreBlockedAndWiped(t *testing.T) {
 		s.change(api.MoveMailbox.Do(Ctx(), s.hq.API(), apitypes.MoveRequest{User: plzenUser, To: "hq"}))
 		s.plzen.Kill()
 		lost.Password = "no longer valid"
-		lost.Transport = s.praha.phoneTransport()
+		lost.Transport = s.praha.webTransport()
 		impostor := *lost
 		impostor.PolicyKey = "4711"
 		s.wipe(&impostor)

@@ -1,12 +1,9 @@
 package simtest
 
 import (
-	"context"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -56,18 +53,6 @@ func (s phoneStory) change(err error) {
 
 func (s phoneStory) set(c apitypes.SettingsChange) {
 	s.change(api.ChangeSettings.Do(Ctx(), s.hq.API(), c))
-}
-
-func (o *Office) phoneTransport() http.RoundTripper {
-	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: clientTLS,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return o.w.dial(ctx, netip.MustParseAddrPort("192.0.2.1:50000"), o.cfg.Listen.HTTPS)
-		}}
-}
-
-func (o *Office) newPhone(user, id, version string) *phonetest.Phone {
-	return &phonetest.Phone{T: o.w.tb, Transport: o.phoneTransport(), URL: "https://" + o.cfg.Host, User: user,
-		Password: testPassword, ID: id, Version: version}
 }
 
 func (s phoneStory) newPhone(id, version string) *phonetest.Phone {
@@ -179,7 +164,7 @@ func TestPhoneReadsAndSendsMail(t *testing.T) {
 		r, err := http.NewRequest(http.MethodOptions, "https://"+s.hq.cfg.Host+"/Microsoft-Server-ActiveSync", nil)
 		s.must(err)
 		r.SetBasicAuth(`COMPANY\`+plzenUser, testPassword)
-		options, err := s.hq.phoneTransport().RoundTrip(r)
+		options, err := s.hq.webTransport().RoundTrip(r)
 		s.must(err)
 		options.Body.Close()
 		s.want(options.Header, "14.0,14.1,16.0,16.1", "SmartReply")

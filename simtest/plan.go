@@ -104,6 +104,9 @@ const (
 	EvBook     Kind = "book"      // A's user requests the Room B for the slot N; see ContestedSlot
 	EvFreeBusy Kind = "free-busy" // A is asked when B's user is free
 	EvSurvey   Kind = "survey"    // every running office tries each service; see record.Trial
+
+	EvUse      Kind = "use"      // one message from A to B by the Feature Way; N is a Rule; Span is how far ahead it is scheduled
+	EvProvider Kind = "provider" // the providers of collected mailboxes get the fault Way; N: see DropSessions
 )
 
 // WithMemory is the Way of an event that copies a machine's memory as well as its disk.
@@ -168,8 +171,11 @@ var officeNames = []string{"hq", "plzen", "praha", "brno", "ostrava"}
 // faultKinds are the kinds of faults that a seed enables or disables.
 var faultKinds = []Kind{EvCut, EvSlow, EvLossy, EvKill, EvCrashAt, EvStop, EvFailSync, EvSlowDisk, EvFull, EvShut, EvTransfer}
 
-// RandomPlan returns the plan for a seed. If nodes is 0, the seed selects two, three or five offices.
+// RandomPlan returns the plan for a seed. If nodes is 0, the seed selects the number of offices.
 func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
+	if seed >= FirstFeatureSeed {
+		return featurePlan(seed, nodes, length)
+	}
 	if nodes == 0 {
 		nodes = []int{3, 5, 3, 5, 2}[seed%5]
 	}

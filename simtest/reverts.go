@@ -33,7 +33,7 @@ func (x *player) outgrowImage(o *Office, isIsolated bool) bool {
 	if o.kept.nonce == nil && !isIsolated {
 		return w.watched(o, x.patience(), func() bool { return true })
 	}
-	_, ok := w.within(x.patience(), func() bool { return w.Send(1).From(o.Name).To(o.Name) == 1 })
+	_, ok := w.within(x.patience(), func() bool { return w.Send(1).From(o.Name).To(o.nearestUser()) == 1 })
 	return ok && w.watched(o, x.patience(), w.haveSoundDisks)
 }
 
@@ -73,11 +73,14 @@ func (x *player) restore(o *Office, isolation time.Duration) {
 	} else {
 		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
 	}
+	if slices.Equal(candidates(w.members()), []*Office{o}) {
+		x.promoteOnlyCandidate(o)
+	}
 	x.allowLateMail(o, 10*time.Second)
 	w.within(time.Minute, func() bool { return o.has(alerts.MeshFrozen) || w.isHealthy() })
 	w.ledger.noteHeld(o)
 	o.isUnaware.Store(false)
-	if others := w.members(); o.has(alerts.MeshFrozen) && len(others) == 2 { // it was the only voter when the image was taken
+	if others := candidates(w.members()); o.has(alerts.MeshFrozen) && len(others) == 2 { // it was the only voter when the image was taken
 		other := others[0]
 		if other == o {
 			other = others[1]
@@ -85,6 +88,20 @@ func (x *player) restore(o *Office, isolation time.Duration) {
 		x.mustPromote(other)
 	}
 	w.within(2*time.Minute, w.isHealthy) // before another office suffers a similar fault
+}
+
+// promoteOnlyCandidate continues with a reverted office's own domain state, which lacks the changes since its image.
+func (x *player) promoteOnlyCandidate(o *Office) {
+	x.w.within(x.patience(), func() bool { return o.has(alerts.MeshFrozen) })
+	x.mustPromote(o)
+}
+
+// nearestUser returns the name of the office's user, or for a relay server that of the first office.
+func (o *Office) nearestUser() string {
+	if o.isRelay {
+		return o.w.Offices[0].Name
+	}
+	return o.Name
 }
 
 // restoreAll reverts all offices at once, and promotes the one that their status names.

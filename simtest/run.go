@@ -38,6 +38,7 @@ type Result struct {
 	Mail       record.Mail
 	Record     *record.Record
 	Faults     map[Kind]int
+	Coverage   Coverage
 }
 
 // Watcher observes a run. Each field may be nil.
@@ -50,7 +51,7 @@ type Watcher struct {
 // Run runs a plan in its own synctest bubble: it creates the mesh, applies the events, ends all faults, and checks the
 // invariants once the mesh is idle.
 func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
-	r = Result{Plan: p, Faults: map[Kind]int{}}
+	r = Result{Plan: p, Faults: map[Kind]int{}, Coverage: Coverage{}}
 	real := time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		before, _ := inBubble()
@@ -150,6 +151,8 @@ type player struct {
 	r  *Result
 	wg sync.WaitGroup // load and faults in progress
 
+	features *featureLoad
+
 	mu              sync.Mutex
 	writes          map[string]uint64    // successfully created aliases, with the generation at the time of the request
 	terms           map[[2]uint64]string // the master by generation and term
@@ -164,6 +167,8 @@ func (x *player) play() {
 	w, p := x.w, x.r.Plan
 	x.terms, x.lateMailAllowed = map[[2]uint64]string{}, map[string]time.Time{}
 	x.falseAlarms = map[string]bool{}
+	x.features = newFeatureLoad(x)
+	defer x.features.provider.close()
 	w.Found()
 	first := w.Offices[0]
 	for _, n := range p.Gateways {
@@ -172,6 +177,7 @@ func (x *player) play() {
 		}
 	}
 	w.populate()
+	x.features.prepare()
 	w.Until("all replicas of the domain state match", w.joiningTime(), w.Equal)
 	if p.usesCalendars() {
 		w.makeAppointments()
@@ -191,7 +197,7 @@ func (x *player) play() {
 	unwatch := x.startWatching()
 	defer unwatch()
 	if p.Follow {
-		for _, o := range w.Offices {
+		for _, o := range withUsers(w.Offices) {
 			w.readers.Go(func() { w.read(o) })
 		}
 		w.readers.Go(func() { w.sample(p.Length) })
@@ -262,6 +268,12 @@ func (x *player) do(e Event) {
 	case EvOpen:
 		w.note("external mail servers are reachable again")
 		w.Outside.Open()
+		return
+	case EvUse:
+		x.run(e.Do, func() { x.features.use(e) })
+		return
+	case EvProvider:
+		x.run(e.Do, func() { x.features.provider.misbehave(e.Way, e.N) })
 		return
 	case EvSurvey:
 		x.run(e.Do, x.survey)
@@ -369,7 +381,7 @@ func (x *player) do(e Event) {
 	case EvImage:
 		x.run(e.Do, func() { x.image(o, e.Way == WithMemory) })
 	case EvRestore:
-		if len(e.A) > 1 {
+		if len(e.A) > 1 || len(w.Offices) == 1 {
 			x.run(e.Do, x.restoreAll)
 		} else {
 			x.run(e.Do, func() { x.restore(o, e.Span) })
@@ -414,7 +426,7 @@ func (x *player) mayBeLate(o *Office) bool {
 // probe checks invariant 5: local mail arrives within a second, regardless of partitions.
 func (x *player) probe(o *Office) {
 	p := o.process()
-	if p == nil || x.mayBeLate(o) || time.Since(p.began) < 10*time.Second {
+	if p == nil || o.isRelay || x.mayBeLate(o) || time.Since(p.began) < 10*time.Second {
 		return
 	}
 	began := time.Now()
@@ -466,7 +478,7 @@ func (x *player) write(o *Office, alias string) (isDone bool) {
 	could := quorum()
 	done := make(chan error, 1)
 	go func() {
-		_, err := api.CreateAlias.Call(ctx, p.api, apitypes.Alias{Address: alias, Target: o.Name + "@" + Domain})
+		_, err := api.CreateAlias.Call(ctx, p.api, apitypes.Alias{Address: alias, Target: o.nearestUser() + "@" + Domain})
 		done <- err
 	}()
 	var err error
@@ -517,6 +529,7 @@ func (x *player) watch(stop chan struct{}) {
 				x.leads(o.Name, s.Generation, s.Term)
 			}
 		}
+		x.features.observeFaults()
 		if x.r.Plan.Follow {
 			x.detours(since)
 		}

@@ -12,6 +12,7 @@ const (
 	headerCost    = 2000   // per message and line: its header, envelope and confirmations
 	recipientCost = 300    // per recipient and line
 	bookingCost   = 20_000 // an invitation, its response and the new busy times, with their copies
+	useCost       = 20_000 // a feature's message, with its pages, receipts and copies
 	userCost      = 5000   // per user, for the final backup and drill, and for each change of membership
 	faultCost     = 50_000 // per fault and office: handshakes and elections
 	// trafficFactor allows for detours through a third office, duplicated packets and interrupted transfers.
@@ -97,14 +98,14 @@ func (x *player) checkTraffic(length time.Duration, idleRate float64) {
 	}
 	for kind, n := range x.r.Faults {
 		switch kind {
-		case EvMail, EvProbe, EvBook, EvFreeBusy:
+		case EvMail, EvProbe, EvBook, EvFreeBusy, EvUse:
 		case EvFailOver, EvMoveBack, EvRestore, EvLoseDisk, EvRevoke, EvJoin, EvPromote: // mailboxes or copies start afresh
 			moves, faults = moves+n, faults+n
 		default:
 			faults += n
 		}
 	}
-	mail := w.neededBytes()
+	mail := w.neededBytes() + int64(x.r.Faults[EvUse]*useCost)
 	other := int64(idleRate*length.Seconds()) + int64((1+faults)*len(w.Offices)*faultCost+(1+moves)*users*userCost)
 	limit := int64(trafficFactor+moves)*mail + 2*other
 	w.note("the lines carried %d kB; the mail needs %d kB, and the limit is %d kB", total/1000, mail/1000, limit/1000)

@@ -23,7 +23,8 @@ const (
 	FreeBusyAnswers                             // from the office's own copy, regardless of partitions
 	ArchiveIsComplete                           // it has every accepted message, and its copies match
 	TrafficIsProportionate                      // a body crosses a line once for each office that needs it
-	invariants             = 16
+	GreenIsTrue                                 // an office that reports good health has no missing or stuck mail
+	invariants             = 17
 )
 
 // invariantTexts holds a one-line description of each invariant.
@@ -44,6 +45,7 @@ var invariantTexts = [1 + invariants]string{
 	FreeBusyAnswers:        "free/busy is answered in 1 s, even during a partition",
 	ArchiveIsComplete:      "the archive has every accepted message, and complete copies",
 	TrafficIsProportionate: "the bytes on the lines stay proportionate to the mail",
+	GreenIsTrue:            "an office that reports good health has no missing or stuck mail",
 }
 
 // checked counts n checks of an invariant, regardless of their result.

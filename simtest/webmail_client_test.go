@@ -1,81 +1,21 @@
 package simtest
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"fmt"
 	"html"
-	"io"
-	"mime/multipart"
-	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/emersion/go-imap/v2"
 )
 
-// webmailUser uses the webmail of an office as the compose page's script does.
-type webmailUser struct {
-	t       *testing.T
-	office  *Office
-	session *webSession
-}
-
-// webResponse is a complete response. Its status is 0 if the connection failed.
-type webResponse struct {
-	status   int
-	location *url.URL
-	body     string
-}
-
-// isAnswer reports whether the office has decided the request.
-func (r webResponse) isAnswer() bool {
-	return r.status != 0 && r.status < http.StatusInternalServerError
-}
-
-func (u *webmailUser) do(method, path, contentType string, body []byte) webResponse {
-	o := u.office
-	r, err := http.NewRequest(method, "https://"+o.cfg.Host+path, bytes.NewReader(body))
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	r.Header.Set("Content-Type", contentType)
-	r.Header.Set("Sec-Fetch-Site", "same-origin")
-	for _, c := range u.session.cookies {
-		r.AddCookie(c)
-	}
-	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: clientTLS,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return o.w.dial(ctx, netip.MustParseAddrPort("192.0.2.1:50000"), o.cfg.Listen.HTTPS)
-		}}
-	response, err := transport.RoundTrip(r)
-	if err != nil {
-		return webResponse{}
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	if err != nil {
-		return webResponse{}
-	}
-	location, _ := response.Location() // nil unless it is a redirect
-	return webResponse{response.StatusCode, location, string(text)}
-}
-
-func (u *webmailUser) get(path string) webResponse { return u.do(http.MethodGet, path, "", nil) }
-
 func (o *Office) openWebmail(t *testing.T, user string) *webmailUser {
 	return &webmailUser{t: t, office: o, session: o.signIn(user)}
-}
-
-func (u *webmailUser) submit(path string, form url.Values) webResponse {
-	return u.do(http.MethodPost, path, "application/x-www-form-urlencoded", []byte(form.Encode()))
 }
 
 // expect returns a page. It ends the test unless the page has each text, or lacks one that follows "!".
@@ -108,46 +48,8 @@ func (u *webmailUser) firstResult(search string) string {
 	return u.capture(u.get("/webmail?find="+url.QueryEscape(search)).body, `open=([\w-]+)`)
 }
 
-// webDraft is the state of a compose form.
-type webDraft struct {
-	url.Values
-	requests int
-}
-
-// newWebDraft returns a form whose subject also names the draft.
-func newWebDraft(subject, from, to string) *webDraft {
-	return &webDraft{Values: url.Values{"id": {subject + "@" + Domain}, "tab": {"tab-" + subject}, "subject": {subject}, "from": {from},
-		"to": {to}, "text": {"Hello"}, "plain": {"yes"}, "script": {"yes"}}}
-}
-
-var hiddenField = regexp.MustCompile(`<input type="hidden" name="(id|rev|draft|tab)" value="([^"]*)"`)
-
-// update takes over the hidden fields of a page or of the response to a save.
-func (d *webDraft) update(page string) {
-	for _, match := range hiddenField.FindAllStringSubmatch(page, -1) {
-		d.Set(match[1], html.UnescapeString(match[2]))
-	}
-}
-
 func (d *webDraft) path() string {
 	return "/webmail/write?" + url.Values{"id": d.Values["id"], "from": d.Values["from"], "plain": {"yes"}}.Encode()
-}
-
-// post submits the form with an action, "save" or "send".
-func (u *webmailUser) post(d *webDraft, action string) webResponse {
-	d.requests++
-	d.Set("seq", strconv.Itoa(d.requests))
-	d.Set("do", action)
-	var body bytes.Buffer
-	form := multipart.NewWriter(&body)
-	for name := range d.Values {
-		form.WriteField(name, d.Get(name)) // a bytes.Buffer does not fail
-	}
-	form.Close()
-	response := u.do(http.MethodPost, "/webmail/write", form.FormDataContentType(), body.Bytes())
-	d.update(response.body)
-	u.office.w.note("%s %s (close=%s): %d", action, d.Get("subject"), d.Get("close"), response.status)
-	return response
 }
 
 // undoToken returns the token from the response to Send, and ends the test if Send was refused.

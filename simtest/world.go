@@ -208,6 +208,14 @@ func (w *World) violation(i Invariant, format string, args ...any) {
 	}
 }
 
+// mustSucceed ends the run if a step of its preparation has failed.
+func (w *World) mustSucceed(err error) {
+	w.tb.Helper()
+	if err != nil {
+		w.tb.Fatal(err)
+	}
+}
+
 // Until waits in virtual time until f returns true, and returns how long that took. It fails the test after limit.
 func (w *World) Until(what string, limit time.Duration, f func() bool) time.Duration {
 	w.tb.Helper()
@@ -295,14 +303,14 @@ func (w *World) Found() {
 	}
 	w.Until("all nodes are serving", w.joiningTime(), w.isHealthy)
 	w.learnNodes(first.Status())
-	for _, o := range offices {
+	for _, o := range withUsers(offices) {
 		password := testPassword
 		if _, err := api.CreateUser.Call(Ctx(), first.API(),
 			apitypes.UserChange{Address: o.Name + "@" + Domain, Home: &o.Name, Password: &password}); err != nil {
 			w.tb.Fatal(err)
 		}
 	}
-	for _, o := range offices {
+	for _, o := range withUsers(offices) {
 		w.groups[everybody] = append(w.groups[everybody], o.Name+"@"+Domain)
 	}
 	if _, err := api.PutGroup.Call(Ctx(), first.API(),
@@ -331,6 +339,11 @@ func (w *World) createTokens() {
 }
 
 func (w *World) tokenFor(o *Office) string {
+	if o.isRelay {
+		token, err := api.CreateToken.Call(Ctx(), w.admin(), o.tokenRequest())
+		w.mustSucceed(err)
+		return token.Secret
+	}
 	if o.isBranchOnly {
 		return w.branchToken
 	}

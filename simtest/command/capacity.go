@@ -125,7 +125,7 @@ func capacities(args []string, term Terminal) error {
 
 // scenarioCapacity prints the estimate for the offices of a scenario.
 func scenarioCapacity(name string, cut scenario.Span, asJSON bool, term Terminal) error {
-	s, err := open(name)
+	s, err := openForEstimate(name)
 	if err != nil {
 		return err
 	}

@@ -55,15 +55,17 @@ the nodes.
         --office  cut off only this office
         --jobs    number of parallel runs (default: number of processors, at most 4)
   posthouse-sim random [--seeds N | --minutes T] [--seed N] [--nodes N] [--length 5m]
-                       [--jobs N] [--with FAULT] [--shrink 10m] [--story] [--trace]
+                       [--jobs N] [--with FAULT] [--shrink 2m] [--story] [--trace]
         Run random faults and load, starting at seed N. Progress is printed every
         30 seconds.
         --jobs    number of seeds to run in parallel (default: number of processors)
         --with    run only plans with this fault, as named in the final summary
                   (uplink: low-bandwidth connections; failover: replicas are on;
                   reroute: a rising delay; busy: competing traffic;
-                  company: groups, rooms, roles and copies, from seed 10000)
-        --shrink  spend up to this long reducing a failing plan to fewer events
+                  company: groups, rooms, roles and copies, from seed 10000;
+                  a feature such as phone, from seed 100000000)
+        --shrink  spend up to this long reducing a failing plan to a short scenario
+                  file; 0 turns that off
         --story   print the events of each run
         --trace   print all events and node logs, running one seed at a time
   posthouse-sim capacity FILE.toml|NAME [--cut 24h] [--json]

@@ -16,6 +16,7 @@ import (
 	"posthouse/simtest"
 	"posthouse/simtest/record"
 	"posthouse/simtest/report"
+	"posthouse/simtest/scenario"
 )
 
 // random runs random plans for consecutive seeds.
@@ -33,7 +34,7 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 		f.IntVar(&nodes, "nodes", 0, "")
 		f.IntVar(&jobs, "jobs", runtime.GOMAXPROCS(0), "")
 		f.DurationVar(&length, "length", 5*time.Minute, "")
-		f.DurationVar(&shrink, "shrink", 0, "")
+		f.DurationVar(&shrink, "shrink", 2*time.Minute, "")
 		f.StringVar(&with, "with", "", "")
 		f.BoolVar(&story, "story", false, "")
 		f.BoolVar(&trace, "trace", false, "")
@@ -56,6 +57,7 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 		watcher.Trace, jobs = term.Err, 1
 	}
 	sum := &totals{out: term.Out, began: time.Now(), faults: map[simtest.Kind]int{}, running: map[uint64]time.Duration{}}
+	sum.coverage = simtest.Coverage{}
 	done := make(chan struct{})
 	told := sync.WaitGroup{}
 	told.Go(func() { sum.reportProgress(term, done) })
@@ -159,8 +161,8 @@ func shrinkPlan(t *testing.T, failed simtest.Result, limit time.Duration) string
 	if len(p.Events) == len(failed.Plan.Events) {
 		return fmt.Sprintf("  seed %d: no smaller plan failed in %s\n", p.Seed, report.Count(runs, "run"))
 	}
-	return fmt.Sprintf("  seed %d: the failure is reproduced with %d of %s (found in %s):\n%s", p.Seed, len(p.Events),
-		report.Count(len(failed.Plan.Events), "event"), report.Count(runs, "run"), p)
+	return fmt.Sprintf("  seed %d: the failure is reproduced with %d of %s (found in %s). Save this file for posthouse-sim run:\n\n%s\n",
+		p.Seed, len(p.Events), report.Count(len(failed.Plan.Events), "event"), report.Count(runs, "run"), scenario.Format(p))
 }
 
 // printStory prints one seed's events and violations.
@@ -183,6 +185,7 @@ type totals struct {
 	virtual, nodes    time.Duration
 	mail              record.Mail
 	faults            map[simtest.Kind]int
+	coverage          simtest.Coverage
 	running           map[uint64]time.Duration // virtual time reached by each running seed
 }
 
@@ -276,6 +279,7 @@ func (s *totals) add(r simtest.Result, story bool) {
 		printStory(s.out, r)
 	}
 	delete(s.running, r.Plan.Seed)
+	s.coverage.Add(r.Coverage)
 	s.seeds++
 	s.violations += len(r.Violations)
 	s.virtual += r.Virtual
@@ -296,4 +300,5 @@ func (s *totals) print(w io.Writer) {
 	for _, k := range slices.Sorted(maps.Keys(s.faults)) {
 		fmt.Fprintf(w, "  %-10s %d\n", k, s.faults[k])
 	}
+	fmt.Fprint(w, s.coverage)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,19 @@ func open(name string) (*scenario.Scenario, error) {
 	s, problems := scenario.Parse(string(text))
 	if len(problems) > 0 {
 		return nil, &config.Problems{File: filepath.Base(name), List: problems}
+	}
+	return s, nil
+}
+
+// openForEstimate is open for the commands that estimate the mail between the users of different offices.
+func openForEstimate(name string) (*scenario.Scenario, error) {
+	s, err := open(name)
+	if err != nil {
+		return nil, err
+	}
+	hasRelay := slices.ContainsFunc(s.Office, func(o scenario.Office) bool { return o.Relay })
+	if len(s.Office) < 2 || hasRelay || len(s.Step) > 0 {
+		return nil, misuse("%s: only run accepts a single office, relay = true or [[step]]", name)
 	}
 	return s, nil
 }
@@ -115,18 +129,19 @@ func printJSON(term Terminal, r *record.Record, result simtest.Result) error {
 		Detail  string         `json:"detail,omitempty"`
 	}
 	out := struct {
-		Title      string      `json:"title"`
-		Seed       uint64      `json:"seed"`
-		Virtual    float64     `json:"virtual_s"`
-		Real       float64     `json:"real_s"`
-		Held       bool        `json:"held"`
-		Sentence   string      `json:"sentence"`
-		Mail       record.Mail `json:"mail"`
-		Verdicts   []verdict   `json:"verdicts"`
-		Violations []string    `json:"violations"`
-		Trials     []trial     `json:"trials,omitempty"`
+		Title      string           `json:"title"`
+		Seed       uint64           `json:"seed"`
+		Virtual    float64          `json:"virtual_s"`
+		Real       float64          `json:"real_s"`
+		Held       bool             `json:"held"`
+		Sentence   string           `json:"sentence"`
+		Mail       record.Mail      `json:"mail"`
+		Verdicts   []verdict        `json:"verdicts"`
+		Violations []string         `json:"violations"`
+		Trials     []trial          `json:"trials,omitempty"`
+		Coverage   simtest.Coverage `json:"coverage,omitempty"`
 	}{r.Title, r.Seed, r.Length.Seconds(), r.Took.Seconds(), r.Held(), report.Sentence(r), r.Mail, nil,
-		append([]string{}, result.Violations...), nil}
+		append([]string{}, result.Violations...), nil, result.Coverage}
 	for _, t := range r.Trials {
 		out.Trials = append(out.Trials, trial{t.At.Seconds(), t.Office, t.Service, t.Peer, t.Works, t.Detail})
 	}
@@ -144,6 +159,7 @@ func printVerdicts(term Terminal, r *record.Record, result simtest.Result) {
 			fmt.Fprintf(term.Out, "%13s  %s\n", clockTime(m.At), m.Text)
 		}
 	}
+	fmt.Fprint(term.Out, result.Coverage)
 	fmt.Fprintf(term.Out, "\n%s\n\n", report.Sentence(r))
 	for _, v := range r.Verdicts {
 		mark := map[string]string{"held": "✓", "broken": "✗", "not touched": "·"}[v.Says()]

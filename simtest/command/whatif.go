@@ -38,7 +38,7 @@ func whatIf(t *testing.T, args []string, term Terminal) (int, error) {
 	if cut <= 0 || cut > maxCut || jobs < 1 {
 		return 0, misuse("what-if: expected a --cut of up to 60 days, and a positive number of --jobs")
 	}
-	s, err := open(words[0])
+	s, err := openForEstimate(words[0])
 	if err != nil {
 		return 0, err
 	}

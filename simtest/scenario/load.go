@@ -12,7 +12,7 @@ import (
 func (s *Scenario) company() simtest.Company {
 	c := simtest.Company{Sites: map[string]simtest.Site{}, Archive: s.Archive, Backups: s.Backups}
 	for _, o := range s.Office {
-		c.Sites[o.Name] = simtest.Site{Users: o.Users, Rooms: o.Rooms, IsBranchOnly: o.BranchOnly}
+		c.Sites[o.Name] = simtest.Site{Users: o.Users, Rooms: o.Rooms, IsBranchOnly: o.BranchOnly, IsRelay: o.Relay}
 	}
 	for _, g := range s.Group {
 		offices, users := s.groupOffices(g)

@@ -20,7 +20,7 @@ func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 	if short {
 		p.time, p.mail = max(1, s.Short.DivideTimeBy), max(1, s.Short.DivideMailBy)
 	}
-	p.Seed, p.Latency, p.Length, p.Follow = seed, time.Duration(s.Latency), p.span(s.Length), true
+	p.Seed, p.Latency, p.Length = seed, time.Duration(s.Latency), p.span(s.Length)
 	p.Replicas, p.MeanSize, p.Company = s.Replicas, int(s.Mail.Sizes), s.company()
 	for i, o := range s.Office {
 		p.Offices = append(p.Offices, o.Name)
@@ -50,7 +50,13 @@ func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 	p.flow()
 	p.groupMail()
 	p.calendars()
-	p.probes()
+	for _, step := range s.Step {
+		p.step(step)
+	}
+	p.Follow = len(s.Step) == 0 // steps run as in their random plan
+	if p.Follow {
+		p.probes()
+	}
 	slices.SortStableFunc(p.Events, func(a, b simtest.Event) int { return int(a.At - b.At) })
 	if s.Mail.Sizes > 0 {
 		p.RealSizes(p.gen(12), realBytes)
@@ -215,6 +221,11 @@ func (p *planner) event(e Event) {
 		}
 	case "send":
 		p.send(at, lasts, e)
+	case "use":
+		p.use(at, end, e)
+	case "provider":
+		p.add(at, simtest.Event{Do: simtest.EvProvider, Way: e.Provider, N: droppedCommand})
+		undo(simtest.Event{Do: simtest.EvProvider, Way: e.Provider})
 	case "outside":
 		p.add(at, simtest.Event{Do: simtest.EvShut})
 		undo(simtest.Event{Do: simtest.EvOpen})
@@ -268,10 +279,10 @@ func (p *planner) flow() {
 	}
 }
 
-// members returns the offices that may be members at a given time.
+// members returns the offices with users that may be members at a given time.
 func (p *planner) members(at time.Duration) (names []string) {
 	for _, n := range p.Offices {
-		if !slices.ContainsFunc(p.changes, func(e simtest.Event) bool {
+		if !p.s.isRelay(n) && !slices.ContainsFunc(p.changes, func(e simtest.Event) bool {
 			return e.A[0] == n && (e.Do == simtest.EvJoin && e.At >= at || e.Do != simtest.EvJoin && e.At <= at)
 		}) {
 			names = append(names, n)

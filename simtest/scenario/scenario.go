@@ -41,6 +41,7 @@ type Scenario struct {
 	Group    []Group  `toml:"group"`
 	Calendar Calendar `toml:"calendar"`
 	Event    []Event  `toml:"event"`
+	Step     []Step   `toml:"step"`
 	Short    Short    `toml:"short"`
 }
 
@@ -54,6 +55,8 @@ type Office struct {
 	Rooms int `toml:"rooms"`
 	// BranchOnly keeps the office from becoming the master, voting and receiving Internet mail.
 	BranchOnly bool `toml:"branch_only"`
+	// Relay makes the office a relay server, which has no users.
+	Relay bool `toml:"relay"`
 	// Gateway lets the office send Internet mail by itself; others send it through the master.
 	Gateway bool `toml:"gateway"`
 	// Bandwidth limits the office's Internet connection in each direction, such as "1 Mbit/s". All traffic with other
@@ -148,8 +151,10 @@ type Event struct {
 	Resume   Names `toml:"resume"`
 
 	// Verbs on mail.
-	Send    int    `toml:"send"`    // number of messages, from the offices From to the offices To, during For
-	Outside string `toml:"outside"` // "shut": external mail servers are unreachable
+	Send     int    `toml:"send"`     // number of messages, from the offices From to the offices To, during For
+	Outside  string `toml:"outside"`  // "shut": external mail servers are unreachable
+	Use      string `toml:"use"`      // a simtest.Feature, from the offices From to the offices To, during For
+	Provider string `toml:"provider"` // one of simtest.ProviderFaults
 
 	// Survey is "all": every running office tries each service that the company uses. It takes up to two minutes.
 	Survey string `toml:"survey"`
@@ -163,6 +168,7 @@ type Event struct {
 	Up     Span    `toml:"up"`
 	SeenAt string  `toml:"seen_at"`
 	Memory bool    `toml:"memory"`
+	Rule   string  `toml:"rule"`
 }
 
 // verb lists the keys that an event with this verb may and must have.
@@ -180,6 +186,7 @@ var verbs = map[string]verb{
 	"join": {may: "from"}, "revoke": {}, "promote": {}, "lead": {}, "change": {"for by", "for by"},
 	"fail_over": {}, "move_back": {}, "drain": {may: "for"}, "resume": {},
 	"send": {"for from to", "from to"}, "outside": {may: "for"}, "survey": {},
+	"use": {"for from to rule", "from to"}, "provider": {may: "for"},
 }
 
 // given returns the keys that are set in an event, except "at".
@@ -279,8 +286,8 @@ func (c *checker) check() {
 	if s.Length <= 0 {
 		c.bad("length", 0, "specify the length of the scenario, such as \"2h\"")
 	}
-	if n := len(s.Office); n < 2 || n > 60 {
-		c.bad("office", 0, "expected 2 to 60 offices, each in an [[office]] table with a name; found %d", n)
+	if n := len(s.Office); n < 1 || n > 60 {
+		c.bad("office", 0, "expected 1 to 60 offices, each in an [[office]] table with a name; found %d", n)
 	}
 	for i, o := range s.Office {
 		if !validName(o.Name) {
@@ -315,6 +322,11 @@ func (c *checker) check() {
 	for i, e := range s.Event {
 		c.event(i, e)
 	}
+	for i, step := range s.Step {
+		c.step(i, step)
+	}
+	c.features()
+	c.relays()
 	c.members()
 	c.failovers()
 }

@@ -1,0 +1,270 @@
+package simtest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+)
+
+// settleTime allows for a collection that fails because of the last fault, and for the next one.
+const settleTime = 2*collectInterval + transitTime
+
+// settle corrects the clocks, waits for scheduled and collected mail, and then releases the quarantine, as an administrator would.
+func (f *featureLoad) settle() {
+	if len(f.mail) == 0 {
+		return
+	}
+	for _, o := range f.w.Offices {
+		o.clock.Store(0) // scheduled mail waits for the clock
+	}
+	time.Sleep(settleTime)
+	for _, m := range f.mail {
+		time.Sleep(time.Until(m.due.Add(transitTime)))
+	}
+
+	w := f.w
+	held, err := api.CompanyQuarantine.Call(Ctx(), w.admin())
+	if err != nil {
+		w.violation(HealsInTime, "the quarantine cannot be listed: %v", err)
+	}
+	for _, entry := range held.Entries {
+		err := api.ReleaseQuarantined.Do(Ctx(), w.admin(), apitypes.QueueSelector{Office: entry.Office, ID: entry.ID})
+		w.note("%s is released at %s: %s", entry.Subject, entry.Office, outcomeText(err))
+		for _, m := range f.mail {
+			m.wasQuarantined = m.wasQuarantined || m.subject() == entry.Subject
+		}
+	}
+	time.Sleep(transitTime)
+}
+
+// readFolder returns the messages in a folder, except those of EvMail. The user's office may no longer be a member.
+func (w *World) readFolder(address, folder string) (found []content, _ error) {
+	user, _ := localPart(address)
+	home := w.Home(w.officeOf(firstUser(address)).Name)
+	if home.apart.Load() {
+		return nil, nil
+	}
+	c, err := w.LogInAs(home.Name, user, testPassword)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	box, err := c.Select(folder, &imap.SelectOptions{ReadOnly: true}).Wait()
+	if err != nil || box.NumMessages == 0 {
+		return nil, err
+	}
+
+	whole := &imap.FetchItemBodySection{Peek: true}
+	items := &imap.FetchOptions{Envelope: true, BodySection: []*imap.FetchItemBodySection{whole}}
+	messages, err := c.Fetch(imap.SeqSet{{Start: 1}}, items).Collect()
+	for _, m := range messages {
+		if !isTest(m.Envelope.Subject) {
+			found = append(found, readContent(string(m.FindBodySection(whole))))
+		}
+	}
+	return found, err
+}
+
+// folders has the contents of the folders that the checks need, by address and name.
+type folders map[[2]string][]content
+
+func (f *featureLoad) readFolders() folders {
+	all := folders{}
+	read := func(address, folder string) {
+		key := [2]string{address, folder}
+		_, isRead := all[key]
+		if _, isLocal := localPart(address); isRead || !isLocal {
+			return
+		}
+		found, err := f.w.readFolder(address, folder)
+		if err != nil {
+			f.w.violation(OneOutcome, "%s of %s cannot be read: %v", folder, address, err)
+		}
+		all[key] = found
+	}
+
+	for _, m := range f.mail {
+		read(m.author, "INBOX")
+		read(m.author, "Drafts")
+		for _, to := range m.recipients {
+			read(to, "INBOX")
+		}
+	}
+	return all
+}
+
+// check finds each marked message by its content, once the mesh is idle.
+func (f *featureLoad) check() {
+	all := f.readFolders()
+	for _, m := range f.mail {
+		f.checkMessage(m, all)
+	}
+	f.checkPhones()
+	f.countCoverage()
+	f.provider.close()
+}
+
+// countCopies also checks that each copy has the attachment.
+func (f *featureLoad) countCopies(m *markedMail, place string, contents []content) (n int) {
+	for _, c := range contents {
+		if c.name != m.name() || c.isReport {
+			continue
+		}
+		n++
+		if !strings.Contains(c.decoded, m.attachment()) {
+			f.w.violation(OneOutcome, "%s has lost its attachment on the way to %s", f.describe(m), place)
+		}
+	}
+	return n
+}
+
+func (f *featureLoad) describe(m *markedMail) string {
+	return fmt.Sprintf("%s (%s, %v at %v)", m.subject(), m.feature, m.answer, m.answered.Sub(f.w.began).Round(time.Millisecond))
+}
+
+// wasReturned reports whether a message is back in Drafts, and its author has a notice that names it.
+func (f *featureLoad) wasReturned(m *markedMail, all folders) bool {
+	isNotice := func(c content) bool {
+		return c.name == "" && slices.Contains(markedName.FindAllString(c.decoded, -1), m.name())
+	}
+	drafts := f.countCopies(m, "Drafts", all[[2]string{m.author, "Drafts"}])
+	return drafts > 0 && slices.ContainsFunc(all[[2]string{m.author, "INBOX"}], isNotice)
+}
+
+func (f *featureLoad) checkMessage(m *markedMail, all folders) {
+	w := f.w
+	w.Outside.mu.Lock()
+	sent := slices.Clone(w.Outside.contents)
+	w.Outside.mu.Unlock()
+	f.countCopies(m, "the Internet", sent)
+
+	recipients := slices.Clone(m.recipients)
+	if m.rule == CopyRule {
+		recipients = append(recipients, externalCopy)
+	}
+	for _, to := range recipients {
+		took := w.Outside.acceptances(delivery{m.name(), to})
+		copies := len(took) + f.countCopies(m, to, all[[2]string{to, "INBOX"}])
+
+		w.checked(OneOutcome, 1)
+		switch {
+		case copies == 0 && m.answer == wasAccepted && !f.wasReturned(m, all):
+			f.checkMissing(m, to)
+		case copies == 0:
+		case m.answer == wasRefused && !w.ledger.mayKeepRefused(m):
+			w.violation(RefusedIsNowhere, "%s was delivered to %s", f.describe(m), to)
+		case m.rule == QuarantineRule && !m.wasQuarantined:
+			w.violation(RefusedIsNowhere, "%s has bypassed the quarantine on its way to %s", f.describe(m), to)
+		case copies > 1 && !w.ledger.mayRepeat(m, took):
+			w.violation(OneOutcome, "%s reached %s %d times %s", f.describe(m), to, copies, w.deliveredBy(took))
+		}
+	}
+}
+
+// checkMissing judges an accepted message that has not reached a recipient.
+func (f *featureLoad) checkMissing(m *markedMail, to string) {
+	w := f.w
+	isListed, isHidden := f.provider.find(m)
+	if isListed && m.seemsListedBefore {
+		return
+	}
+	if isListed && to != externalCopy {
+		w.checked(GreenIsTrue, 1)
+		isReported := func(o *Office) bool { return o.has(alerts.CollectionFailing) || o.has(alerts.CollectionUnverified) }
+		if !slices.ContainsFunc(w.members(), isReported) {
+			w.violation(GreenIsTrue, "%s is stuck at the provider, and no office reports that", f.describe(m))
+		}
+		return
+	}
+
+	// A provider's copy may be deleted only once the home has the message, so the loss of a collector is no excuse.
+	dependsOnEntry := !m.feature.isCollected() || isHidden
+	if !w.ledger.mayBeMissing(m, to, dependsOnEntry) {
+		w.violation(OneOutcome, "%s never reached %s", f.describe(m), to)
+	}
+}
+
+// attemptAt describes the message as if a client had submitted it at an office.
+func (m *markedMail) attemptAt(o *Office) *attempt {
+	return &attempt{subject: m.subject(), at: o.Name, when: m.began, after: m.answered}
+}
+
+// senders returns the offices whose queues may get the message for an external recipient.
+func (m *markedMail) senders() []*Office {
+	if m.feature.isCollected() {
+		return []*Office{m.to}
+	}
+	if m.feature == List || m.feature == Forward {
+		return append(slices.Clone(m.entries), m.to)
+	}
+	return m.entries
+}
+
+// mayBeMissing reports whether an office that may have had the only copy has lost it.
+func (l *Ledger) mayBeMissing(m *markedMail, to string, dependsOnEntry bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if home := l.w.officeOf(firstUser(to)); home != nil && l.w.Home(home.Name).apart.Load() {
+		return true
+	}
+
+	for _, x := range l.losses {
+		isPassing := x.o == m.to && (m.feature == List || m.feature == Forward || m.feature.isCollected() && to == externalCopy)
+		isEntry := dependsOnEntry && slices.Contains(m.entries, x.o)
+		isInImage := m.answered.Before(x.image) && !m.feature.isCollected()
+		switch {
+		case isPassing && x.image.IsZero(): // the members, the forwarding and the list of old mail were on that disk
+			return true
+		case m.began.After(x.at):
+		case isPassing, isEntry && !isInImage:
+			return true
+		case userAddress(x.o.Name, 1) == firstUser(to) && !x.kept[m.subject()]:
+			return true
+		}
+	}
+	_, isLocal := localPart(to)
+	return !isLocal && slices.ContainsFunc(m.senders(), func(o *Office) bool { return l.excused(m.attemptAt(o), to) })
+}
+
+// mayRepeat reports whether one of the exceptions of invariant 1 explains several external deliveries.
+func (l *Ledger) mayRepeat(m *markedMail, took []acceptance) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(took) > 1 && slices.ContainsFunc(m.senders(), func(o *Office) bool { return l.isReplyLost(m.attemptAt(o), took) })
+}
+
+// mayKeepRefused applies the exception of invariant 2.
+func (l *Ledger) mayKeepRefused(m *markedMail) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := m.attemptAt(m.entries[0])
+	a.answer = 451
+	return l.mayKeepWithdrawn(a)
+}
+
+// checkPhones checks that each phone ends with the test messages that IMAP shows.
+func (f *featureLoad) checkPhones() {
+	isOther := func(subject string) bool { return !isTest(subject) && !markedName.MatchString(subject) }
+	for o, phone := range f.phones {
+		stored, err := f.w.Inbox(o.Name)
+		if err != nil || o.apart.Load() {
+			continue // Ledger.Check reports it
+		}
+		slices.Sort(stored)
+		stored = slices.DeleteFunc(stored, isOther)
+		shown, err := phone.syncInbox()
+		shown = slices.DeleteFunc(shown, isOther)
+
+		f.w.checked(OneOutcome, 1)
+		if err != nil || !slices.Equal(shown, stored) {
+			f.w.violation(OneOutcome, "the phone of %s shows %q (%s), but the INBOX has %q", o.Name, shown, outcomeText(err), stored)
+		}
+	}
+}
