@@ -66,8 +66,11 @@ func (x *player) currentFaults(o *Office) map[Kind]bool {
 	return faults
 }
 
-// ends returns the offices whose faults count for a message. Any candidate might collect it, so only the first does.
-func (m *markedMail) ends() []*Office { return []*Office{m.entries[0], m.to} }
+// ends returns the offices whose faults count for a message. Of those that might collect it, that is the usual master.
+func (m *markedMail) ends() []*Office {
+	relay := slices.IndexFunc(m.entries, func(o *Office) bool { return o.isRelay })
+	return []*Office{m.entries[max(relay, 0)], m.to}
+}
 
 // observeFaults notes the current faults in the messages that are underway. It misses a fault between two calls.
 func (f *featureLoad) observeFaults() {

@@ -72,6 +72,7 @@ func (o *Office) wipe(d *simfs.FS, votes *election.MemStorage) {
 	o.votes, o.view = votes, &kv.Memory{}
 	o.view.KeepHistory()
 	o.setDisk(d)
+	o.knowsOfLoss.Store(false)
 	if err := o.smallFiles(os.Remove); err != nil {
 		o.w.tb.Error(err)
 	}
@@ -354,6 +355,7 @@ func (o *Office) reportsNewRevert() bool {
 	for _, c := range o.Status().Conditions {
 		if c.Name == "node.rolled-back" {
 			_, isKnown := o.reverts.LoadOrStore(c.Since.UnixNano(), true)
+			o.knowsOfLoss.Store(true)
 			return !isKnown
 		}
 	}

@@ -134,7 +134,8 @@ func (x *player) checkRecovery() {
 	w.checkBackups()
 }
 
-// checkGreen checks that no office reports good health while it has mail that waits for an administrator.
+// checkGreen checks that no office reports good health while mail is stuck in its queue, or is missing after a revert
+// that it has noticed.
 func (x *player) checkGreen() {
 	for _, o := range x.w.members() {
 		var s apitypes.Status
@@ -145,6 +146,9 @@ func (x *player) checkGreen() {
 		x.w.checked(GreenIsTrue, 1)
 		if !isTrue {
 			x.w.violation(GreenIsTrue, "%s reports %q, but its mail for %d recipients is stuck", o.Name, s.Health.Summary, waiting(s))
+		}
+		if s.Health.Level == "ok" && o.knowsOfLoss.Load() {
+			x.w.violation(GreenIsTrue, "%s reports %q, but no one has acknowledged its revert", o.Name, s.Health.Summary)
 		}
 	}
 }

@@ -66,6 +66,7 @@ type Office struct {
 	nextNonce   []byte        // the start nonce of the next process, or nil for a new one
 	clock       atomic.Int64  // offset of its wall clock
 	rolledBack  atomic.Bool   // it was restored from an image
+	knowsOfLoss atomic.Bool   // it has reported a revert of its present disk
 	reverts     sync.Map      // see reportsNewRevert
 	isUnaware   atomic.Bool   // it was restored without its line, and may still lead in a term of that image
 	gateway     bool          // may send mail directly to the external server

@@ -112,9 +112,14 @@ func (in *providerInbox) nextUID() int {
 }
 
 func (p *provider) misbehave(fault string, commands int) {
-	if len(p.inboxes) > 0 {
-		p.w.note("the provider: %s %d", fault, commands)
+	switch {
+	case len(p.inboxes) == 0:
+	case fault == DropSessions && commands == 0:
+		p.w.note("the provider drops no sessions")
+	default:
+		p.w.note("the provider misbehaves: %s", fault)
 	}
+
 	for _, inbox := range p.inboxes {
 		inbox.Locked(func() {
 			switch fault {

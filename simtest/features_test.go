@@ -1,0 +1,139 @@
+package simtest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// sendingParts names a feature that makes each package submit or send mail.
+var sendingParts = map[string]Feature{
+	"appliance/mailflow/collect":      IMAPDeleting,
+	"appliance/mailflow/companyrules": POP3, // with CopyRule
+	"appliance/mailflow/listeners":    Sendmail,
+	"appliance/mailflow/mailinglists": List,
+	"appliance/mailflow/officemail":   Forward,
+	"appliance/mailflow/outbound":     Forward,
+	"appliance/mailflow/routing":      SMTP,
+	"appliance/webapp/activesync":     Phone,
+	"appliance/webapp/calendarserver": Invitation,
+	"appliance/webapp/outbox":         Scheduled,
+	"appliance/webapp/sentcopy":       OutageReply,
+	"appliance/webapp/webmail":        Webmail,
+	"mailstore/rules":                 Forward,
+	"transport/queue":                 SMTP,
+	"transport/smtpd":                 SMTP,
+	"transport/smtpout":               Webmail,
+}
+
+// nonSendingParts make an envelope that reaches no queue: for a trial of the filter, or a notice in a local mailbox.
+var nonSendingParts = []string{"appliance/mailflow/filtering", "transport/filter", "appliance/mailflow/recall"}
+
+// sendsMail matches the ways to give a message to the queue: a new or a copied envelope, and the outbox.
+var sendsMail = regexp.MustCompile(`transport\.Envelope\{|:= \*(env|\w+\.Envelope)\b|outbox\.Message\{`)
+
+func TestRandomPlansUseEveryPartThatSendsMail(t *testing.T) {
+	plans := map[Kind]int{}
+	for seed := range uint64(100) {
+		for _, k := range RandomPlan(FirstFeatureSeed+seed, 0, 5*time.Minute).Kinds {
+			plans[k]++
+		}
+	}
+	wanted := []Kind{oneOffice, twoOffices, withBranches, withCandidates, withRelayServer, EvProvider, EvClone, EvRestore, EvLoseDisk}
+	for _, feature := range Features() {
+		wanted = append(wanted, Kind(feature))
+	}
+	for _, k := range wanted {
+		if plans[k] < 5 {
+			t.Errorf("%d of 100 plans have %s", plans[k], k)
+		}
+	}
+
+	for pkg := range packageImports(t) {
+		files, err := filepath.Glob(filepath.Join("..", pkg, "*.go"))
+		succeeds(t, err)
+		canSend := slices.ContainsFunc(files, func(name string) bool {
+			source, err := os.ReadFile(name)
+			succeeds(t, err)
+			return !strings.HasSuffix(name, "_test.go") && sendsMail.Match(source)
+		})
+		isExempt := isTestSupport(pkg) || slices.Contains(nonSendingParts, pkg)
+		if isUsed := plans[Kind(sendingParts[pkg])] > 0; canSend != isUsed && !isExempt {
+			t.Errorf("%s can send mail: %t; a random plan uses it: %t. Add a Feature, and correct sendingParts", pkg, canSend, isUsed)
+		}
+	}
+}
+
+func TestFeatureCheckersCanFail(t *testing.T) {
+	whole := func(m *markedMail) content { return readContent(m.message("")) }
+	for want, inbox := range map[string]func(*markedMail) []content{
+		"":              func(m *markedMail) []content { return []content{whole(m)} },
+		"never reached": func(*markedMail) []content { return nil },
+		"2 times":       func(m *markedMail) []content { return []content{whole(m), whole(m)} },
+		"has lost its attachment": func(m *markedMail) []content {
+			return []content{readContent("Subject: x\r\n\r\n" + m.text())}
+		},
+		"was delivered": func(m *markedMail) []content {
+			m.answer = wasRefused
+			return []content{whole(m)}
+		},
+		"bypassed the quarantine": func(m *markedMail) []content {
+			m.rule = QuarantineRule
+			return []content{whole(m)}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := NewWorld(t, "hq")
+			defer w.Close()
+			f := newFeatureLoad(&player{w: w})
+			m := f.enter(SMTP, NoRule, w.Offices[0], w.Offices[0], 0)
+			f.conclude(m, wasAccepted)
+
+			f.checkMessage(m, folders{{m.recipients[0], "INBOX"}: inbox(m)})
+			if got := strings.Join(w.violations, "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+// Without this, a client that always fails would violate nothing.
+func TestEveryFeatureIsAcceptedWithoutFaults(t *testing.T) {
+	p := Plan{Offices: two, Length: 2 * time.Minute, Latency: time.Millisecond}
+	hq, plzen := two[:1], two[1:]
+	for _, feature := range Features() {
+		p.Events = append(p.Events, Event{Do: EvUse, Way: string(feature), A: plzen, B: hq, Span: time.Minute})
+	}
+	p.Events = append(p.Events, Event{At: time.Minute, Do: EvStop, A: plzen},
+		Event{At: 90 * time.Second, Do: EvUse, Way: string(OutageReply), A: plzen, B: hq, N: int(CopyRule)})
+
+	r := Run(t, p, Watcher{})
+	report(t, r)
+	for _, feature := range Features() {
+		if r.Coverage[string(feature)][EvUse] == 0 {
+			t.Errorf("no message was accepted by %s:%v", feature, r.Coverage)
+		}
+	}
+}
+
+func TestFeatureRegressions(t *testing.T) {
+	for seed, fault := range map[uint64]string{
+		1003010:     "a reverted office waited for a DNS lookup before it rejoined",
+		100_000_013: "a form that a branch had sent during an outage left again at the home",
+		100_000_023: "a rule's copy of collected mail left again after a revert of the home",
+		100_000_033: "quarantined mail was collected again after a renumbering and a lost disk",
+		100_000_044: "a rule quarantined the Sent copy of an outage message",
+		100_000_066: "sendmail was told to repeat a message that was stored",
+	} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Log(fault)
+			report(t, Run(t, RandomPlan(seed, 0, 5*time.Minute), Watcher{}))
+		})
+	}
+}
