@@ -114,7 +114,7 @@ func TestAFalseReportStopsANodeOnlyBriefly(t *testing.T) {
 		var proofs [][]byte
 		stopped := 0
 		for second := range 600 {
-			liar.mu.Lock()
+			liar.Endpoint.mu.Lock()
 			p := liar.peers[c.id]
 			for _, x := range p.sightings {
 				if x.proof != nil {
@@ -127,7 +127,7 @@ func TestAFalseReportStopsANodeOnlyBriefly(t *testing.T) {
 			}
 			p.sight(invented)
 			p.sight(sighting{machine: 2, address: "192.0.2.2:1", heard: time.Now()})
-			liar.mu.Unlock()
+			liar.Endpoint.mu.Unlock()
 			liar.disconnectFenced()
 
 			time.Sleep(time.Second)
