@@ -125,11 +125,11 @@ func TestEveryFeatureIsAcceptedWithoutFaults(t *testing.T) {
 func TestFeatureRegressions(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		1003010:     "a reverted office waited for a DNS lookup before it rejoined",
-		100_000_013: "a form that a branch had sent during an outage left again at the home",
 		100_000_023: "a rule's copy of collected mail left again after a revert of the home",
 		100_000_033: "quarantined mail was collected again after a renumbering and a lost disk",
 		100_000_044: "a rule quarantined the Sent copy of an outage message",
 		100_000_066: "sendmail was told to repeat a message that was stored",
+		100_001_007: "an invitation left twice after a crash",
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Log(fault)

@@ -100,7 +100,7 @@ func (m *Mailer) Alert(ctx context.Context, direct AlertSender, subject, text st
 			continue
 		}
 		env := &transport.Envelope{ID: id, Body: transport.Body8Bit}
-		err = errors.Join(err, m.Submit(ctx, env, transport.Recipient{Address: to.Address}, message))
+		err = errors.Join(err, m.submit(ctx, m.intake(false), env, transport.Recipient{Address: to.Address}, bytes.NewReader(message)))
 	}
 	return id, err
 }
@@ -108,7 +108,14 @@ func (m *Mailer) Alert(ctx context.Context, direct AlertSender, subject, text st
 // Submit queues a complete message that this office has written. If the recipient is refused, the error is a
 // *transport.Fault.
 func (m *Mailer) Submit(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error {
-	return m.submit(ctx, m.intake(false), env, to, bytes.NewReader(text))
+	return m.submit(ctx, m.intakeFor(to), env, to, bytes.NewReader(text))
+}
+
+// intakeFor ignores a repeated ID for an external recipient, as a home or a gateway would. A part repeats a message if the
+// office stopped before the part had recorded it as sent.
+func (m *Mailer) intakeFor(to transport.Recipient) routing.Intake {
+	address, err := mesh.ParseAddress(to.Address)
+	return m.intake(err == nil && !m.h.Company.State().IsLocalDomain(address.Domain))
 }
 
 func (m *Mailer) intake(once bool) routing.Intake {
@@ -132,7 +139,7 @@ func (m *Mailer) submit(ctx context.Context, in routing.Intake, env *transport.E
 
 // Forward implements rules.Deps.Send: it queues a user's forward or automatic reply, subject to the company's rules.
 func (m *Mailer) Forward(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
-	plan, err := m.planForward(m.intake(false), env, to)
+	plan, err := m.planForward(m.intakeFor(to), env, to)
 	if err != nil {
 		return err
 	}
