@@ -98,25 +98,15 @@ func (f *featureLoad) sendByWebmail(m *markedMail, user, front *Office) answer {
 		draft.Set("later", m.due.UTC().Format(pickedTimeLayout))
 	}
 
-	attempt := func() answer {
+	return repeatUntilAccepted(m, func() answer {
 		response := f.signIn(user, front).post(draft, action)
+		draft.Set("repeat", "yes") // the author declines if she is asked whether to send it anyway
 		if response.location == nil || response.location.Path != "/webmail" {
 			return wasUnanswered // an error page does not promise that nothing was sent
 		}
 		m.wasSentAway = m.wasSentAway || front != user && !front.reaches(user)
 		return wasAccepted
-	}
-	if front == user {
-		return repeatUntilAccepted(m, attempt)
-	}
-
-	// While the home is unreachable, no other office can know what it has sent. So only what the front has sent is repeated.
-	reply := attempt()
-	if m.wasSentAway {
-		time.Sleep(3 * clientPause)
-		attempt()
-	}
-	return reply
+	})
 }
 
 // reaches reports whether an office sees another one as serving.

@@ -204,6 +204,28 @@ func TestAnOutageReplyThatIsRepeatedAtTheHomeLeavesOnce(t *testing.T) {
 	})
 }
 
+func TestARepeatedSendAsksIfAnotherOfficeMayHaveSentIt(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		s := newOutageStory(t, w)
+		repeatAt := func(front *Office, subject string, asks bool) {
+			u := front.openWebmail(t, "plzen")
+			draft := newWebDraft(subject, plzenUser, "hq@"+Domain)
+			draft.Set("repeat", "yes")
+			if r := u.post(draft, "send"); strings.Contains(r.body, "Another office may already have sent") != asks {
+				t.Errorf("%s: status %d: %s", subject, r.status, alertText(r.body))
+			}
+			if asks && u.post(draft, "sure").location == nil {
+				t.Errorf("%s: the confirmation sent nothing", subject)
+			}
+		}
+
+		repeatAt(s.plzen, "at-home", false)
+		repeatAt(s.praha, "through-praha", true)
+		s.killHome()
+		repeatAt(s.praha, "during-the-outage", true)
+	})
+}
+
 func TestMailOfALeaverAtACutOffReplicaIsHeld(t *testing.T) {
 	for _, outage := range []time.Duration{time.Second, 3 * time.Minute} {
 		t.Run(outage.String(), func(t *testing.T) { testLeaverAtReplica(t, outage) })

@@ -71,6 +71,8 @@ func (s *Webmail) postComposeAway(v *request) error {
 	if err != nil {
 		return explainDraftError(v, err)
 	}
+	f.isAway = true
+
 	// The form returns as it was posted, so that it still names its draft and files when the home office is back.
 	form := s.draftForm(v, &f.edit.Draft)
 	form.Draft, form.Revision, form.Tab, form.Back, form.Has = f.Get("draft"), f.edit.Base, f.Get("tab"), f.Get("back"), f.Values["has"]

@@ -80,6 +80,28 @@ func (c *composeTest) homeReturns() {
 	c.wantTexts(strings.Join(c.storedDrafts(), ""), "Subject: Posted")
 }
 
+// repeatedSend chooses Send again at another office, after the first request has had no response.
+func (c *composeTest) repeatedSend() {
+	b := c.b
+	b.Open(c.url + "/webmail")
+	b.Type("cpetra@example.net\tPrices\tHere they are.")
+	c.save(b)
+	b.Offline(true)
+	defer b.Offline(false)
+	b.Click("[value=send]")
+	b.WaitText("[data-notice=send]", "did not confirm")
+
+	c.isAway.Store(true)
+	b.Offline(false)
+	b.Click("[value=send]")
+	b.WaitText("[data-notice=send]", "Another office may already have sent")
+	if sent := c.sentAway.Submitted(); len(sent) > 0 {
+		c.Fatalf("%d messages were sent without the confirmation", len(sent))
+	}
+	b.ClickText("button", "Send anyway")
+	b.WaitText(".compose-notice", "Message sent")
+}
+
 // twoTabs edits a draft in a tab that does not know about newer work from another.
 func (c *composeTest) twoTabs() {
 	desk := c.b

@@ -50,6 +50,7 @@ func TestPartCompose(t *testing.T) {
 		{"attachments", (*composeTest).attachments},
 		{"home office unreachable", (*composeTest).homeUnreachable},
 		{"home office returns", (*composeTest).homeReturns},
+		{"repeated send", (*composeTest).repeatedSend},
 		{"pasted content", (*composeTest).pastedContent},
 		{"remote images", (*composeTest).remoteImages},
 		{"formatting", (*composeTest).formatting},

@@ -33,6 +33,8 @@ type postedForm struct {
 	edit compose.Edit
 	// isSenderRefused is set if the user may not send from the chosen address. The edit has the primary one instead.
 	isSenderRefused bool
+	// isAway is set if the user's home office is unreachable.
+	isAway bool
 
 	parts       *multipart.Reader
 	nextFile    *multipart.Part // already started, or nil

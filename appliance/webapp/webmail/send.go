@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/portal"
@@ -53,6 +54,14 @@ func (s *Webmail) checkDraft(v *request, f *postedForm, d *compose.Draft, hasAtt
 		form.Error, form.Ask = v.Lang.T("You entered a date. To send the message on that date, choose Schedule send."), v.Lang.T("Send now")
 		return to, nil
 	}
+	// During an outage, the first request may have ended at an office that this one cannot ask.
+	involvesOtherOffice := f.isAway || api.PeerFromContext(v.Context()) != 0
+	if f.Has("repeat") && involvesOtherOffice {
+		form.Error = v.Lang.T("Another office may already have sent this message. Send it again only if no one received it.")
+		form.Ask = v.Lang.T("Send anyway")
+		return to, nil
+	}
+
 	signature, err := s.signatureOf(v.User, d.From)
 	if !hasAttachments && d.MentionsAttachment(signature.Text) {
 		form.Error, form.Ask = v.Lang.T("Your message mentions an attachment, but no file is attached."), v.Lang.T("Send without attachment")

@@ -48,6 +48,8 @@ export class Composer {
   /** @type {[string, string][]} the sending time of the action "schedule" */
   #scheduling = [];
   #sequence = 0;
+  /** Whether a request to send has had no response. */
+  #mayBeSent = false;
   #capacityBytes = Infinity; // for all attachments together
   #edits = 0;
   #savedEdits = 0;
@@ -433,6 +435,7 @@ export class Composer {
       if (isSend) this.#host.finish(outcome.location);
       else this.#host.reopen(outcome.location);
     } else if (isSend && !outcome.error) {
+      this.#mayBeSent ||= !isSchedule && outcome.kind === "lost";
       this.#view.showSendError(this.#view.text(isSchedule ? "unscheduled" : "unsent"), "");
     }
   }
@@ -465,6 +468,7 @@ export class Composer {
     if (action === "schedule") for (const [name, value] of this.#scheduling) data.set(name, value);
     data.set("script", "yes");
     data.set("seq", String(++this.#sequence));
+    if (this.#mayBeSent) data.set("repeat", "yes");
     if (isClosing) data.set("close", "yes");
     if (this.#body instanceof PlainBody) data.set("plain", "yes");
     for (const { ref, name } of kept) {
