@@ -204,6 +204,26 @@ func TestAnOutageReplyThatIsRepeatedAtTheHomeLeavesOnce(t *testing.T) {
 	})
 }
 
+func TestAMessageThatABranchHasSentIsNotRepeatedAtTheHome(t *testing.T) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
+		branch := w.Office("praha")
+		branch.enableWeb()
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
+		u := branch.openWebmail(t, "plzen")
+		draft := newWebDraft("repeated", plzenUser, "hq@"+Domain)
+
+		for _, change := range []func(...string){w.Stop, w.Start} {
+			change("plzen")
+			time.Sleep(steady)
+			u.post(draft, "send")
+			time.Sleep(steady)
+			if n := len(bySubject(t, w, "hq", "hq", "INBOX")["repeated"]); n != 1 {
+				t.Errorf("the recipient has %d copies", n)
+			}
+		}
+	})
+}
+
 func TestARepeatedSendAsksIfAnotherOfficeMayHaveSentIt(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		s := newOutageStory(t, w)

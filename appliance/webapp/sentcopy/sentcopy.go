@@ -49,7 +49,8 @@ func (p *Service) Part() part.Part { return part.Part{Name: "sent copies", OnArr
 // SaveSentCopy sends a copy of a message to its author's Sent folder. It is used for messages
 // written at an office other than the author's home office.
 func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text io.Reader) error {
-	env := &transport.Envelope{Origin: transport.OriginLocal, From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
+	env := &transport.Envelope{From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
+	env.Origin = transport.OriginLocal
 	rand.Read(env.ID[:])
 	return p.mailer.SendCopy(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
 }
