@@ -27,6 +27,7 @@ func runScenarioWithPlayer(t *testing.T, offices int, body func(x *player)) {
 		defer w.Close() // also if the scenario aborts
 		x := &player{w: w, r: &Result{Plan: Plan{Offices: officeNames[:offices], Length: time.Hour}, Faults: map[Kind]int{}},
 			writes: map[string]uint64{}, terms: map[[2]uint64]string{}, lateMailAllowed: map[string]time.Time{}}
+		x.features = newFeatureLoad(x)
 		w.Found()
 		x.before = w.resourceUsage()
 		unwatch := x.startWatching()
