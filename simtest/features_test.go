@@ -130,6 +130,7 @@ func TestFeatureRegressions(t *testing.T) {
 		100_000_044: "a rule quarantined the Sent copy of an outage message",
 		100_000_066: "sendmail was told to repeat a message that was stored",
 		100_001_007: "an invitation left twice after a crash",
+		100_002_065: "mail before the first run counted as old after a restart",
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Log(fault)

@@ -41,6 +41,7 @@ func TestMailThatWasThereIsOld(t *testing.T) {
 		}
 
 		f.Put(3, "new").Header = "Date: Mon, 1 Mar 1999 09:00:00 +0000\r\n" // before the first run
+		f.restartMaster()
 		f.run(2)
 		f.expectOld("old", march, true)
 		f.expectOld("undated", time.Now(), false)

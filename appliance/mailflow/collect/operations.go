@@ -172,6 +172,9 @@ func (s *Service) save(ctx context.Context, old account, c apitypes.CollectedMai
 	if _, err := s.h.Company.Update(ctx, func() (domain.Body, error) { return s.replace(old, a, c.Password) }); err != nil {
 		return saved, err
 	}
+	if a.Since != old.Since {
+		s.shareOldListing(ctx, a)
+	}
 	saved = s.describe(a)
 	saved.Waiting = waiting
 	s.audit(ctx, fmt.Sprintf("Saved the collected mailbox %s: %s at %s, delivered to %s", a.Name, a.User, a.Server, saved.To))

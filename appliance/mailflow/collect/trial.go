@@ -68,6 +68,22 @@ func (s *Service) skipOldMail(ctx context.Context, a account, t *trial) error {
 	return nil
 }
 
+// shareOldListing gives the home the listing of a saved account's test, which a restart of this office would lose. New mail
+// would then count as old. After a failure, the first run tries again.
+func (s *Service) shareOldListing(ctx context.Context, a account) {
+	listing := s.testedListing(a)
+	to, exists := s.state.User(a.To)
+	if listing == nil || listing.IsSkipped || !exists {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if _, err := oldCall.Local(s.serveOld).Do(ctx, s.h.Offices, to.Home, *listing); err != nil {
+		s.h.Log.Info("cannot store the listing of old mail", "mailbox", a.Name, "err", err)
+	}
+}
+
 // testedListing returns the listing from when an account's mail was declared old, or nil.
 func (s *Service) testedListing(a account) *oldListing {
 	s.mu.Lock()
