@@ -207,6 +207,7 @@ func TestAnOutageReplyThatIsRepeatedAtTheHomeLeavesOnce(t *testing.T) {
 func TestAMessageThatABranchHasSentIsNotRepeatedAtTheHome(t *testing.T) {
 	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		branch := w.Office("praha")
+		branch.isBranchOnly = true
 		branch.enableWeb()
 		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		u := branch.openWebmail(t, "plzen")
