@@ -109,7 +109,6 @@ func (u *webmailUser) post(d *webDraft, action string) webResponse {
 	form.Close()
 	response := u.do(http.MethodPost, "/webmail/write", form.FormDataContentType(), body.Bytes())
 	d.update(response.body)
-	u.office.w.note("%s %s (close=%s): %d", action, d.Get("subject"), d.Get("close"), response.status)
 	return response
 }
 
