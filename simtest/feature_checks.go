@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/simtest/record"
 )
 
 // settleTime allows for a collection that fails because of the last fault, and for the next one.
@@ -114,7 +115,7 @@ func (f *featureLoad) check() {
 // countCopies also checks that each copy has the attachment.
 func (f *featureLoad) countCopies(m *markedMail, place string, contents []content) (n int) {
 	for _, c := range contents {
-		if c.name != m.name() || c.isReport {
+		if !m.isCopy(c) {
 			continue
 		}
 		n++
@@ -149,31 +150,82 @@ func (f *featureLoad) checkMessage(m *markedMail, all folders) {
 	if m.rule == CopyRule {
 		recipients = append(recipients, externalCopy)
 	}
+	f.checkOtherAddresses(m, recipients, all)
+
 	for _, to := range recipients {
 		took := w.Outside.acceptances(delivery{m.name(), to})
 		copies := len(took) + f.countCopies(m, to, all[[2]string{to, "INBOX"}])
 
-		w.checked(OneOutcome, 1)
+		isForbidden := m.answer == wasRefused && !w.ledger.mayKeepRefused(m)
+		if isForbidden {
+			w.checked(RefusedIsNowhere, 1)
+		} else {
+			w.checked(OneOutcome, 1)
+		}
+
 		switch {
-		case copies == 0 && m.answer == wasAccepted && !f.wasReturned(m, all):
-			f.checkMissing(m, to)
+		case copies == 0 && m.answer != wasAccepted:
+		case copies == 0 && f.wasReturned(m, all):
+			m.fate = max(m.fate, wasLeft)
 		case copies == 0:
-		case m.answer == wasRefused && !w.ledger.mayKeepRefused(m):
+			m.fate = max(m.fate, f.checkMissing(m, to))
+		case isForbidden:
 			w.violation(RefusedIsNowhere, "%s was delivered to %s", f.describe(m), to)
 		case m.rule == QuarantineRule && !m.wasQuarantined:
 			w.violation(RefusedIsNowhere, "%s has bypassed the quarantine on its way to %s", f.describe(m), to)
 		case copies > 1 && !w.ledger.mayRepeat(m, took):
 			w.violation(OneOutcome, "%s reached %s %d times %s", f.describe(m), to, copies, w.deliveredBy(took))
+		case copies > 1:
+			m.fate = max(m.fate, wasRepeated)
 		}
 	}
 }
 
+// checkOtherAddresses checks that a message is in no other INBOX that was read, and has left for no other address.
+func (f *featureLoad) checkOtherAddresses(m *markedMail, recipients []string, all folders) {
+	reached := f.w.Outside.recipientsOf(m.name())
+	for key, contents := range all {
+		if key[1] == "INBOX" && slices.ContainsFunc(contents, m.isCopy) {
+			reached = append(reached, key[0])
+		}
+	}
+
+	f.w.checked(RefusedIsNowhere, 1)
+	for _, address := range reached {
+		if !slices.Contains(recipients, address) {
+			f.w.violation(RefusedIsNowhere, "%s reached %s, who is not a recipient", f.describe(m), address)
+		}
+	}
+}
+
+// addCounts adds each marked message once, however many recipients it has.
+func (f *featureLoad) addCounts(counts *record.Mail) {
+	answers := map[answer]int{}
+	fates := map[fate]int{}
+	for _, m := range f.mail {
+		answers[m.answer]++
+		if m.answer == wasAccepted {
+			fates[m.fate]++
+		}
+	}
+
+	counts.Sent += len(f.mail)
+	counts.Taken += answers[wasAccepted]
+	counts.Refused += answers[wasRefused]
+	counts.Unanswered += answers[wasUnanswered]
+	counts.Repeated += fates[wasRepeated]
+	counts.Left += fates[wasLeft]
+	counts.Excused += fates[wasExcused]
+	counts.Destroyed += fates[wasExcused]
+	counts.Lost += fates[wasLost]
+}
+
 // checkMissing judges an accepted message that has not reached a recipient.
-func (f *featureLoad) checkMissing(m *markedMail, to string) {
+func (f *featureLoad) checkMissing(m *markedMail, to string) fate {
 	w := f.w
 	isListed, isHidden := f.provider.find(m)
 	if isListed && m.seemsListedBefore {
-		return
+		return wasLeft
 	}
 	if isListed && to != externalCopy {
 		w.checked(GreenIsTrue, 1)
@@ -181,14 +233,16 @@ func (f *featureLoad) checkMissing(m *markedMail, to string) {
 		if !slices.ContainsFunc(w.members(), isReported) {
 			w.violation(GreenIsTrue, "%s is stuck at the provider, and no office reports that", f.describe(m))
 		}
-		return
+		return wasLeft
 	}
 
 	// A provider's copy may be deleted only once the home has the message, so the loss of a collector is no excuse.
 	dependsOnEntry := !m.feature.isCollected() || isHidden
 	if !w.ledger.mayBeMissing(m, to, dependsOnEntry) {
 		w.violation(OneOutcome, "%s never reached %s", f.describe(m), to)
+		return wasLost
 	}
+	return wasExcused
 }
 
 // attemptAt describes the message as if a client had submitted it at an office.
@@ -219,8 +273,9 @@ func (l *Ledger) mayBeMissing(m *markedMail, to string, dependsOnEntry bool) boo
 		isPassing := x.o == m.to && (m.feature == List || m.feature == Forward || m.feature.isCollected() && to == externalCopy)
 		isEntry := dependsOnEntry && slices.Contains(m.entries, x.o)
 		isInImage := m.answered.Before(x.image) && !m.feature.isCollected()
+		hadCollectingResumed := m.retrievedUpTo.After(x.at)
 		switch {
-		case isPassing && x.image.IsZero(): // the members, the forwarding and the list of old mail were on that disk
+		case isPassing && x.image.IsZero() && !hadCollectingResumed: // the members, the forwarding and the list of old mail were on that disk
 			return true
 		case m.began.After(x.at):
 		case isPassing, isEntry && !isInImage:

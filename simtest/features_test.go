@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"posthouse/simtest/record"
 )
 
 // sendingParts names a feature that makes each package submit or send mail.
@@ -83,6 +85,10 @@ func TestFeatureCheckersCanFail(t *testing.T) {
 			m.answer = wasRefused
 			return []content{whole(m)}
 		},
+		"not a recipient": func(m *markedMail) []content {
+			m.recipients = nil
+			return []content{whole(m)}
+		},
 		"bypassed the quarantine": func(m *markedMail) []content {
 			m.rule = QuarantineRule
 			return []content{whole(m)}
@@ -95,9 +101,15 @@ func TestFeatureCheckersCanFail(t *testing.T) {
 			m := f.enter(SMTP, NoRule, w.Offices[0], w.Offices[0], 0)
 			f.conclude(m, wasAccepted)
 
-			f.checkMessage(m, folders{{m.recipients[0], "INBOX"}: inbox(m)})
+			f.checkMessage(m, folders{{userAddress("hq", 1), "INBOX"}: inbox(m)})
 			if got := strings.Join(w.violations, "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
 				t.Errorf("got %q, want %q", got, want)
+			}
+
+			var counts record.Mail
+			f.addCounts(&counts)
+			if counts.Taken+counts.Refused != 1 || (counts.Lost == 1) != (want == "never reached") {
+				t.Errorf("%q is counted as %+v", want, counts)
 			}
 		})
 	}
@@ -119,6 +131,12 @@ func TestEveryFeatureIsAcceptedWithoutFaults(t *testing.T) {
 		if r.Coverage[string(feature)][EvUse] == 0 {
 			t.Errorf("no message was accepted by %s:%v", feature, r.Coverage)
 		}
+	}
+
+	uses := r.Faults[EvUse]
+	checks := r.Record.Verdicts[RefusedIsNowhere-1].Checked
+	if r.Mail != (record.Mail{Sent: uses, Taken: uses}) || checks != uses {
+		t.Errorf("%d messages are counted as %+v, with %d checks of invariant 2", uses, r.Mail, checks)
 	}
 }
 

@@ -27,6 +27,17 @@ const (
 
 func (a answer) String() string { return [...]string{"refused", "no reply", "accepted"}[a] }
 
+// fate is what became of a message. Of those for its recipients, the highest value counts.
+type fate int
+
+const (
+	wasDelivered fate = iota
+	wasRepeated       // to an external server, as invariant 1 allows
+	wasLeft           // in Drafts or at the provider
+	wasExcused
+	wasLost
+)
+
 // markedMail is a message whose text and attachment identify it, however a feature has wrapped or encoded them.
 type markedMail struct {
 	number     int
@@ -48,8 +59,11 @@ type markedMail struct {
 	// seemsListedBefore is set if it has both the ID and the size of a message that the provider has hidden, in a mailbox
 	// without deletion. Only downloading every listed message in every run would find it.
 	seemsListedBefore bool
+	// retrievedUpTo is that of its inbox when it arrived.
+	retrievedUpTo time.Time
 
 	wasQuarantined bool
+	fate           fate
 }
 
 func (m *markedMail) name() string { return fmt.Sprint("marked-", m.number) }
@@ -105,6 +119,8 @@ type content struct {
 	decoded  string // all of its parts
 	isReport bool   // a delivery status notification
 }
+
+func (m *markedMail) isCopy(c content) bool { return c.name == m.name() && !c.isReport }
 
 // readContent decodes a message with the standard library, which shares no fault with the nodes' parser.
 func readContent(text string) (c content) {

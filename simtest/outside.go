@@ -221,6 +221,18 @@ func (o *Outside) unanswered(subject string, rcpts []string) {
 	}
 }
 
+// recipientsOf returns the addresses for which the external server has accepted a message.
+func (o *Outside) recipientsOf(subject string) (addresses []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for d := range o.got {
+		if d.subject == subject {
+			addresses = append(addresses, d.to)
+		}
+	}
+	return addresses
+}
+
 // acceptances returns the external server's acceptances of one delivery.
 func (o *Outside) acceptances(d delivery) []acceptance {
 	o.mu.Lock()

@@ -48,7 +48,9 @@ type providerInbox struct {
 	// These are used in Locked.
 	lastUID   int
 	reusesIDs bool
-	received  []*providertest.Message
+	received  []*markedMail // without those that were hidden before a renumbering
+	// retrievedUpTo is when the newest of the messages that a collector has retrieved arrived.
+	retrievedUpTo time.Time
 }
 
 func newProvider(w *World) *provider {
@@ -68,6 +70,7 @@ func (p *provider) addMailbox(f Feature, to *Office) {
 	w.mustSucceed(err)
 
 	inbox := &providerInbox{Inbox: providertest.Inbox{TLS: p.tls, Generation: 1, Delay: providerDelay}, listener: listener}
+	inbox.OnRetrieve = inbox.noteRetrieval
 	p.inboxes[inboxName(f, to)] = inbox
 	p.sessions.Go(func() {
 		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
@@ -92,12 +95,22 @@ func (p *provider) receive(m *markedMail, to *Office) answer {
 		m.atProvider = inbox.Put(inbox.nextUID(), m.subject())
 		m.atProvider.Header = m.header()
 		m.atProvider.Body = m.parts("")
-		m.seemsListedBefore = m.feature == POP3 && slices.ContainsFunc(inbox.received, func(earlier *providertest.Message) bool {
+		m.seemsListedBefore = m.feature == POP3 && slices.ContainsFunc(inbox.received, func(other *markedMail) bool {
+			earlier := other.atProvider
 			return earlier.WasHidden && earlier.UID == m.atProvider.UID && len(earlier.Text()) == len(m.atProvider.Text())
 		})
-		inbox.received = append(inbox.received, m.atProvider)
+		m.retrievedUpTo = inbox.retrievedUpTo
+		inbox.received = append(inbox.received, m)
 	})
 	return wasAccepted
+}
+
+func (in *providerInbox) noteRetrieval(retrieved *providertest.Message) {
+	for _, m := range in.received {
+		if m.atProvider == retrieved && m.began.After(in.retrievedUpTo) {
+			in.retrievedUpTo = m.began
+		}
+	}
 }
 
 func (in *providerInbox) nextUID() int {
@@ -131,6 +144,7 @@ func (p *provider) misbehave(fault string, commands int) {
 				inbox.DropsAfter = commands
 			case RenumberInbox:
 				inbox.Generation++
+				inbox.received = slices.DeleteFunc(inbox.received, func(m *markedMail) bool { return m.atProvider.WasHidden })
 				for i, m := range inbox.Messages {
 					m.UID = i + 1
 				}

@@ -77,9 +77,11 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 			w.Office(n).apart.Store(true)
 		}
 		began := time.Now()
-		(&player{w: w, r: &r, writes: map[string]uint64{}}).play()
+		x := &player{w: w, r: &r, writes: map[string]uint64{}}
+		x.play()
 		r.Virtual = time.Since(began)
 		r.Mail = w.ledger.Counts()
+		x.features.addCounts(&r.Mail)
 		if len(w.violations) > 0 {
 			for _, o := range w.Offices {
 				for _, l := range o.logs.since(time.Now().Add(-time.Minute), 100) {

@@ -252,7 +252,7 @@ func (s *totals) progressLine() string {
 	for _, at := range s.running {
 		virtual += at
 	}
-	return fmt.Sprintf("%7s  %s done, %d running, %.1f virtual hours; %d recipients attempted, %d accepted; %s\n",
+	return fmt.Sprintf("%7s  %s done, %d running, %.1f virtual hours; %d deliveries attempted, %d accepted; %s\n",
 		time.Since(s.began).Round(time.Second), report.Count(s.seeds, "seed"), len(s.running), virtual.Hours(),
 		s.mail.Sent, s.mail.Taken, report.Count(s.violations, "violation"))
 }
@@ -294,7 +294,7 @@ func (s *totals) add(r simtest.Result, story bool) {
 func (s *totals) print(w io.Writer) {
 	took := time.Since(s.began)
 	fmt.Fprintf(w,
-		"%s, %.1f virtual hours (%.1f node-hours) in %v: %.2f virtual hours per minute; %d recipients attempted, %d accepted; %s\n",
+		"%s, %.1f virtual hours (%.1f node-hours) in %v: %.2f virtual hours per minute; %d deliveries attempted, %d accepted; %s\n",
 		report.Count(s.seeds, "seed"), s.virtual.Hours(), s.nodes.Hours(), took.Round(time.Second), s.virtual.Hours()/took.Minutes(),
 		s.mail.Sent, s.mail.Taken, report.Count(s.violations, "violation"))
 	for _, k := range slices.Sorted(maps.Keys(s.faults)) {

@@ -138,6 +138,7 @@ type Traffic struct {
 }
 
 // Mail counts recipients of messages.
+// A message that passes through a feature counts once, and not in Arrived, Outside or Bytes.
 type Mail struct {
 	Sent       int // attempts
 	Taken      int // answered with 250
@@ -149,6 +150,7 @@ type Mail struct {
 	Repeated   int // of those, the ones that the external server accepted again after a lost reply
 	Excused    int // accepted at or for offices that were destroyed or revoked
 	Destroyed  int // of those excused, the ones that are missing from a mailbox that was failed over
+	Left       int // accepted, but back in Drafts or still at a provider
 
 	Bytes int64 // size of the accepted messages, each counted once
 }

@@ -107,20 +107,31 @@ func Sentence(r *record.Record) string {
 		}
 		fmt.Fprintf(&b, "The run failed: %s %s %s violated. ", plural(len(which), "guarantee", "guarantees"),
 			strings.Join(which, ", "), plural(len(which), "was", "were"))
+	case m.Taken == 0 && m.Sent > 0:
+		return "No mail was accepted, so there are no delivery results."
 	case m.Taken == 0:
 		return "No mail was sent, so there are no delivery results."
 	}
-	if m.Lost > 0 {
+
+	delivered := Count(m.Taken-m.Excused-m.Left, "message")
+	isDeliveryViolated := slices.ContainsFunc(r.Verdicts, func(v record.Verdict) bool { return v.Number == 1 && v.Broken > 0 })
+	switch {
+	case m.Lost > 0:
 		fmt.Fprintf(&b, "Of %s that the offices accepted, %s %s lost.", Count(m.Taken, "message"), Thousands(m.Lost),
 			plural(m.Lost, "was", "were"))
-	} else if m.Repeated > 0 {
-		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered.", Count(m.Taken-m.Excused, "message"))
-	} else {
-		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered exactly once.", Count(m.Taken-m.Excused, "message"))
+	case isDeliveryViolated:
+		fmt.Fprintf(&b, "The offices accepted %s.", delivered)
+	case m.Repeated > 0:
+		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered.", delivered)
+	default:
+		fmt.Fprintf(&b, "The offices accepted %s, and each was delivered exactly once.", delivered)
 	}
 	if m.Repeated > 0 {
 		fmt.Fprintf(&b, " %s reached an external server twice because a reply was lost, which no mail server can prevent.",
 			Count(m.Repeated, "message"))
+	}
+	if m.Left > 0 {
+		fmt.Fprintf(&b, " Another %s returned to Drafts or stayed at a provider.", Thousands(m.Left))
 	}
 	if m.Excused > 0 && slices.ContainsFunc(r.Periods, func(p record.Period) bool { return p.Host != "" }) {
 		fmt.Fprintf(&b, " Another %s may have existed only at an office when it was lost; the mailboxes lack %s of them.",

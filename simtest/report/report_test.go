@@ -113,7 +113,18 @@ func TestSentence(t *testing.T) {
 		!strings.Contains(got, "Another 40 were addressed to users of an office") {
 		t.Errorf("%s", got)
 	}
-	r.Mail.Lost, r.Verdicts[0].Broken = 2, 1
+
+	r.Mail.Left = 10
+	if got := Sentence(r); !strings.Contains(got, "accepted 950 messages") || !strings.Contains(got, "Another 10 returned to Drafts") {
+		t.Errorf("%s", got)
+	}
+
+	r.Verdicts[0].Broken = 1
+	if got := Sentence(r); strings.Contains(got, "exactly once") {
+		t.Errorf("a run with a duplicate: %s", got)
+	}
+
+	r.Mail.Lost = 2
 	if got := Sentence(r); !strings.HasPrefix(got,
 		"The run failed: guarantee 1 (all arrives) was violated. Of 1,000 messages that the offices accepted, 2 were lost.") {
 		t.Errorf("%s", got)
