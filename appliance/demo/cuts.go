@@ -59,8 +59,8 @@ func changeCuts(dir string, offices []string, edit func([]Cut) []Cut) (cuts []Cu
 				return err
 			}
 		}
-		if !s.isRunning() {
-			return fmt.Errorf("the demo in %s is not running; to start it: posthouse demo up --dir %s", dir, dir)
+		if err := s.checkRunning(dir); err != nil {
+			return err
 		}
 		s.Cuts = edit(s.Cuts)
 		cuts = s.Cuts
@@ -69,7 +69,7 @@ func changeCuts(dir string, offices []string, edit func([]Cut) []Cut) (cuts []Cu
 		}
 		var failed error
 		for _, n := range s.Nodes {
-			if !alive(n.PID, n.ConfigFile) {
+			if !n.IsRunning() {
 				continue // it reads the cuts when it starts
 			}
 			if err := n.reloadCuts(); err != nil {

@@ -120,8 +120,8 @@ func prepare(o Options, addrs addresses) (*State, error) {
 	if len(entries) > 0 {
 		return nil, fmt.Errorf("%s is not empty and does not contain a demo; specify another directory with --dir", o.Dir)
 	}
-	if len(o.Offices) == 0 || len(o.Offices) > 80 {
-		return nil, errors.New("a demo must have 1 to 80 offices")
+	if len(o.Offices) == 0 || len(o.Offices) > maxOffices {
+		return nil, fmt.Errorf("a demo must have 1 to %d offices", maxOffices)
 	}
 	at := func(host int) netip.Addr { return loopback.Host(addrs.prefix, host) }
 	s := &State{Domain: o.Domain, Network: addrs.prefix.String(), CAFile: filepath.Join(o.Dir, "ca.pem")}
@@ -146,26 +146,15 @@ func prepare(o Options, addrs addresses) (*State, error) {
 		fmt.Sprintf("calendar.%s. 60 IN MX 10 mail.%s.", partnerDomain, outsideDomain),
 		fmt.Sprintf(`%s. 60 IN TXT "v=spf1 -all"`, strictDomain), fmt.Sprintf(`_dmarc.%s. 60 IN TXT "v=DMARC1; p=reject"`, strictDomain)}
 	for i, name := range o.Offices {
-		addr := at(firstOfficeHost + i)
-		host := name + "." + o.Domain
-		n := Node{Name: name, Address: addr.String(), Ports: addrs.ports, DataDir: filepath.Join(o.Dir, name),
-			LogFile: filepath.Join(o.Dir, name+".log"), ControlSocket: filepath.Join(o.Dir, name+".sock"),
-			ConfigFile: filepath.Join(o.Dir, name+".toml")}
-		if len(n.ControlSocket) > 107 {
-			return nil, fmt.Errorf("control socket path %s is too long; specify a shorter directory with --dir", n.ControlSocket)
-		}
-		ptr, err := outside.PTR(addr, host)
+		own, err := s.appendNode(o.Dir, name, addrs.ports)
 		if err != nil {
 			return nil, err
 		}
-		// The mesh's own DNS records omit loopback addresses, which must not be published.
-		records = append(records, ptr, fmt.Sprintf("%s. 60 IN A %s", host, addr), fmt.Sprintf("mail.%s. 60 IN A %s", o.Domain, addr),
-			fmt.Sprintf("%s. 60 IN MX %d %s.", o.Domain, 10*(i+1), host),
-			fmt.Sprintf("_posthouse._udp.%s. 60 IN SRV %d 0 %d %s.", o.Domain, i, addrs.ports.Mesh, host))
-		if err := os.WriteFile(n.ConfigFile, []byte(nodeConfig(n, host, s, addr)), 0o600); err != nil {
-			return nil, fmt.Errorf("write configuration of %s: %w", name, err)
-		}
-		s.Nodes = append(s.Nodes, n)
+		n := s.Nodes[i]
+		records = append(records, own...)
+		records = append(records, fmt.Sprintf("mail.%s. 60 IN A %s", o.Domain, n.Address),
+			fmt.Sprintf("%s. 60 IN MX %d %s.", o.Domain, 10*(i+1), s.Host(n)),
+			fmt.Sprintf("_posthouse._udp.%s. 60 IN SRV %d 0 %d %s.", o.Domain, i, addrs.ports.Mesh, s.Host(n)))
 	}
 	cfg, err := json.MarshalIndent(outside.Config{SMTPAddr: s.Outside.SMTPAddr, DNSAddr: s.Outside.DNSAddr, Host: "mail." + outsideDomain,
 		MailDir: s.Outside.MailDir, Records: records, ZoneFile: filepath.Join(o.Dir, zoneFile)}, "", "  ")
@@ -176,37 +165,6 @@ func prepare(o Options, addrs addresses) (*State, error) {
 		return nil, fmt.Errorf("write simulated Internet configuration: %w", err)
 	}
 	return s, nil
-}
-
-func nodeConfig(n Node, host string, s *State, addr netip.Addr) string {
-	rspamd := NoRspamd(n.Address)
-	if s.Filter != nil {
-		rspamd = s.Filter.RspamdAddr
-	}
-	at := func(port int) string { return netip.AddrPortFrom(addr, uint16(port)).String() }
-	return fmt.Sprintf(`# Configuration of a demo office. A real office rarely needs more than name and host.
-name = %q
-host = %q
-data = %q
-control_socket = %q
-resolver = %q
-smtp_out_port = %d
-take_back = "10s"
-advertise = [%q]
-rspamd = %q
-
-[listen]
-smtp = %q
-submission = %q
-submissions = %q
-imap = %q
-imaps = %q
-https = %q
-http = %q
-mesh = %q
-`, n.Name, host, n.DataDir, n.ControlSocket, s.Outside.DNSAddr, n.Ports.SMTP, at(n.Ports.Mesh), rspamd,
-		at(n.Ports.SMTP), at(n.Ports.Submission), at(n.Ports.Submissions), at(n.Ports.IMAP), at(n.Ports.IMAPS), at(n.Ports.HTTPS),
-		at(n.Ports.HTTP), at(n.Ports.Mesh))
 }
 
 // startAll starts the processes that are not running. For a new demo, it also creates the mesh and the sample data.
@@ -260,7 +218,7 @@ func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh b
 		}
 	}
 	if s.Filter != nil {
-		if err := s.Filter.check(ctx, api.NewSocketClient(s.Nodes[0].ControlSocket)); err != nil {
+		if err := s.Filter.check(ctx, s.Nodes[0].API()); err != nil {
 			return err
 		}
 	}
@@ -272,7 +230,7 @@ func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh b
 
 // launch starts a node unless it is running.
 func launch(exe string, n *Node) error {
-	if alive(n.PID, n.ConfigFile) {
+	if n.IsRunning() {
 		return nil
 	}
 	pid, err := spawn(exe, n.LogFile, nil, "demo", "office", "--config", n.ConfigFile)
@@ -286,7 +244,7 @@ func launch(exe string, n *Node) error {
 // found creates the mesh at the first office, joins the others with a token, and creates the users.
 func found(ctx context.Context, o Options, s *State) error {
 	s.Admin = Admin{Name: "admin", Password: password()}
-	first := api.NewSocketClient(s.Nodes[0].ControlSocket)
+	first := s.Nodes[0].API()
 	got, err := api.Init.Call(ctx, first, apitypes.InitRequest{Domain: s.Domain, AdminName: s.Admin.Name, AdminPassword: s.Admin.Password,
 		Networks: []string{s.Network}})
 	if err != nil {
@@ -301,7 +259,7 @@ func found(ctx context.Context, o Options, s *State) error {
 	}
 	at := fmt.Sprintf("%s:%d", s.Nodes[0].Address, s.Nodes[0].Ports.Mesh)
 	for _, n := range s.Nodes[1:] {
-		if err := api.Join.Do(ctx, api.NewSocketClient(n.ControlSocket), apitypes.JoinRequest{Target: token.Secret, At: at}); err != nil {
+		if err := api.Join.Do(ctx, n.API(), apitypes.JoinRequest{Target: token.Secret, At: at}); err != nil {
 			return fmt.Errorf("join %s: %w", n.Name, err)
 		}
 	}
@@ -342,13 +300,18 @@ func publish(ctx context.Context, dir string, ops *api.Client) error {
 
 // AddOutsideDomains makes the simulated Internet of the demo in dir receive mail for more domains.
 func AddOutsideDomains(dir string, domains []string) error {
-	var records strings.Builder
+	var records []string
 	for _, domain := range domains {
-		fmt.Fprintf(&records, "%s. 60 IN MX 10 mail.%s.\n", domain, outsideDomain)
+		records = append(records, fmt.Sprintf("%s. 60 IN MX 10 mail.%s.", domain, outsideDomain))
 	}
+	return addRecords(dir, records)
+}
+
+// addRecords adds lines to zoneFile.
+func addRecords(dir string, records []string) error {
 	f, err := os.OpenFile(filepath.Join(dir, zoneFile), os.O_WRONLY|os.O_APPEND, 0)
 	if err == nil {
-		_, err = f.WriteString(records.String())
+		_, err = f.WriteString(strings.Join(records, "\n") + "\n")
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
@@ -360,22 +323,31 @@ func AddOutsideDomains(dir string, domains []string) error {
 // firstNames are the names of the demo's users. Further users are numbered.
 var firstNames = []string{"anna", "boris", "clara", "david", "eva", "filip", "gita", "hugo", "ida", "jan", "karla", "lukas"}
 
+// createUser creates the demo's next user at an office.
+func (s *State) createUser(ctx context.Context, ops *api.Client, office string) (User, error) {
+	local := fmt.Sprintf("user%d", len(s.Users)+1)
+	if len(s.Users) < len(firstNames) {
+		local = firstNames[len(s.Users)]
+	}
+	u := User{Address: local + "@" + s.Domain, Password: password(), Home: office}
+	name := u.FirstName() + " of " + office
+
+	change := apitypes.UserChange{Address: u.Address, Name: &name, Home: &u.Home, Password: &u.Password}
+	if err := api.CreateUser.Do(ctx, ops, change); err != nil {
+		return User{}, fmt.Errorf("create user %s: %w", u.Address, err)
+	}
+	s.Users = append(s.Users, u)
+	return u, nil
+}
+
 func createUsers(ctx context.Context, o Options, s *State, ops *api.Client) error {
 	var group []string
-	for i, n := range s.Nodes {
+	for _, n := range s.Nodes {
 		for j := range o.UsersPerOffice {
-			k := i*o.UsersPerOffice + j
-			local := fmt.Sprintf("user%d", k+1)
-			if k < len(firstNames) {
-				local = firstNames[k]
+			u, err := s.createUser(ctx, ops, n.Name)
+			if err != nil {
+				return err
 			}
-			u := User{Address: local + "@" + s.Domain, Password: password(), Home: n.Name}
-			name := strings.ToUpper(local[:1]) + local[1:] + " of " + n.Name
-			if _, err := api.CreateUser.Call(ctx, ops,
-				apitypes.UserChange{Address: u.Address, Name: &name, Home: &u.Home, Password: &u.Password}); err != nil {
-				return fmt.Errorf("create user %s: %w", u.Address, err)
-			}
-			s.Users = append(s.Users, u)
 			if j == 0 {
 				group = append(group, u.Address)
 			}
@@ -407,15 +379,25 @@ func createUsers(ctx context.Context, o Options, s *State, ops *api.Client) erro
 // WaitForMesh waits until every node of the demo is serving and all nodes agree on the master, the
 // election term and the configuration changes made so far.
 func WaitForMesh(ctx context.Context, s *State) error {
+	return Await(ctx, 5*step, func() error {
+		if why := disagreement(ctx, s); why != "" {
+			return errors.New(why)
+		}
+		return nil
+	})
+}
+
+// Await calls check at an interval until it returns nil. If ctx ends first, the error includes the last result.
+func Await(ctx context.Context, interval time.Duration, check func() error) error {
 	for {
-		why := disagreement(ctx, s)
-		if why == "" {
+		err := check()
+		if err == nil {
 			return nil
 		}
 		select {
-		case <-time.After(5 * step):
+		case <-time.After(interval):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s", context.Cause(ctx), why)
+			return fmt.Errorf("%w: %v", context.Cause(ctx), err)
 		}
 	}
 }
@@ -423,7 +405,7 @@ func WaitForMesh(ctx context.Context, s *State) error {
 func disagreement(ctx context.Context, s *State) string {
 	var first apitypes.Status
 	for i, n := range s.Nodes {
-		st, err := api.Status.Call(ctx, api.NewSocketClient(n.ControlSocket))
+		st, err := api.Status.Call(ctx, n.API())
 		switch {
 		case err != nil:
 			return fmt.Sprintf("%s: %v", n.Name, err)
@@ -512,11 +494,19 @@ func password() string {
 
 // Down stops all processes of the demo in dir and waits for them to exit.
 func Down(dir string) error {
+	// The guide stops before the demo is locked, because one of its steps may hold the lock or wait for it.
+	if s, err := Load(dir); err == nil && s.Guide != nil {
+		stop(s.Guide.PID, s.Guide.LinkFile)
+	}
 	return change(dir, func(s *State) error { s.stopAll(); return nil })
 }
 
 // stopAll stops all processes of the demo and clears their IDs and the cuts.
 func (s *State) stopAll() {
+	if s.Guide != nil {
+		s.Guide.PID = 0
+	}
+
 	var wg sync.WaitGroup
 	for i, n := range s.Nodes {
 		wg.Go(func() { stop(n.PID, n.ConfigFile) })
@@ -538,7 +528,7 @@ func Kill(dir, office string) error {
 		if err != nil {
 			return err
 		}
-		if !alive(n.PID, n.ConfigFile) {
+		if !n.IsRunning() {
 			return fmt.Errorf("%s is not running", office)
 		}
 		if !signal(n.PID, n.ConfigFile, syscall.SIGKILL, stopLimit) {
@@ -556,14 +546,18 @@ func Start(ctx context.Context, dir, exe, office string) error {
 		if err != nil {
 			return err
 		}
-		if err := launch(exe, n); err != nil {
-			return err
-		}
-		if err := s.save(dir); err != nil {
-			return err
-		}
-		return waitReady(ctx, n)
+		return s.start(ctx, dir, exe, n)
 	})
+}
+
+func (s *State) start(ctx context.Context, dir, exe string, n *Node) error {
+	if err := launch(exe, n); err != nil {
+		return err
+	}
+	if err := s.save(dir); err != nil {
+		return err
+	}
+	return waitReady(ctx, n)
 }
 
 // change loads the state, lets f act on it, and saves it.

@@ -2,8 +2,10 @@ package demo
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/smtp"
@@ -12,79 +14,169 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/transport/plainmail"
 )
 
-// Send sends a short test message. If the sender is a demo user, the message is submitted with that
-// user's password to the office named by via, or to the user's home office if via is empty. Mail
-// from any other sender is treated as external and is sent to the SMTP port of that office, or of
-// the first office that is not cut off from the Internet if via is empty.
+const (
+	// submitLimit ends a session with an office that hangs. A filter may take a minute for a message.
+	submitLimit = 2 * time.Minute
+	// deliveryLimit is how long Outcome waits before it reports a message as queued.
+	deliveryLimit = 3 * time.Second
+)
+
+// Send sends a short test message in the demo in dir, as Submit does.
 func Send(dir, from, to, via, subject string) error {
 	s, err := Load(dir)
 	if err != nil {
 		return err
 	}
-	var login *User
-	for i := range s.Users {
-		if strings.EqualFold(s.Users[i].Address, from) {
-			login = &s.Users[i]
-		}
-	}
-	if login != nil {
-		via = cmp.Or(via, login.Home)
-	} else if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return !s.cutsOf(n.Name).IsIsolated }); i >= 0 {
-		via = cmp.Or(via, s.Nodes[i].Name)
+	_, err = s.Submit(context.Background(), via, plainmail.Message{From: from, To: to, Subject: subject})
+	return err
+}
+
+// Submit completes and sends a message, and returns its Message-ID. A demo user
+// submits it with a password to the office named by via, or to the home office if via is empty. Mail from any other
+// sender is external, and goes to the SMTP port of that office, or of the first one that the Internet reaches.
+func (s *State) Submit(ctx context.Context, via string, m plainmail.Message) (id string, err error) {
+	user, isUser := s.Account(m.From)
+	via = cmp.Or(via, user.Home)
+	if connected := s.Connected(); len(connected) > 0 {
+		via = cmp.Or(via, connected[0].Name)
 	}
 	n, err := s.node(cmp.Or(via, s.Nodes[0].Name))
 	if err != nil {
-		return err
+		return "", err
 	}
 	port := n.Ports.SMTP
-	if login != nil {
+	if isUser {
 		port = n.Ports.Submission
 	} else if s.cutsOf(n.Name).IsIsolated {
-		return fmt.Errorf("%s is cut off from the Internet, so external mail cannot reach it", n.Name)
+		return "", fmt.Errorf("%s is cut off from the Internet, so external mail cannot reach it", n.Name)
 	}
-	pool, err := s.Roots()
+
+	ctx, cancel := context.WithTimeout(ctx, submitLimit)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(n.Address, strconv.Itoa(port)))
+	if err != nil {
+		return "", fmt.Errorf("connect to %s: %w", n.Name, err)
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	c, err := smtp.NewClient(conn, n.Address)
+	if err != nil {
+		return "", fmt.Errorf("connect to %s: %w", n.Name, err)
+	}
+	defer c.Quit()
+
+	if isUser {
+		err = s.authenticate(c, n, user)
+	} else {
+		err = c.Hello(senderHost)
+	}
+	if err != nil {
+		return "", fmt.Errorf("start a session at %s: %w", n.Name, err)
+	}
+
+	_, host, _ := strings.Cut(m.From, "@")
+	m.Date = time.Now()
+	m.ID = cmp.Or(m.ID, strings.ToLower(rand.Text())+"@"+host)
+	m.Subject = cmp.Or(m.Subject, "Demo message")
+	m.Text = fmt.Sprintf("Sent at %s via %s.\n", m.Date.Format(time.TimeOnly), n.Name)
+	return m.ID, transmit(c, m)
+}
+
+func (s *State) authenticate(c *smtp.Client, n *Node, u User) error {
+	roots, err := s.Roots()
 	if err != nil {
 		return err
 	}
-	c, err := smtp.Dial(net.JoinHostPort(n.Address, strconv.Itoa(port)))
-	if err != nil {
-		return fmt.Errorf("connect to %s: %w", n.Name, err)
+	if err := c.StartTLS(&tls.Config{RootCAs: roots, ServerName: n.Address}); err != nil {
+		return err
 	}
-	defer c.Close()
-	if login == nil {
-		if err := c.Hello(senderHost); err != nil {
-			return fmt.Errorf("send EHLO to %s: %w", n.Name, err)
-		}
-	} else {
-		if err := c.StartTLS(&tls.Config{RootCAs: pool, ServerName: n.Address}); err != nil {
-			return fmt.Errorf("start TLS with %s: %w", n.Name, err)
-		}
-		if err := c.Auth(smtp.PlainAuth("", login.Address, login.Password, n.Address)); err != nil {
-			return fmt.Errorf("authenticate at %s: %w", n.Name, err)
-		}
+	return c.Auth(smtp.PlainAuth("", u.Address, u.Password, n.Address))
+}
+
+func transmit(c *smtp.Client, m plainmail.Message) error {
+	if err := c.Mail(m.From); err != nil {
+		return fmt.Errorf("sender %s: %w", m.From, err)
 	}
-	if err := c.Mail(from); err != nil {
-		return fmt.Errorf("sender %s: %w", from, err)
-	}
-	if err := c.Rcpt(to); err != nil {
-		return fmt.Errorf("recipient %s: %w", to, err)
+	if err := c.Rcpt(m.To); err != nil {
+		return fmt.Errorf("recipient %s: %w", m.To, err)
 	}
 	w, err := c.Data()
 	if err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
-	_, host, _ := strings.Cut(from, "@")
-	subject = cmp.Or(subject, "Demo message")
-	now := time.Now()
-	w.Write(plainmail.Message{From: from, To: to, Subject: subject, Date: now, ID: strings.ToLower(rand.Text()) + "@" + host,
-		Text: fmt.Sprintf("Sent at %s via %s.\n", now.Format(time.TimeOnly), n.Name)}.Bytes()) // Close reports a failure
+	w.Write(m.Bytes()) // Close reports a failure
 	if err := w.Close(); err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
-	return c.Quit()
+	return nil
+}
+
+// Outcome waits briefly for the delivery of a submitted message, and says what became of it, in one sentence for each
+// different result.
+func (s *State) Outcome(ctx context.Context, id string) []string {
+	wait, cancel := context.WithTimeout(ctx, deliveryLimit)
+	defer cancel()
+	var steps []apitypes.TraceStep
+	Await(wait, 5*step, func() error {
+		steps = s.trace(ctx, id)
+		if len(steps) == 0 || slices.ContainsFunc(steps, isInTransit) {
+			return errors.New("in transit")
+		}
+		return nil
+	})
+	if len(steps) == 0 {
+		return []string{"Its delivery is not recorded yet. To follow it: posthouse trace " + id}
+	}
+
+	var sentences []string
+	for _, x := range steps {
+		to := strings.Join(x.To, ", ")
+		switch {
+		case x.Status() == apitypes.TraceDelivered:
+			sentences = append(sentences, fmt.Sprintf("Delivered to %s.", to))
+		case isInTransit(x):
+			sentences = append(sentences, fmt.Sprintf("Queued for %s (%s).", to, x.Detail))
+		default:
+			sentences = append(sentences, fmt.Sprintf("Not in the inbox of %s (%s).", to, strings.TrimSuffix(x.Action+": "+x.Detail, ": ")))
+		}
+	}
+	return sentences
+}
+
+func isInTransit(x apitypes.TraceStep) bool { return x.Status() == apitypes.TraceWaiting }
+
+// trace returns the state of a message for each recipient. It asks each office directly, so that a cut causes no wait.
+// A killed office has no part in the message, so errors are ignored.
+func (s *State) trace(ctx context.Context, id string) []apitypes.TraceStep {
+	var recorded []apitypes.TraceStep
+	var entries []apitypes.QueueEntry
+	isOurs := map[string]bool{}
+	for _, n := range s.Nodes {
+		queue, _ := api.Queue.Call(ctx, n.API())
+		entries = append(entries, queue...)
+
+		messages, _ := api.OfficeTrace.Call(ctx, n.API(), apitypes.TraceRequest{Text: id})
+		for _, m := range messages {
+			isOurs[m.ID] = true
+			recorded = append(recorded, m.Steps...)
+		}
+	}
+	final := slices.DeleteFunc(recorded, func(x apitypes.TraceStep) bool { return x.Status() == "" })
+
+	var queued []apitypes.TraceStep
+	for _, e := range entries {
+		for _, r := range e.Recipients {
+			if isOurs[e.MessageID] {
+				queued = append(queued, apitypes.TraceStep{Action: "waits", To: []string{r.Address}, Detail: e.Reason})
+			}
+		}
+	}
+	// The final steps prevail, because the sender's office keeps a message until it learns of its delivery.
+	return apitypes.TracedMessage{Steps: append(queued, final...)}.Outcome()
 }
 
 // SendSampleMail sends a few messages so that the mailboxes of a new demo are not empty.

@@ -8,7 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
+
+	"posthouse/appliance/core/api"
 )
 
 // State describes a demo for scripts and tests. It is stored as demo.json in the demo directory,
@@ -37,6 +40,8 @@ type State struct {
 	Filter *Filter `json:"filter,omitempty"`
 	// Cuts lists the lines that are cut. They last until they are healed or the demo stops.
 	Cuts []Cut `json:"cuts,omitempty"`
+	// Guide describes the guide's process. It is nil unless the demo was started with --guide.
+	Guide *Guide `json:"guide,omitempty"`
 }
 
 // Node describes the process of one office in the demo.
@@ -57,6 +62,42 @@ type Node struct {
 	ControlSocket string `json:"control_socket"`
 	// ConfigFile is the path of the office's TOML configuration file.
 	ConfigFile string `json:"config"`
+}
+
+// IsRunning reports whether the office's process exists.
+func (n Node) IsRunning() bool { return alive(n.PID, n.ConfigFile) }
+
+// API returns a client for the office's control socket.
+func (n Node) API() *api.Client { return api.NewSocketClient(n.ControlSocket) }
+
+// Host returns the host name of an office, which only the simulated Internet resolves.
+func (s *State) Host(n Node) string { return n.Name + "." + s.Domain }
+
+// Connected returns the offices that are running and not cut off.
+func (s *State) Connected() []Node {
+	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return !n.IsRunning() || s.cutsOf(n.Name).IsIsolated })
+}
+
+// UserAt returns the first user of an office.
+func (s *State) UserAt(office string) (User, bool) {
+	i := slices.IndexFunc(s.Users, func(u User) bool { return u.Home == office })
+	if i < 0 {
+		return User{}, false
+	}
+	return s.Users[i], true
+}
+
+// Account returns the user or the mailbox of the guide that has an address.
+func (s *State) Account(address string) (User, bool) {
+	all := s.Users
+	if s.Guide != nil {
+		all = slices.Concat(all, s.Guide.Mailboxes)
+	}
+	i := slices.IndexFunc(all, func(u User) bool { return strings.EqualFold(u.Address, address) })
+	if i < 0 {
+		return User{}, false
+	}
+	return all[i], true
 }
 
 // Ports lists the port numbers, which are the same at every office.
@@ -93,6 +134,12 @@ type User struct {
 	Password string `json:"password"`
 	// Home is the name of the user's home office.
 	Home string `json:"home"`
+}
+
+// FirstName returns the local part of the user's address, capitalized.
+func (u User) FirstName() string {
+	local, _, _ := strings.Cut(u.Address, "@")
+	return strings.ToUpper(local[:1]) + local[1:]
 }
 
 // Room is a bookable room in the demo.
@@ -171,6 +218,14 @@ func FindTemporary() []string {
 
 // isRunning reports whether the demo is up, even if all of its offices are killed.
 func (s *State) isRunning() bool { return alive(s.Outside.PID, s.Outside.ConfigFile) }
+
+// checkRunning returns an error unless the demo is up.
+func (s *State) checkRunning(dir string) error {
+	if !s.isRunning() {
+		return fmt.Errorf("the demo in %s is not running; to start it: posthouse demo up --dir %s", dir, dir)
+	}
+	return nil
+}
 
 // save replaces the state file atomically.
 func (s *State) save(dir string) error {

@@ -32,7 +32,6 @@ type loader struct {
 	dir   string
 	demo  *demo.State
 	clock clock
-	tls   *tls.Config
 	http  *http.Client
 }
 
@@ -120,7 +119,7 @@ func newLoader(dir string, now time.Time) (*loader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &loader{dir: dir, demo: s, clock: clock{now}, tls: &tls.Config{RootCAs: roots}, http: &http.Client{Jar: jar,
+	return &loader{dir: dir, demo: s, clock: clock{now}, http: &http.Client{Jar: jar,
 		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}, nil
 }
