@@ -47,8 +47,8 @@ go: # check the Go version, and install Go if it is missing
 build: ## build the static binary bin/posthouse
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/posthouse ./cmd/posthouse
 
-demo: build ## run a demo company with three offices and sample data; Ctrl-C stops it
-	@bin/posthouse demo up --sample
+demo: build ## run a demo company with three offices, and a guide for the browser; Ctrl-C stops it
+	@bin/posthouse demo up --guide
 
 # The slowest package comes first.
 ENGINES = ./transport/link ./mailstore/... ./mesh/... ./transport/...
@@ -119,8 +119,9 @@ prove: ## run every power cut, bit flip and kill test on real processes (over an
 MINUTES ?= 10
 # Lower seeds keep their recorded plans, which have fewer kinds of faults and load.
 FROM    ?= 10000
-sim: posthouse-sim ## simulate random faults and load for MINUTES from seed FROM, then failovers and outages of 25 hours and 8 days
+sim: posthouse-sim ## simulate random faults and load for MINUTES from seed FROM, then all features, failovers, and outages of up to 8 days
 	@bin/posthouse-sim random --minutes $(MINUTES) --seed $(FROM) --length 2h
+	@bin/posthouse-sim random --seeds 20 --seed 100000000
 	@bin/posthouse-sim random --seeds 10 --seed $(FROM) --with failover
 	@bin/posthouse-sim run a-week-away
 
@@ -142,8 +143,8 @@ fuzz: ## run the property tests with random seeds, then every fuzz target for FU
 	  for f in $$($(GO) test -list '^Fuzz' $$p 2>/dev/null | grep '^Fuzz' || true); do \
 	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x $$p; done; done
 
-docs: go ## regenerate the command, configuration and API references, and the README's table of pages
-	POSTHOUSE_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceIsCurrent$$' ./appliance/admin/cli ./appliance/core/config ./appliance/core/api ./appliance ./appliance/webapp/manual
+docs: go ## regenerate the command, configuration and API references
+	POSTHOUSE_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceIsCurrent$$' ./appliance/admin/cli ./appliance/core/config ./appliance/core/api ./appliance
 
 lint: lint-format lint-vet lint-staticcheck lint-shell lint-js ## check formatting; run go vet, staticcheck, ShellCheck, ESLint and tsc
 

@@ -107,6 +107,8 @@ type Mesh struct {
 	inside map[string][]string
 	// The host name in an office's certificate, by address, if it differs from the address.
 	hosts map[string]string
+
+	printed string // by demo up
 }
 
 // network reserves a loopback network until the test ends, even while its demo is down.
@@ -160,9 +162,10 @@ func upWith(tb testing.TB, bin string, offices []string, words ...string) *Mesh 
 		}
 		os.RemoveAll(dir)
 	})
-	if out, err := m.Command(append([]string{"demo", "up", "--detach", "--dir", dir, "--offices", strings.Join(offices, ","), "--net",
-		prefix}, words...)...); err != nil {
-		tb.Fatalf("demo up: %v\n%s", err, out)
+	args := []string{"demo", "up", "--detach", "--dir", dir, "--offices", strings.Join(offices, ","), "--net", prefix}
+	m.printed, err = m.Command(append(args, words...)...)
+	if err != nil {
+		tb.Fatalf("demo up: %v\n%s", err, m.printed)
 	}
 	return m
 }

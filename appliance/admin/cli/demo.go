@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -15,12 +14,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/demo"
+	"posthouse/appliance/demo/guide"
 	"posthouse/appliance/demo/outside"
-	"posthouse/appliance/demo/sample"
+	"posthouse/transport/plainmail"
 )
 
 func (a *app) demo() *cobra.Command {
@@ -31,101 +32,10 @@ includes users, an alias, a group and a simulated Internet (a mail server and a 
 server).
 
 Without --dir, the subcommands use the running demo that was started without --dir.`,
-		Example: `  posthouse demo up
+		Example: `  posthouse demo up --guide
   posthouse demo cut hq plzen
   posthouse demo up --dir /tmp/d --detach
   posthouse demo kill --dir /tmp/d plzen`}
-	var o demo.Options
-	var detach, withSample bool
-	up := &cobra.Command{Use: "up", Short: "Start a demo; press Ctrl-C to stop it",
-		Long: `Starts the offices, waits until all are ready, and prints their addresses, the users and
-their passwords, and some commands to try. If --dir contains an earlier demo, restarts it
-with its data. Without --dir, all data is removed when the demo stops.
-
-With --sample, also loads the mail, calendars and contacts of a fictional company, which
-needs at least 9 users in all. The data is loaded only once per directory.`,
-		Example: "  posthouse demo up\n  posthouse demo up --sample\n  posthouse demo up --dir /tmp/d --detach",
-		Args:    usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) error {
-			exe, err := os.Executable()
-			if err != nil {
-				return fmt.Errorf("locate executable: %w", err)
-			}
-			o.Exe, o.SkipEvents = exe, o.SkipEvents || withSample
-			if withSample {
-				if err := checkSampleUsers(o); err != nil {
-					return &ExitError{exUsage, err}
-				}
-			}
-			temporary := o.Dir == ""
-			if temporary {
-				if detach {
-					return &ExitError{exUsage, fmt.Errorf("--detach requires --dir, so that you can find the demo later")}
-				}
-				if o.Dir, err = os.MkdirTemp("", demo.TempPattern); err != nil {
-					return &ExitError{exCantCreate, fmt.Errorf("create demo directory: %w", err)}
-				}
-				defer os.RemoveAll(o.Dir)
-			}
-			ctx := c.Context()
-			if !detach {
-				release, err := demo.StartGuard(exe, o.Dir, temporary)
-				if err != nil {
-					return err
-				}
-				defer release()
-				var stop context.CancelFunc
-				ctx, stop = context.WithCancel(ctx)
-				defer stop()
-				if f, ok := a.Out.(*os.File); ok {
-					go func() { demo.WaitForHangup(f); stop() }()
-				}
-			}
-			began := time.Now()
-			fmt.Fprintln(a.Err, "Starting the offices…")
-			_, loadErr := demo.Load(o.Dir)
-			s, err := demo.Up(ctx, o)
-			if err != nil {
-				if !detach {
-					demo.Down(o.Dir)
-				}
-				return err
-			}
-			if withSample {
-				err = sample.Load(ctx, o.Dir, time.Now(), a.Err)
-			} else if loadErr != nil { // a new one
-				err = demo.SendSampleMail(o.Dir)
-			}
-			if err != nil {
-				if !detach || loadErr != nil {
-					demo.Down(o.Dir)
-				}
-				return err
-			}
-			a.tour(s, o.Dir, temporary && len(demo.FindTemporary()) == 1, time.Since(began))
-			if withSample {
-				name, u := sample.MainUser(s)
-				fmt.Fprintf(a.Out, "\n%s has the most sample data. Open https://%s:%d/webmail\nand sign in as %s with the password %s\n",
-					name, s.Nodes[0].Address, s.Nodes[0].Ports.HTTPS, u.Address, u.Password)
-			}
-			if detach {
-				return nil
-			}
-			fmt.Fprintln(a.Out, "\nPress Ctrl-C to stop the demo.")
-			<-ctx.Done()
-			fmt.Fprintln(a.Err, "\nStopping…")
-			return demo.Down(o.Dir)
-		}}
-	up.Flags().StringVar(&o.Dir, "dir", "", "demo directory (default: a temporary directory that is removed on exit)")
-	up.Flags().StringSliceVar(&o.Offices, "offices", []string{"hq", "plzen", "praha"}, "office names; the first office sets up the company")
-	up.Flags().StringVar(&o.Domain, "domain", "company.test", "mail domain")
-	up.Flags().IntVar(&o.UsersPerOffice, "users", 3, "number of users per office")
-	up.Flags().StringVar(&o.Network, "net", "", "loopback network, such as 127.0.5.0/24 (default: the first unused one)")
-	up.Flags().BoolVar(&o.RandomPorts, "random-ports", false, "listen on random free ports instead of 2525, 2143, 2443 and so on")
-	up.Flags().BoolVar(&o.EnableFilter, "filter", false, "filter mail with rspamd and ClamAV (Debian packages rspamd and clamav-daemon)")
-	up.Flags().BoolVar(&withSample, "sample", false, "load the mail, calendars and contacts of a fictional company")
-	up.Flags().BoolVar(&o.SkipEvents, "no-meetings", false, "leave all calendars and rooms empty (ignored with --sample)")
-	up.Flags().BoolVar(&detach, "detach", false, "leave the demo running in the background once all offices are ready")
-
 	var dir string
 	in := func(c *cobra.Command) *cobra.Command {
 		c.Flags().StringVar(&dir, "dir", "", "demo directory (default: that of the running demo that was started without --dir)")
@@ -140,9 +50,24 @@ needs at least 9 users in all. The data is loaded only once per directory.`,
 	var from, to, via, subject string
 	send := in(&cobra.Command{Use: "send", Short: "Send a test message", Args: usage(cobra.NoArgs),
 		Long: `Sends a test message. Mail from a demo user is submitted with that user's password. Mail
-from any other address arrives on the SMTP port as external mail.`,
+from any other address arrives on the SMTP port as external mail. Reports whether the
+message was delivered or is queued.`,
 		Example: "  posthouse demo send --dir /tmp/d --from anna@company.test --to david@company.test",
-		RunE:    func(*cobra.Command, []string) error { return a.said(demo.Send(dir, from, to, via, subject), "Sent.") }})
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := demo.Load(dir)
+			if err != nil {
+				return err
+			}
+			id, err := s.Submit(c.Context(), via, plainmail.Message{From: from, To: to, Subject: subject})
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(a.Out, "Sent.")
+			for _, sentence := range s.Outcome(c.Context(), id) {
+				fmt.Fprintln(a.Out, printable(sentence))
+			}
+			return nil
+		}})
 	send.Flags().StringVar(&from, "from", "", "sender address: a demo user or any external address")
 	send.Flags().StringVar(&to, "to", "", "recipient address")
 	send.Flags().StringVar(&via, "via", "", "office to submit the message to (default: the sender's home office)")
@@ -180,7 +105,7 @@ the guests. Rooms respond immediately.`,
 			return demo.RunGuard(a.In, args[0], remove)
 		}}
 	guard.Flags().BoolVar(&remove, "remove", false, "also remove the demo directory")
-	c.AddCommand(up, send, meet,
+	c.AddCommand(a.demoUp(), in(a.demoInfo(&dir)), in(a.demoAdd(&dir)), send, meet,
 		in(&cobra.Command{Use: "down", Short: "Stop a demo and keep its data", Args: usage(cobra.NoArgs),
 			Long: `Stops all processes of a demo and keeps its data. To restart the demo, run
 posthouse demo up with the same directory.`,
@@ -217,6 +142,7 @@ lists the cuts that remain.`,
 			Args:    cobra.ArbitraryArgs,
 			RunE:    func(_ *cobra.Command, args []string) error { return a.printCuts(demo.Heal(dir, args...)) }}),
 		&cobra.Command{Use: "office", Hidden: true, Args: usage(cobra.NoArgs), RunE: a.serveDemoOffice},
+		&cobra.Command{Use: "guide LINKFILE", Hidden: true, Args: usage(cobra.ExactArgs(1)), RunE: a.serveDemoGuide},
 		guard,
 		&cobra.Command{Use: "outside CONFIG", Hidden: true, Args: usage(cobra.ExactArgs(1)), RunE: func(c *cobra.Command, args []string) error {
 			b, err := os.ReadFile(args[0])
@@ -242,6 +168,62 @@ lists the cuts that remain.`,
 		sub.RunE = func(c *cobra.Command, args []string) error { return demoError(dir, run(c, args)) }
 	}
 	return c
+}
+
+func (a *app) demoInfo(dir *string) *cobra.Command {
+	return &cobra.Command{
+		Use:     "info",
+		Short:   "Show a demo's addresses and passwords",
+		Long:    "Prints the link to the guide, the offices' addresses and ports, and all passwords.",
+		Example: "  posthouse demo info\n  posthouse demo info --dir /tmp/d --json",
+		Args:    usage(cobra.NoArgs),
+		RunE: func(*cobra.Command, []string) error {
+			s, err := demo.Load(*dir)
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.print(s, "", nil)
+			}
+			demoPrinter{app: a, s: s}.printAccess()
+			return nil
+		},
+	}
+}
+
+func (a *app) demoAdd(dir *string) *cobra.Command {
+	return &cobra.Command{
+		Use:   "add NAME",
+		Short: "Add an office to a demo",
+		Long: `Adds a branch as an administrator would: starts an empty server that joins by the
+master's name, and approves its code. Then creates one user there.`,
+		Example: "  posthouse demo add brno",
+		Args:    usage(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, args []string) error {
+			exe, err := os.Executable()
+			if err != nil {
+				return fmt.Errorf("locate executable: %w", err)
+			}
+			user, err := demo.Add(c.Context(), *dir, exe, args[0], func(sentence string) { fmt.Fprintln(a.Err, sentence) })
+			if err != nil {
+				return err
+			}
+			return a.report(user, "%s is online. Its first user is %s, with the password %s\n", user.Home, user.Address, user.Password)
+		},
+	}
+}
+
+// serveDemoGuide is the body of the guide's process.
+func (a *app) serveDemoGuide(c *cobra.Command, args []string) error {
+	exe, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("locate executable: %w", err)
+	}
+	console, err := ui.NewParts()
+	if err != nil {
+		return err
+	}
+	return guide.Run(c.Context(), guide.Config{LinkFile: args[0], Exe: exe, Console: console, Log: slog.New(slog.NewTextHandler(a.Err, nil))})
 }
 
 // serveDemoOffice is the serve command behind a line that the demo can cut.
@@ -287,14 +269,6 @@ func (a *app) printCuts(cuts []demo.Cut, err error) error {
 	return nil
 }
 
-// checkSampleUsers returns an error if the demo, whether it exists or is yet to be created, is too small for --sample.
-func checkSampleUsers(o demo.Options) error {
-	if s, err := demo.Load(o.Dir); err == nil && o.Dir != "" {
-		return sample.CheckUsers(len(s.Users))
-	}
-	return sample.CheckUsers(len(o.Offices) * o.UsersPerOffice)
-}
-
 // said prints a success message unless the action failed.
 func (a *app) said(err error, sentence string) error {
 	if err == nil {
@@ -316,72 +290,4 @@ func demoError(dir string, err error) error {
 		}
 	}
 	return &ExitError{exUnavailable, err}
-}
-
-// tour prints suggestions for trying the demo. The commands omit --dir if they find the demo without it.
-func (a *app) tour(s *demo.State, dir string, isFound bool, took time.Duration) {
-	program, dirFlag := os.Args[0], " --dir "+dir
-	if isFound {
-		dirFlag = ""
-	}
-	p := s.Nodes[0].Ports
-	fmt.Fprintf(a.Out, "Started the offices of %s in %.1f s.\n\n", s.Domain, took.Seconds())
-	if len(s.Users) > 0 {
-		u := s.Users[0]
-		fmt.Fprintf(a.Out, "Webmail: https://%s:%d/webmail\nSign in as %s with the password %s\n\n", s.Nodes[0].Address, p.HTTPS,
-			u.Address, u.Password)
-	}
-	a.print(nil, "OFFICE ADDRESS ADMIN-CONSOLE LOG", func(add func(...any)) {
-		for _, n := range s.Nodes {
-			add(n.Name, n.Address, fmt.Sprintf("https://%s:%d/", n.Address, n.Ports.HTTPS), n.LogFile)
-		}
-	})
-	if len(s.Cuts) > 0 {
-		a.printCuts(s.Cuts, nil)
-	}
-	fmt.Fprintf(a.Out,
-		"\nPorts at every office: SMTP %d, submission %d (STARTTLS) and %d (TLS), IMAP %d (STARTTLS) and %d (TLS), HTTPS %d, mesh %d/udp\n",
-		p.SMTP, p.Submission, p.Submissions, p.IMAP, p.IMAPS, p.HTTPS, p.Mesh)
-	if p.POP3S != 0 {
-		fmt.Fprintf(a.Out, "Once they are turned on: POP3 %d (TLS), LDAP address book %d (TLS)\n", p.POP3S, p.LDAPS)
-	}
-	fmt.Fprintf(a.Out, "CA certificate to trust: %s\nSign in to any admin console as %s with the password %s\n\n",
-		s.CAFile, s.Admin.Name, s.Admin.Password)
-	a.print(nil, "USER PASSWORD HOME", func(add func(...any)) {
-		for _, u := range s.Users {
-			add(u.Address, u.Password, u.Home)
-		}
-	})
-	if len(s.Users) == 0 {
-		return
-	}
-	first, last, killed := s.Users[0], s.Users[len(s.Users)-1], s.Nodes[len(s.Nodes)-1]
-	fmt.Fprintf(a.Out, `
-The group %s has one member from each office; %s is an alias of %s.
-Mail to %s goes to the simulated Internet and is saved in %s.
-
-Try:
-  %s status --socket %s
-  %s demo send%s --from %s --to %s
-  %s demo kill%s %s     # then send again, and restart the office:
-  %s demo start%s %s
-  curl -k --ssl-reqd -u %s:%s imap://%s:%d/INBOX -X 'FETCH 1:* ENVELOPE'
-  %s demo meet%s --from %s --with %s,%s
-  https://%s:%d/plan      # find a meeting time; sign in as any user above
-`, s.Group, s.Alias, first.Address, "anybody@"+s.Outside.Domain, s.Outside.MailDir,
-		program, s.Nodes[0].ControlSocket, program, dirFlag, first.Address, last.Address,
-		program, dirFlag, killed.Name, program, dirFlag, killed.Name,
-		last.Address, last.Password, killed.Address, killed.Ports.IMAP, program, dirFlag, last.Address, first.Address, s.Rooms[0].Address,
-		s.Nodes[0].Address, p.HTTPS)
-	if s.Filter != nil {
-		fmt.Fprintf(a.Out, "  %s demo send%s --from boss@strict.example --to %s      # rejected: forged sender\n", program, dirFlag,
-			first.Address)
-	}
-	fmt.Fprintf(a.Out, "\nCut a line, and watch the Overview at https://%s:%d/\n", s.Nodes[0].Address, p.HTTPS)
-	if len(s.Nodes) > 2 {
-		fmt.Fprintf(a.Out, "  %s demo cut%s %s %s     # another office relays between them\n",
-			program, dirFlag, s.Nodes[0].Name, s.Nodes[1].Name)
-	}
-	fmt.Fprintf(a.Out, "  %s demo cut%s %s     # the office works alone, and its mail waits\n  %s demo heal%s\n",
-		program, dirFlag, s.Nodes[min(1, len(s.Nodes)-1)].Name, program, dirFlag)
 }

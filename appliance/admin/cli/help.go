@@ -40,7 +40,7 @@ func commandGroups(root *cobra.Command) (groups []commandGroup) {
 
 // generalHelp follows the list of commands in the help, the command reference and the man page.
 const generalHelp = `Set up an office:  posthouse serve, then posthouse init (first office) or posthouse join
-Try a demo:        posthouse demo up
+Try a demo:        posthouse demo up --guide
 Check for issues:  posthouse status
 Get details:       posthouse COMMAND --help
 

@@ -16,11 +16,12 @@ const maxMapOffices = 8
 
 // meshDiagram is the connections between the offices, laid out as a map or a matrix.
 type meshDiagram struct {
-	Switch   []switchLink
-	IsMatrix bool
-	Offices  []diagramOffice
-	Lines    []diagramLine // of the map
-	Height   int           // of the map, in pixels
+	Switch     []switchLink
+	IsMatrix   bool
+	HidesUsers bool
+	Offices    []diagramOffice
+	Lines      []diagramLine // of the map
+	Height     int           // of the map, in pixels
 }
 
 type diagramOffice struct {
@@ -38,7 +39,7 @@ type diagramLine struct {
 // newMeshDiagram lays out the offices as the named one sees them.
 func newMeshDiagram(r *http.Request, offices []overviewOffice, self string) meshDiagram {
 	n := len(offices)
-	d := meshDiagram{IsMatrix: n > maxMapOffices || n > 1 && r.URL.Query().Get("view") == "matrix", Offices: make([]diagramOffice, n)}
+	d := meshDiagram{IsMatrix: n > maxMapOffices || n > 1 && r.URL.Query().Get("view") == "matrix"}
 	if n > 1 && n <= maxMapOffices {
 		d.Switch = []switchLink{switchTo(r, "view", "map", i18n.Text("Map"), !d.IsMatrix),
 			switchTo(r, "view", "matrix", i18n.Text("Matrix"), d.IsMatrix)}
@@ -46,6 +47,14 @@ func newMeshDiagram(r *http.Request, offices []overviewOffice, self string) mesh
 	if i := slices.IndexFunc(offices, func(o overviewOffice) bool { return o.Name == self }); i > 0 && !d.IsMatrix {
 		offices = slices.Concat(offices[i:], offices[:i]) // this office is at the top
 	}
+	d.layOut(offices, self)
+	return d
+}
+
+// layOut places the offices in their order, and adds the lines.
+func (d *meshDiagram) layOut(offices []overviewOffice, self string) {
+	n := len(offices)
+	d.Offices = make([]diagramOffice, n)
 	d.Height = max(n/2*64, 190)
 	for i, o := range offices {
 		x, y := mapPosition(i, n)
@@ -69,7 +78,6 @@ func newMeshDiagram(r *http.Request, offices []overviewOffice, self string) mesh
 			d.Lines = append(d.Lines, line)
 		}
 	}
-	return d
 }
 
 // mapPosition places office i of n on a ring, clockwise from the top. The rows are evenly spaced and the two sides are kept

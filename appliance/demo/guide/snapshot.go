@@ -1,0 +1,198 @@
+package guide
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"html/template"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/demo"
+	"posthouse/appliance/demo/trickle"
+)
+
+const (
+	// callLimit is how long an office may take to respond before it counts as switched off.
+	callLimit = 5 * time.Second
+	// chartPoints is the number of counts in the chart, and maxEvents the number of listed events.
+	chartPoints, maxEvents = 120, 4
+)
+
+// snapshot is what the offices and the test mailboxes showed at one time. It is never changed.
+type snapshot struct {
+	at       time.Time
+	demo     *demo.State
+	statuses map[string]apitypes.Status // of the offices that responded
+	view     apitypes.Status            // of the first office that is not cut off
+	mail     trickle.Messages
+	diagram  template.HTML
+	queues   []queueRow
+	waiting  []int   // the recent counts, oldest first
+	events   []event // newest first
+}
+
+// queueRow is the mail that one office holds for one destination.
+type queueRow struct {
+	Office, Destination string
+	Messages            int
+}
+
+type event struct {
+	At   time.Time
+	Text string
+}
+
+func (g *guide) snapshot() *snapshot {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.latest
+}
+
+// observe takes the next snapshot.
+func (g *guide) observe(ctx context.Context, s *demo.State) (err error) {
+	x := &snapshot{at: time.Now(), demo: s, statuses: map[string]apitypes.Status{}}
+	queued := x.readOffices(ctx)
+	entries := slices.Concat(slices.Collect(maps.Values(queued))...)
+	x.mail = g.trickle.Count(ctx, s, trickle.NewQueues(entries, len(x.statuses) == len(s.Nodes)))
+
+	for _, n := range append(s.Connected(), s.Nodes...) {
+		if len(x.statuses[n.Name].Members) == 0 {
+			continue
+		}
+		x.view = x.statuses[n.Name]
+		x.diagram, err = g.Console.Map(x.view, x.health())
+		break
+	}
+	x.queues = x.summarize(queued, x.mail.Arrived())
+
+	before := cmp.Or(g.snapshot(), x)
+	x.waiting = slices.Concat(before.waiting, []int{x.mail.Totals(nil).Waiting})
+	x.waiting = x.waiting[max(len(x.waiting)-chartPoints, 0):]
+	x.events = slices.Concat(x.changesSince(before), before.events)
+	x.events = x.events[:min(len(x.events), maxEvents)]
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.latest = x
+	return err
+}
+
+// readOffices stores the status of each office, and returns its queue.
+func (x *snapshot) readOffices(ctx context.Context) map[string][]apitypes.QueueEntry {
+	queued := map[string][]apitypes.QueueEntry{}
+	for _, n := range x.demo.Nodes {
+		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		status, err := api.Status.Call(ctx, n.API())
+		if err == nil {
+			queued[n.Name], err = api.Queue.Call(ctx, n.API())
+		}
+		if err == nil {
+			x.statuses[n.Name] = status
+		}
+		cancel()
+	}
+	return queued
+}
+
+// health returns each office's own report of its lines. The console's reports cross the mesh, and are therefore older.
+func (x *snapshot) health() (health apitypes.MeshHealth) {
+	for name, status := range x.statuses {
+		office := apitypes.OfficeSummary{Name: name}
+		for _, m := range status.Members {
+			link := apitypes.OfficeLink{To: m.Name, Route: "direct", RTTMillis: m.RTTMillis}
+			if via, isRelayed := strings.CutPrefix(m.Path, "via "); isRelayed {
+				link.Route = "relayed"
+				link.Via = via
+			} else if m.Path != "direct" {
+				link.Route = "down"
+			}
+			office.Links = append(office.Links, link)
+		}
+		health.Offices = append(health.Offices, office)
+	}
+	return health
+}
+
+// summarize groups the queued mail. It leaves out mail that is passing through, or has arrived and awaits its confirmation.
+func (x *snapshot) summarize(queued map[string][]apitypes.QueueEntry, arrived map[string]bool) (rows []queueRow) {
+	for _, n := range x.demo.Nodes {
+		counts := map[string]int{}
+		for _, e := range queued[n.Name] {
+			switch {
+			case arrived[e.Subject] || x.at.Sub(e.Accepted) < interval:
+			case e.Destination == "local":
+				counts[x.name(n.Name)]++
+			case x.member(e.Destination).Name != "":
+				counts[x.name(e.Destination)]++
+			default:
+				counts[trickle.Internet]++
+			}
+		}
+		for _, destination := range slices.Sorted(maps.Keys(counts)) {
+			rows = append(rows, queueRow{x.name(n.Name), destination, counts[destination]})
+		}
+	}
+	return rows
+}
+
+func (x *snapshot) changesSince(before *snapshot) (events []event) {
+	add := func(format string, args ...any) { events = append(events, event{x.at, fmt.Sprintf(format, args...)}) }
+	if x.view.Master != before.view.Master && x.view.Master != "" {
+		add("%s is the master.", x.name(x.view.Master))
+	}
+	for _, m := range x.view.Members {
+		old := before.member(m.Name)
+		hasNewPath := x.view.Node == before.view.Node && m.Path != old.Path
+		via, isRelayed := strings.CutPrefix(m.Path, "via ")
+		switch {
+		case old.Name == "" && len(before.view.Members) > 0:
+			add("A new office has joined.")
+		case m.IsAbsent() && !old.IsAbsent():
+			add("%s is unreachable.", x.name(m.Name))
+		case !m.IsAbsent() && old.IsAbsent():
+			add("%s is online.", x.name(m.Name))
+		case hasNewPath && isRelayed:
+			add("%s reaches %s through %s.", x.name(x.view.Node), x.name(m.Name), x.name(via))
+		case hasNewPath && m.Path == "direct":
+			add("%s reaches %s directly.", x.name(x.view.Node), x.name(m.Name))
+		}
+	}
+	return events
+}
+
+// member returns an office as the view has it, or the zero value.
+func (x *snapshot) member(office string) apitypes.Member {
+	for _, m := range x.view.Members {
+		if m.Name == office {
+			return m
+		}
+	}
+	return apitypes.Member{}
+}
+
+// name returns the display name of an office.
+func (x *snapshot) name(office string) string { return cmp.Or(x.member(office).DisplayName, office) }
+
+// isBroken reports whether a line is cut or an office is switched off.
+func isBroken(s *demo.State) bool { return len(s.Cuts) > 0 || len(s.Connected()) < len(s.Nodes) }
+
+// isWhole reports whether all offices reach each other directly and have the same master.
+func (x *snapshot) isWhole() bool {
+	for _, m := range x.view.Members {
+		status := x.statuses[m.Name]
+		if status.Master == "" || status.Master != x.view.Master {
+			return false
+		}
+		for _, other := range status.Members {
+			if other.State != "serving" || other.Name != m.Name && other.Path != "direct" {
+				return false
+			}
+		}
+	}
+	return len(x.view.Members) > 0
+}

@@ -1,0 +1,213 @@
+package guide
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/demo"
+	"posthouse/appliance/demo/trickle"
+)
+
+const stepCount = 5
+
+// step is one experiment of the guide.
+type step struct {
+	Title  string
+	Watch  string // what the step does, and what to look for
+	Repair string // the label of the button that ends its fault
+
+	// The first user of the office userOf is offered the webmail of the office webmailAt.
+	userOf, webmailAt string
+	run               func(*run) error
+}
+
+// steps returns the steps for the demo's first three offices.
+func steps(x *snapshot) [stepCount]step {
+	first := x.demo.Nodes[0]
+	second := x.demo.Nodes[1]
+	third := x.demo.Nodes[2]
+	newest := x.demo.Nodes[len(x.demo.Nodes)-1]
+	return [stepCount]step{{
+		Title:  "Cut a line",
+		Watch:  fmt.Sprintf("The line from %s to %s goes dead. Watch the map for a detour.", x.name(first.Name), x.name(second.Name)),
+		Repair: "Restore the line",
+		run:    func(r *run) error { return r.cutLine(first.Name, second.Name) },
+	}, {
+		Title:     "Cut " + x.name(second.Name) + " off",
+		Watch:     "It loses all its lines, but its staff can still write to each other. Watch Waiting rise, and fall when you reconnect it.",
+		Repair:    "Reconnect",
+		userOf:    second.Name,
+		webmailAt: second.Name,
+		run:       func(r *run) error { return r.cutOff(second.Name) },
+	}, {
+		Title:  "Switch off the master",
+		Watch:  "The office that handles Internet mail loses power. Watch the ★ move on the map.",
+		Repair: "Switch it on",
+		run:    (*run).switchOffMaster,
+	}, {
+		Title:     "Switch off " + x.name(third.Name) + ", and read its mail",
+		Watch:     "Its server loses power, but another office has a copy of its mailboxes. Open the webmail to read one.",
+		Repair:    "Switch it on",
+		userOf:    third.Name,
+		webmailAt: second.Name,
+		run:       func(r *run) error { return r.readElsewhere(third.Name, second) },
+	}, {
+		Title:     "Add an office by the master's name",
+		Watch:     "An empty server is told nothing but the master's host name. Watch it appear on the map.",
+		userOf:    newest.Name,
+		webmailAt: newest.Name,
+		run:       (*run).addOffice,
+	}}
+}
+
+// hasDelivered reports whether a message has been sent and delivered since the step began. "" matches any place.
+func (r *run) hasDelivered(x *snapshot, from, to string) bool {
+	return x.mail.Totals(func(m trickle.Message) bool {
+		isOnRoute := (from == "" || m.From == from) && (to == "" || m.To == to)
+		return isOnRoute && m.SentAt.After(r.began)
+	}).Delivered > 0
+}
+
+func (r *run) cut(offices ...string) error {
+	r.markBroken()
+	_, err := demo.CutLine(r.dir, offices...)
+	r.began = time.Now()
+	return err
+}
+
+func (r *run) switchOff(office string) error {
+	r.markBroken()
+	err := demo.Kill(r.dir, office)
+	r.began = time.Now()
+	return err
+}
+
+func (r *run) cutLine(a, b string) error {
+	if err := r.cut(a, b); err != nil {
+		return err
+	}
+	x, err := r.await("The line is cut. The offices are noticing it…", func(x *snapshot) bool {
+		return strings.HasPrefix(x.member(b).Path, "via ")
+	})
+	if err != nil {
+		return err
+	}
+	via := strings.TrimPrefix(x.member(b).Path, "via ")
+	r.addResult("After %s, %s reached %s through %s.", r.elapsed(), x.name(a), x.name(b), x.name(via))
+
+	_, err = r.await("Waiting for a test message between them…", func(x *snapshot) bool {
+		return r.hasDelivered(x, a, b) || r.hasDelivered(x, b, a)
+	})
+	if err != nil {
+		return err
+	}
+	r.addResult("Mail between them arrived by that detour.")
+	return nil
+}
+
+func (r *run) cutOff(office string) error {
+	if err := r.cut(office); err != nil {
+		return err
+	}
+	x, err := r.await("The lines are cut. The offices are noticing it…", func(x *snapshot) bool { return x.member(office).IsAbsent() })
+	if err != nil {
+		return err
+	}
+	r.addResult("The others noticed after %s.", r.elapsed())
+
+	_, err = r.await("Waiting for test mail in both directions…", func(x *snapshot) bool {
+		incoming := x.mail.Totals(func(m trickle.Message) bool { return m.To == office })
+		outgoing := x.mail.Totals(func(m trickle.Message) bool { return m.From == office })
+		return incoming.Waiting > 0 && outgoing.Waiting > 0
+	})
+	if err != nil {
+		return err
+	}
+	r.addResult("Mail to and from %s was still accepted, and queued.", x.name(office))
+	return nil
+}
+
+func (r *run) switchOffMaster() error {
+	x, err := r.await("Finding the master…", func(x *snapshot) bool { return x.view.Master != "" })
+	if err != nil {
+		return err
+	}
+	old := x.view.Master
+	if err := r.switchOff(old); err != nil {
+		return err
+	}
+
+	x, err = r.await(x.name(old)+" is off. Electing a master…", func(x *snapshot) bool { return x.view.Master != "" && x.view.Master != old })
+	if err != nil {
+		return err
+	}
+	r.addResult("After %s, %s was elected in place of %s.", r.elapsed(), x.name(x.view.Master), x.name(old))
+
+	_, err = r.await("Waiting for test mail to and from the Internet…", func(x *snapshot) bool {
+		return x.member(old).IsAbsent() && r.hasDelivered(x, trickle.Internet, "") && r.hasDelivered(x, "", trickle.Internet)
+	})
+	if err != nil {
+		return err
+	}
+	r.addResult("Mail to and from the Internet kept arriving.")
+	return nil
+}
+
+func (r *run) readElsewhere(office string, other demo.Node) error {
+	if err := r.switchOff(office); err != nil {
+		return err
+	}
+	x, err := r.await("It is off. The other offices are noticing it…", func(x *snapshot) bool { return x.member(office).IsAbsent() })
+	if err != nil {
+		return err
+	}
+
+	user, _ := x.demo.UserAt(office)
+	r.setActivity("Opening the copy of " + user.FirstName() + "'s mailbox…")
+	err = demo.Await(r.waiting, interval, func() error {
+		page, err := r.proxy.ReadWebmail(r.waiting, other, user)
+		if err == nil && !strings.Contains(page, `<div class="row`) {
+			err = errors.New("the webmail shows no message; check that replicas are on")
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	r.addResult("After %s, the webmail at %s showed the mail of %s, who works at %s.",
+		r.elapsed(), x.name(other.Name), user.FirstName(), x.name(office))
+	return nil
+}
+
+func (r *run) addOffice() error {
+	s, err := demo.Load(r.dir)
+	if err != nil {
+		return err
+	}
+	names := slices.DeleteFunc([]string{"brno", "linz", "ostrava"}, func(name string) bool {
+		_, exists := s.UserAt(name)
+		return exists
+	})
+	if len(names) == 0 {
+		return errors.New("the guide adds three offices at most; for more, run: posthouse demo add NAME")
+	}
+	office := names[0]
+
+	r.setActivity("Adding the office…")
+	if _, err := demo.Add(r.acting, r.dir, r.Exe, office, func(sentence string) { r.addResult("%s", sentence) }); err != nil {
+		return err
+	}
+	x, err := r.await("Waiting for its first test mail…", func(x *snapshot) bool {
+		return r.hasDelivered(x, office, "") && r.hasDelivered(x, "", office)
+	})
+	if err != nil {
+		return err
+	}
+	r.addResult("After %s, %s had sent and received mail.", r.elapsed(), x.name(office))
+
+	r.setActivity("Making its first backup…")
+	return x.demo.BackUp(r.waiting)
+}

@@ -1,0 +1,192 @@
+package processes
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"posthouse/appliance/demo"
+	"posthouse/appliance/webapp/browsertest"
+)
+
+// guideVisitor has the guide of a new demo open.
+type guideVisitor struct {
+	*browsertest.Browser
+	t           *testing.T
+	mesh        *Mesh
+	link, width string
+	film        *animation // nil unless it is being recorded
+}
+
+func visitGuide(t *testing.T, width string) *guideVisitor {
+	m := up(t, []string{"hq", "plzen", "praha"}, "--guide")
+	links := regexp.MustCompile(`https?://\S+`).FindAllString(m.printed, -1)
+	// make adds one line, and a demo in the foreground another.
+	if len(links) != 1 || strings.Count(m.printed, "\n") > 10 {
+		t.Fatalf("want one link in at most 10 lines:\n%s", m.printed)
+	}
+
+	v := &guideVisitor{Browser: browsertest.Start(t), t: t, mesh: m, link: links[0], width: width}
+	v.openGuide(v.Browser)
+	v.Wait(`document.getElementById("delivered").textContent > 2`)
+	v.Audit()
+	v.picture(v.Browser, "start")
+	return v
+}
+
+func (v *guideVisitor) openGuide(b *browsertest.Browser) {
+	if v.width == "390" {
+		b.Phone()
+	}
+	b.Open(v.link)
+}
+
+func (v *guideVisitor) picture(b *browsertest.Browser, name string) {
+	if dir := os.Getenv("PICTURES"); dir != "" {
+		b.Screenshot(filepath.Join(dir, "guide-"+name+"-"+v.width+".png"))
+	}
+}
+
+// follow clicks a link of the guide in another tab, which takes the name of the link's target so that the page opens there.
+func (v *guideVisitor) follow(label string, use func(*browsertest.Browser)) {
+	b := v.NewTab()
+	v.openGuide(b)
+	b.Wait(fmt.Sprintf(`window.name = [...document.links].findLast((a) => a.textContent === %q).target`, label))
+	b.ClickText("a.btn, #method a", label)
+	b.Wait(`location.hostname.endsWith(".demo.localhost")`)
+	// The webmail's first page reloads itself in the browser's time zone.
+	b.Wait(`document.readyState === "complete" && !document.querySelector('[data-zone]:not([data-zone="Europe/Prague"], #state)')`)
+	use(b)
+	v.picture(b, strings.ReplaceAll(label, " ", "-"))
+	b.Open("about:blank")
+}
+
+// await waits until a step has reported a text and nothing is under way.
+func (v *guideVisitor) await(number int, want string) {
+	v.t.Helper()
+	var text string
+	v.mesh.WaitFor(fmt.Sprintf("step %d reports %q", number, want), 5*time.Minute, func() bool {
+		v.film.record(v.t, v.Browser)
+		text = v.Text(fmt.Sprint("#step-", number))
+		if strings.Contains(text, "This failed") || v.Text("#lost") != "0" {
+			v.t.Fatal(v.Text("main"))
+		}
+		return strings.Contains(text, want) && !strings.Contains(text, "…")
+	})
+	v.t.Log(strings.Fields(text))
+}
+
+func (v *guideVisitor) runStep(number int) {
+	v.t.Helper()
+	results := []string{"Headquarters reached Plzeň through", "was still accepted", "was elected in place of",
+		"showed the mail of Gita", "Brno had sent and received mail"}
+	v.Click(fmt.Sprintf("#step-%d .title button", number))
+	v.await(number, results[number-1])
+	v.picture(v.Browser, fmt.Sprint("step", number))
+
+	switch number {
+	case 2:
+		v.WaitText("#queues", "for Plzeň")
+		v.WaitText("#mesh a.down", "Plzeň")
+		v.follow("Webmail as David", v.writeWithinOffice)
+		v.ClickText("button", "Reconnect")
+		v.await(number, "waiting messages arrived")
+	case 4:
+		v.WaitVisible("#unknown")
+		v.follow("Webmail as Gita", func(b *browsertest.Browser) {
+			b.WaitText("#outage", "This is a read-only copy")
+			b.Click(".row > a")
+			b.WaitVisible("#messages")
+		})
+	case 5:
+		v.WaitText("#mesh", "Brno")
+		v.follow("Webmail as Jan", func(b *browsertest.Browser) { b.WaitVisible("#list") })
+	}
+}
+
+func (v *guideVisitor) writeWithinOffice(b *browsertest.Browser) {
+	colleague := v.mesh.User("plzen", 1)
+	b.WaitVisible("#list")
+	b.Click(`a[href^="/webmail/write"]`)
+	b.Fill(".compose-live [name=to]", colleague.Address+"\n")
+	b.Fill(".compose-live [name=subject]", "During the cut")
+	b.Click(".compose [value=send]")
+	v.mesh.WaitFor("the colleague has the message", time.Minute, func() bool {
+		subjects, _ := v.mesh.Inbox(colleague)
+		return strings.Contains(strings.Join(subjects, "\n"), "During the cut")
+	})
+}
+
+func (v *guideVisitor) checkNothingIsLost() {
+	v.t.Helper()
+	v.WaitGone("#unknown")
+	v.Wait(`document.getElementById("waiting").textContent === "0"`)
+	v.t.Log(strings.Fields(v.Text("#counter")))
+	if v.Text("#lost") != "0" || v.Text("#doubled") != "0" {
+		v.t.Error("want 0 lost and 0 doubled")
+	}
+	v.Audit()
+	v.picture(v.Browser, "end")
+}
+
+// PICTURES=directory saves screenshots and the README's animation; see docs/testing.md.
+func TestPartGuide(t *testing.T) {
+	t.Parallel()
+	v := visitGuide(t, "1280")
+	v.follow("Webmail as Anna", func(b *browsertest.Browser) {
+		b.ClickText("#list .subject", "Order 4711: delivery date")
+		b.WaitText("#read", "drawing.pdf")
+	})
+	v.follow("Admin console", func(b *browsertest.Browser) {
+		b.WaitText("#state", "Mail is flowing normally")
+		b.Wait(`document.querySelectorAll("#protection .rows > :nth-child(-n+2) .passed").length === 2`) // replicas and backups
+	})
+
+	if os.Getenv("PICTURES") != "" {
+		v.film = &animation{}
+	}
+	for number := 1; number <= 5; number++ {
+		v.runStep(number)
+	}
+	v.checkNothingIsLost()
+	v.film.save(t, filepath.Join(os.Getenv("PICTURES"), "guide.gif"))
+
+	v.follow("Praha", func(b *browsertest.Browser) {
+		b.Click(".row > a")
+		b.WaitVisible("#messages")
+		b.Click("#tools [value=delete]")
+		v.Wait(`document.getElementById("lost").textContent === "1"`)
+	})
+	s := v.mesh.State()
+	c, _, err := v.mesh.folder(s.Guide.Mailboxes[0], "INBOX")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Copy(imap.SeqSetNum(1), "INBOX").Wait(); err != nil {
+		t.Fatal(err)
+	}
+	v.Wait(`document.getElementById("doubled").textContent === "1"`)
+
+	if err := demo.Down(v.mesh.Dir); err != nil {
+		t.Fatal(err)
+	}
+	v.WaitVisible("#stopped")
+}
+
+func TestPartGuideInReverseOnAPhone(t *testing.T) {
+	t.Parallel()
+	v := visitGuide(t, "390")
+	for number := 5; number >= 1; number-- {
+		v.runStep(number)
+	}
+	v.ClickText("button", "Repair everything")
+	v.await(1, "Repaired")
+	v.checkNothingIsLost()
+}
