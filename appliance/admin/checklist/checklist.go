@@ -148,8 +148,8 @@ func vouched(step string) bool {
 	return step == apitypes.StepBackupKey || step == apitypes.StepFinalImport
 }
 
-// further returns the step that adds offices. It is done when all offices named in a user list exist, or when there are
-// several and an administrator has confirmed that there are no more.
+// further returns the step that adds offices. It is done when there are several, unless a user list names another one
+// and no administrator has declined it.
 func further(state *domain.Machine) apitypes.ChecklistStep {
 	x := apitypes.ChecklistStep{Name: apitypes.StepOffice, State: apitypes.StepOpen}
 	named := strings.FieldsFunc(officesKey.Get(state), func(r rune) bool { return r == '\n' })
@@ -159,7 +159,7 @@ func further(state *domain.Machine) apitypes.ChecklistStep {
 		}
 	}
 	several := len(placement.Offices(state)) > 1
-	if several && (asideKey.For(x.Name).Get(state) != "" || len(named) > 0 && x.Offices == nil) {
+	if several && (asideKey.For(x.Name).Get(state) != "" || x.Offices == nil) {
 		return apitypes.ChecklistStep{Name: x.Name, State: apitypes.StepDone}
 	}
 	x.HasAddedOffice = several

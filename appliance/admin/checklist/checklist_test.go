@@ -131,9 +131,10 @@ func TestOfficesAreConnectedUntilAllThatPeopleWorkAtAreThere(t *testing.T) {
 		t.Errorf("all of the list are there: %+v", x)
 	}
 	c.Apply(&domain.SetSettings{Values: map[string]string{officesKey.Name: ""}})
-	if x := step(); x.State != apitypes.StepOpen || !x.HasAddedOffice || x.Offices != nil {
-		t.Errorf("nobody has said how many there are: %+v", x)
+	if x := step(); x.State != apitypes.StepDone {
+		t.Errorf("three offices and no list: %+v", x)
 	}
+	note(apitypes.StepChange{Offices: []string{"Ostrava"}})
 	note(apitypes.StepChange{})
 	if x := step(); x.State != apitypes.StepDone {
 		t.Errorf("an administrator has said that these are all: %+v", x)

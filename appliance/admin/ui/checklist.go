@@ -72,7 +72,7 @@ func (s *Server) firstSteps(ctx context.Context) (out []firstStep, err error) {
 		step := stepTexts[x.Name]
 		step.ChecklistStep, step.Text, step.SkipLabel = x, l.T(step.Text), cmp.Or(step.SkipLabel, i18n.Text("Skip"))
 		if x.HasAddedOffice {
-			step.Title, step.SkipLabel = i18n.Text("Add another office"), i18n.Text("No more offices")
+			step.SkipLabel = i18n.Text("No more offices")
 		}
 		if len(x.Offices) > 0 {
 			step.Title = l.T("Add %s§offices", strings.Join(x.Offices, ", "))

@@ -34,8 +34,8 @@ func TestFirstStepsStandOnTheOverviewUntilNoneIsLeft(t *testing.T) {
 		}
 	}
 	ops.steps[0] = apitypes.ChecklistStep{Name: apitypes.StepOffice, State: apitypes.StepOpen, HasAddedOffice: true}
-	if page = overview(); !strings.Contains(page, "Add another office") || !strings.Contains(page, "No more offices") {
-		t.Errorf("a third office is not offered:\n%s", page)
+	if page = overview(); !strings.Contains(page, "No more offices") {
+		t.Errorf("a third office cannot be declined:\n%s", page)
 	}
 	if ops.steps[0].Offices = []string{"Brno"}; !strings.Contains(overview(), "Add Brno") {
 		t.Error("the office that is still missing is not named")
