@@ -3,6 +3,7 @@ package simtest
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +20,18 @@ func (s phoneStory) phones() (states []string) {
 	s.must(err)
 	for _, p := range list.Phones {
 		states = append(states, p.ID+" "+string(p.State))
+	}
+
+	company, err := api.CompanyPhones.Call(Ctx(), s.hq.API())
+	s.must(err)
+	var listed []string
+	for _, p := range company.Phones {
+		if p.Address == plzenUser {
+			listed = append(listed, p.ID+" "+string(p.State))
+		}
+	}
+	if !slices.Equal(listed, states) {
+		s.t.Errorf("the company's list has %q, but the user's has %q", listed, states)
 	}
 	return states
 }

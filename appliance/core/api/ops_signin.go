@@ -29,6 +29,8 @@ var (
 		"users/app-passwords/revoke", domainAdmin|officeAdmin, destructive)
 	// Phones lists a user's ActiveSync devices. The request is the user's email address.
 	Phones = newOp[string, apitypes.PhoneList]("users/phones", domainAdmin|officeAdmin, readOnly)
+	// CompanyPhones lists the ActiveSync devices of all users whom the caller may manage.
+	CompanyPhones = newRead[apitypes.CompanyPhones]("phones", domainAdmin|officeAdmin)
 	// ChangePhone blocks an ActiveSync device, wipes the account from it, allows it again, or removes it from the list.
 	ChangePhone = newOp[apitypes.PhoneChange, apitypes.PhoneList]("users/phones/change", domainAdmin|officeAdmin, destructive)
 	// UserSessions lists the browsers in which a user is signed in. The request is the user's email address.

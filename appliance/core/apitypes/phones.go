@@ -76,6 +76,29 @@ type PhoneList struct {
 	Phones []Phone `json:"phones"`
 }
 
+// UserPhone is an ActiveSync device with its user.
+type UserPhone struct {
+	Phone
+	// Address is the user's email address.
+	Address string `json:"address"`
+	// UserName is the user's full name.
+	UserName string `json:"user_name,omitempty"`
+	// Office is the name of the user's home office.
+	Office string `json:"office"`
+}
+
+// CompanyPhones lists the ActiveSync devices of many users.
+type CompanyPhones struct {
+	// IsOn is true if the company has turned ActiveSync on.
+	IsOn bool `json:"on"`
+	// Phones lists the devices by their user's address, then by ID.
+	Phones []UserPhone `json:"phones"`
+	// Unreachable names the offices whose devices are unknown because they did not respond.
+	Unreachable []string `json:"unreachable,omitempty"`
+	// Outdated names the offices whose devices are unknown because they run a version before 1.5.
+	Outdated []string `json:"outdated,omitempty"`
+}
+
 // PhoneChange is a change to one of a user's ActiveSync devices.
 type PhoneChange struct {
 	// Address is the user's email address.

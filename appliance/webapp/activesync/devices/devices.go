@@ -127,12 +127,20 @@ func (g *Registry) Part(p *portal.Portal, onOrder func(mesh.MailboxID)) part.Par
 	g.onOrder = onOrder
 	form := http.NewCrossOriginProtection().Handler(p.RequireVerifiedSession(g.serveForm))
 	return part.Part{
-		Name:           "activesync",
-		Ops:            []api.Route{api.Phones.Handle(g.list), api.ChangePhone.HandleWithConfirmation(g.confirmChange, g.change)},
+		Name: "activesync",
+		Ops: []api.Route{
+			api.Phones.Handle(g.list),
+			api.CompanyPhones.Handle(g.listCompany),
+			api.ChangePhone.HandleWithConfirmation(g.confirmChange, g.change),
+		},
 		PublicHandlers: map[string]http.Handler{"POST " + formPath: form},
-		Calls:          []peer.Endpoint{homeCall.Handle(g.h.Offices, g.serveHome), orderCall.Handle(g.h.Offices, g.serveOrder)},
-		MailboxRows:    func(m mesh.MailboxID) []string { return []string{allRows(m)} },
-		Tasks:          []task.Task{{Name: "phone orders", Wake: &g.settingsChanged, Step: g.adoptAll}},
+		Calls: []peer.Endpoint{
+			homeCall.Handle(g.h.Offices, g.serveHome),
+			officeCall.Handle(g.h.Offices, g.serveOffice),
+			orderCall.Handle(g.h.Offices, g.serveOrder),
+		},
+		MailboxRows: func(m mesh.MailboxID) []string { return []string{allRows(m)} },
+		Tasks:       []task.Task{{Name: "phone orders", Wake: &g.settingsChanged, Step: g.adoptAll}},
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Homes) != 0 {
 				g.settingsChanged.Notify()

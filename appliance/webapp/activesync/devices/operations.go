@@ -65,18 +65,29 @@ func (g *Registry) devicesOf(ctx context.Context, u *domain.User) ([]Device, err
 		}
 	}
 	orders, err := g.orders("")
+	return withOrderedDevices(all, u, orders), err
+}
+
+// withOrderedDevices adds the devices that only an order names to a user's devices, and sorts them by ID.
+func withOrderedDevices(all []Device, u *domain.User, orders map[string]Order) []Device {
 	for _, o := range orders {
-		isListed := slices.ContainsFunc(all, func(d Device) bool { return d.ID == o.Device })
-		if o.User == u.ID && o.IsRefusal() && !isListed {
+		if o.User != u.ID || !o.IsRefusal() {
+			continue
+		}
+		if !slices.ContainsFunc(all, func(d Device) bool { return d.ID == o.Device }) {
 			all = append(all, Device{ID: o.Device, Name: o.Device, Login: o.Login, CanWipe: true})
 		}
 	}
 	slices.SortFunc(all, func(a, b Device) int { return strings.Compare(a.ID, b.ID) })
-	return all, err
+	return all
 }
 
 func (g *Registry) describe(u *domain.User, d Device) (apitypes.Phone, error) {
 	o, err := g.orderOf(u, d.ID)
+	return g.describeWith(u, d, o), err
+}
+
+func (g *Registry) describeWith(u *domain.User, d Device, o Order) apitypes.Phone {
 	p := apitypes.Phone{ID: d.ID, Name: d.Name, LastSync: d.LastSync, Actions: []apitypes.PhoneAction{}}
 	switch o.Action {
 	case apitypes.WipePhone:
@@ -91,7 +102,7 @@ func (g *Registry) describe(u *domain.User, d Device) (apitypes.Phone, error) {
 		p.State = apitypes.PhoneActive
 		p.Actions = append(p.Actions, apitypes.BlockPhone, apitypes.WipePhone, apitypes.RemovePhone)
 	}
-	return p, err
+	return p
 }
 
 func (g *Registry) phonesOf(ctx context.Context, u *domain.User) (apitypes.PhoneList, error) {

@@ -103,18 +103,25 @@ func (g *Registry) orders(prefix string) (map[string]Order, error) {
 // orderOf returns the order for a user's device. That of an offboarding has the serial number 0.
 func (g *Registry) orderOf(u *domain.User, device string) (Order, error) {
 	all, err := g.orders(device + "/")
-	o := all[Order{User: u.ID, Device: device}.pieceName()]
+	var d Device
+	var readErr error
 	if u.Home == g.h.Offices.Self() {
-		d, readErr := g.Get(u.Mailbox, device)
-		err = errors.Join(err, readErr)
-		if g.hasValidOrder(u, d) && d.Order.supersedes(o) {
-			o = d.Order
-		}
+		d, readErr = g.Get(u.Mailbox, device)
+	}
+	d.ID = device
+	return g.effectiveOrder(u, d, all), errors.Join(err, readErr)
+}
+
+// effectiveOrder chooses among the published order for a device, the one in its row, and that of an offboarding.
+func (g *Registry) effectiveOrder(u *domain.User, d Device, published map[string]Order) Order {
+	o := published[Order{User: u.ID, Device: d.ID}.pieceName()]
+	if g.hasValidOrder(u, d) && d.Order.supersedes(o) {
+		o = d.Order
 	}
 	if since, ok := accounts.WipesPhonesSince(u); ok && o.Action != apitypes.WipePhone {
-		return Order{User: u.ID, Device: device, Action: apitypes.WipePhone, At: since}, err
+		return Order{User: u.ID, Device: d.ID, Action: apitypes.WipePhone, At: since}
 	}
-	return o, err
+	return o
 }
 
 // hasValidOrder reports whether a device's row has a refusal that the user's home may vouch for.
