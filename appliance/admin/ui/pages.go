@@ -61,6 +61,7 @@ type frame struct {
 	Actor       apitypes.Actor
 	Webmail     *own // nil unless the administrator is also a webmail user
 	HasMailbox  bool // the administrator has a mailbox
+	HasLogo     bool // the company has set its own logo
 	Status      apitypes.Status
 	Command     string          // the equivalent CLI command
 	JSON        string          // the equivalent API path
@@ -96,10 +97,18 @@ func (x *frame) ManagedOffice() string {
 // Can returns the administrator's permissions, for use in templates.
 func (x *frame) Can() can { return whatCan(x.Actor.Role) }
 
+// permissions holds the operation that decides each field of can.
+var permissions = map[string]api.Operation{
+	"Mesh":     api.CreateToken,
+	"Company":  api.ChangeSettings,
+	"People":   api.CreateUser,
+	"Security": api.SearchSignIns,
+	"Archive":  api.SearchArchive,
+}
+
 func whatCan(r apitypes.Role) can {
-	return can{Mesh: api.IsAllowed(r, api.CreateToken), Company: api.IsAllowed(r, api.ChangeSettings),
-		People:  api.IsAllowed(r, api.CreateUser),
-		Archive: api.IsAllowed(r, api.SearchArchive), Security: api.IsAllowed(r, api.SearchSignIns)}
+	may := func(name string) bool { return api.IsAllowed(r, permissions[name]) }
+	return can{Mesh: may("Mesh"), Company: may("Company"), People: may("People"), Security: may("Security"), Archive: may("Archive")}
 }
 
 // page returns the handler for a page that requires a session. It also renders the page again after a failed action.
@@ -158,6 +167,7 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 func (s *Server) locate(x *frame, r *http.Request, page *url.URL) {
 	x.Webmail = s.own(r, x.Actor)
 	x.HasMailbox = s.d.Logins.AdminHasMailbox(x.Actor.Name)
+	x.HasLogo = s.d.Logo.URL() != ""
 	x.Languages = tongues(page)
 	x.path = page.Path
 }
