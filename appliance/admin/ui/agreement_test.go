@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,16 +9,6 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/browsertest"
 )
-
-func TestSearchKnowsTheUsualTerms(t *testing.T) {
-	for words, path := range map[string]string{"relay": addOfficePath, "signature": domainsPath, "out of office": "/people",
-		"distribution list": groupsPath, "mailbox size": mailSettingsPath, "max attachment size": mailSettingsPath, "delete user": "/people"} {
-		found := findPlaces(navigation{Groups: siteMap()}, i18n.ByCode("en"), words)
-		if !slices.ContainsFunc(found, func(m match) bool { return m.URL == path }) {
-			t.Errorf("%q finds %v, want %s", words, found, path)
-		}
-	}
-}
 
 func TestOnlyAVerifiedBackupIsGreen(t *testing.T) {
 	now := time.Now()

@@ -13,10 +13,28 @@ type place struct {
 	Title, Path string
 	// operation is one that the page cannot do without. Roles that may not call it do not see the link.
 	operation api.Operation
-	// details are the paths of the pages that open from this one, such as the page of one user.
-	details   []string
+	// template is the name of the page's template, without ".html". The search reads its labels.
+	template  string
+	details   []detail
 	IsCurrent bool
 }
+
+// detail is a page that opens from a place, such as the page of one user. The search leads to the place.
+type detail struct {
+	path     string // "" if it is that of the place
+	template string // "" for a page that the search ignores, such as the result of an action
+	// operation is one that the page needs besides that of the place. It may be nil.
+	operation api.Operation
+	// hint tells how to get from the place to the page.
+	hint i18n.Text
+}
+
+// The hints of details.
+const (
+	viaUser   = i18n.Text("Select a user in the list first.")
+	viaOffice = i18n.Text("Select an office in the list first.")
+	viaEntry  = i18n.Text("Select an entry in the list first.")
+)
 
 // navSection is an entry of the sidebar. If it has several places, they are the tabs above its pages.
 type navSection struct {
@@ -52,18 +70,25 @@ func siteMap() []navGroup {
 func meshSections() []navSection {
 	return []navSection{
 		{Title: "Overview", icon: "layout-dashboard", count: func(s apitypes.Status) int { return len(s.Problems()) }, Places: []place{
-			{Title: "Overview", Path: "/", operation: api.Status},
+			{Title: "Overview", Path: "/", operation: api.Status, template: "overview"},
 		}},
 		{Title: "Offices", icon: "network", Places: []place{
-			{Title: "Offices", Path: "/system", operation: api.MeshHealth, details: []string{"/system/office", removeOfficePath, "/system/stolen"}},
-			{Title: "Add office", Path: addOfficePath, operation: api.CreateToken, details: []string{mergesPath, relayGuidePath}},
-			{Title: "Connections", Path: connectionsPath, operation: api.Connections},
-			{Title: "Disk space", Path: diskPath, operation: api.DiskSpace},
-			{Title: "Recover a lost office", Path: recoveryPath, operation: api.RecoveryStatus},
+			{Title: "Offices", Path: "/system", operation: api.MeshHealth, template: "system", details: []detail{
+				{path: "/system/office", template: "office", hint: viaOffice},
+				{path: removeOfficePath, template: "office-remove", operation: api.RemoveNode, hint: viaOffice},
+				{path: "/system/stolen"},
+			}},
+			{Title: "Add office", Path: addOfficePath, operation: api.CreateToken, template: "office-add", details: []detail{
+				{path: mergesPath, template: "merges"},
+				{path: relayGuidePath, template: "relay-guide"},
+			}},
+			{Title: "Connections", Path: connectionsPath, operation: api.Connections, template: "connections"},
+			{Title: "Disk space", Path: diskPath, operation: api.DiskSpace, template: "disks"},
+			{Title: "Recover a lost office", Path: recoveryPath, operation: api.RecoveryStatus, template: "recovery"},
 		}},
 		{Title: "History", icon: "history", Places: []place{
-			{Title: "Incidents", Path: historyPath, operation: api.Events},
-			{Title: "Log", Path: logPath, operation: api.SearchLog},
+			{Title: "Incidents", Path: historyPath, operation: api.Events, template: "history"},
+			{Title: "Log", Path: logPath, operation: api.SearchLog, template: "log"},
 		}},
 	}
 }
@@ -71,21 +96,41 @@ func meshSections() []navSection {
 func directorySections() []navSection {
 	return []navSection{
 		{Title: "Users", icon: "user", Places: []place{
-			{Title: "Users", Path: "/people", operation: api.Users, details: []string{"/people/edit", "/people/mail", filesPath}},
-			{Title: "Import users", Path: "/people/import", operation: api.CreateUser, details: []string{"/people/added"}},
-			{Title: "Directory sync", Path: "/people/directories", operation: api.Directories},
+			{Title: "Users", Path: "/people", operation: api.Users, template: "people", details: []detail{
+				{path: "/people/edit", template: "person", hint: viaUser},
+				{path: "/people/mail", template: "mailback", operation: api.ChangeSettings, hint: viaUser},
+				{path: filesPath, template: "files", hint: viaUser},
+			}},
+			{Title: "Import users", Path: "/people/import", operation: api.CreateUser, template: "newcomers", details: []detail{
+				{path: "/people/added", template: "added"},
+			}},
+			{Title: "Directory sync", Path: "/people/directories", operation: api.Directories, template: "directories"},
 		}},
 		{Title: "Groups and lists", icon: "users", Places: []place{
-			{Title: "Groups", Path: groupsPath, operation: api.Groups},
-			{Title: "Mailing lists", Path: mailingListsPath, operation: api.MailingLists, details: []string{mailingListPath, heldPostPath}},
-			{Title: "Aliases", Path: aliasesPath, operation: api.Aliases},
+			{Title: "Groups", Path: groupsPath, operation: api.Groups, template: "groups", details: []detail{
+				{template: "group", hint: viaEntry},
+			}},
+			{Title: "Mailing lists", Path: mailingListsPath, operation: api.MailingLists, template: "mailinglists", details: []detail{
+				{path: mailingListPath, template: "mailinglist", hint: viaEntry},
+				{path: heldPostPath, template: "heldpost", hint: viaEntry},
+			}},
+			{Title: "Aliases", Path: aliasesPath, operation: api.Aliases, template: "aliases", details: []detail{
+				{template: "alias", hint: viaEntry},
+			}},
 		}},
 		{Title: "Shared mailboxes", icon: "inbox", Places: []place{
-			{Title: "Shared mailboxes", Path: "/people/shared", operation: api.SharedMailboxes},
+			{Title: "Shared mailboxes", Path: "/people/shared", operation: api.SharedMailboxes, template: "sharedmailboxes", details: []detail{
+				{template: "shared", hint: viaEntry},
+			}},
 		}},
 		{Title: "Rooms and devices", icon: "door-open", Places: []place{
-			{Title: "Rooms and equipment", Path: "/rooms", operation: api.Rooms},
-			{Title: "Printers and scanners", Path: devicesPath, operation: api.Devices},
+			{Title: "Rooms and equipment", Path: "/rooms", operation: api.Rooms, template: "rooms", details: []detail{
+				{template: "room", hint: viaEntry},
+			}},
+			{Title: "Printers and scanners", Path: devicesPath, operation: api.Devices, template: "devices", details: []detail{
+				{template: "device", hint: viaEntry},
+			}},
+			{Title: "Phones", Path: phonesPath, operation: api.CompanyPhones, template: "phones"},
 		}},
 	}
 }
@@ -93,21 +138,27 @@ func directorySections() []navSection {
 func mailSections() []navSection {
 	return []navSection{
 		{Title: "Message trace", icon: "route", Places: []place{
-			{Title: "Message trace", Path: tracePath, operation: api.Trace},
+			{Title: "Message trace", Path: tracePath, operation: api.Trace, template: "trace"},
 		}},
 		{Title: "Queue", icon: "hourglass", count: func(s apitypes.Status) int { return s.QueuedMessages }, Places: []place{
-			{Title: "Queue", Path: "/mail", operation: api.CompanyQueue},
+			{Title: "Queue", Path: "/mail", operation: api.CompanyQueue, template: "mail"},
 		}},
 		{Title: "Spam and quarantine", icon: "shield-alert", count: func(s apitypes.Status) int { return s.QuarantinedMessages }, Places: []place{
-			{Title: "Quarantine", Path: "/mail/quarantine", operation: api.CompanyQuarantine},
-			{Title: "Filter", Path: filterPage, operation: api.CompanyFilter},
-			{Title: "Senders", Path: sendersPath, operation: api.Senders},
-			{Title: "Mail rules", Path: companyRulesPath, operation: api.CompanyRules, details: []string{companyRulePath}},
+			{Title: "Quarantine", Path: "/mail/quarantine", operation: api.CompanyQuarantine, template: "quarantine"},
+			{Title: "Filter", Path: filterPage, operation: api.CompanyFilter, template: "filter"},
+			{Title: "Senders", Path: sendersPath, operation: api.Senders, template: "senders"},
+			{Title: "Mail rules", Path: companyRulesPath, operation: api.CompanyRules, template: "companyrules", details: []detail{
+				{path: companyRulePath, template: "companyrule"},
+			}},
 		}},
 		{Title: "Domains and DNS", icon: "globe", Places: []place{
-			{Title: "Mail domains", Path: domainsPath, operation: api.Domains, details: []string{domainPath, footerPath, mainAddressesPath}},
-			{Title: "DNS", Path: "/domain/dns", operation: api.DomainDNS},
-			{Title: "Collected mailboxes", Path: collectPath, operation: api.CollectedMailboxes},
+			{Title: "Mail domains", Path: domainsPath, operation: api.Domains, template: "domains", details: []detail{
+				{path: domainPath, template: "domain", hint: viaEntry},
+				{path: footerPath, template: "footer", operation: api.SetFooter, hint: viaEntry},
+				{path: mainAddressesPath},
+			}},
+			{Title: "DNS", Path: "/domain/dns", operation: api.DomainDNS, template: "dns"},
+			{Title: "Collected mailboxes", Path: collectPath, operation: api.CollectedMailboxes, template: "collect"},
 		}},
 	}
 }
@@ -115,16 +166,18 @@ func mailSections() []navSection {
 func dataSections() []navSection {
 	return []navSection{
 		{Title: "Replicas and backups", icon: "database-backup", Places: []place{
-			{Title: "Replicas", Path: replicasPath, operation: api.ChangeReplicas},
-			{Title: "Backups", Path: backupsPath, operation: api.Backup},
-			{Title: "Restore from a backup", Path: officeRestorePath, operation: api.Backup, details: []string{restoreReportPath}},
+			{Title: "Replicas", Path: replicasPath, operation: api.ChangeReplicas, template: "replicas"},
+			{Title: "Backups", Path: backupsPath, operation: api.Backup, template: "backups"},
+			{Title: "Restore from a backup", Path: officeRestorePath, operation: api.Backup, template: "officerestore", details: []detail{
+				{path: restoreReportPath},
+			}},
 		}},
 		{Title: "Archive and retention", icon: "archive", Places: []place{
-			{Title: "Archive§folder", Path: "/archive", operation: api.SearchArchive},
-			{Title: "Retention", Path: retentionPath, operation: api.Retention},
+			{Title: "Archive§folder", Path: "/archive", operation: api.SearchArchive, template: "archive"},
+			{Title: "Retention", Path: retentionPath, operation: api.Retention, template: "retention"},
 		}},
 		{Title: "Migration", icon: "import", Places: []place{
-			{Title: "Migration", Path: oldMailPath, operation: api.Imports},
+			{Title: "Migration", Path: oldMailPath, operation: api.Imports, template: "oldmail"},
 		}},
 	}
 }
@@ -132,56 +185,36 @@ func dataSections() []navSection {
 func companySections() []navSection {
 	return []navSection{
 		{Title: "Security", icon: "lock", Places: []place{
-			{Title: "Policies", Path: securityPath, operation: api.TwoFactorStatus},
-			{Title: "Administrators", Path: administratorsPath, operation: api.Administrators, details: []string{administratorPath}},
-			{Title: "Access rules", Path: accessPath, operation: api.AccessRules},
-			{Title: "Single sign-on", Path: ssoPath, operation: api.SetSingleSignOn},
-			{Title: "Certificate", Path: certificatePath, operation: api.DomainDNS},
-			{Title: "Sign-in history", Path: signInsPath, operation: api.SearchSignIns},
-			{Title: "Audit log", Path: auditPath, operation: api.SearchAudit},
+			{Title: "Policies", Path: securityPath, operation: api.TwoFactorStatus, template: "security"},
+			{Title: "Administrators", Path: administratorsPath, operation: api.Administrators, template: "administrators", details: []detail{
+				{path: administratorPath, template: "administrator", hint: viaEntry},
+			}},
+			{Title: "Access rules", Path: accessPath, operation: api.AccessRules, template: "access"},
+			{Title: "Single sign-on", Path: ssoPath, operation: api.SetSingleSignOn, template: "sso"},
+			{Title: "Certificate", Path: certificatePath, operation: api.DomainDNS, template: "certificate"},
+			{Title: "Sign-in history", Path: signInsPath, operation: api.SearchSignIns, template: "signins"},
+			{Title: "Audit log", Path: auditPath, operation: api.SearchAudit, template: "audit"},
 		}},
 		{Title: "Settings", icon: "settings", Places: []place{
-			{Title: "Company", Path: settingsPath, operation: api.Logo, details: []string{logoPath}},
-			{Title: "Mail delivery", Path: mailSettingsPath, operation: api.ChangeSettings},
-			{Title: "Mail clients", Path: clientSettingsPath, operation: api.Settings},
-			{Title: "Alerts", Path: alertSettingsPath, operation: api.SendTestAlert},
+			{Title: "Company", Path: settingsPath, operation: api.Logo, template: "settings", details: []detail{
+				{path: logoPath, template: "logo"},
+			}},
+			{Title: "Mail delivery", Path: mailSettingsPath, operation: api.ChangeSettings, template: "settings-mail"},
+			{Title: "Mail clients", Path: clientSettingsPath, operation: api.Settings, template: "settings-clients"},
+			{Title: "Alerts", Path: alertSettingsPath, operation: api.SendTestAlert, template: "settings-alerts"},
 		}},
 		{Title: "Updates", icon: "download", Places: []place{
-			{Title: "Updates", Path: updatesPath, operation: api.Updates},
+			{Title: "Updates", Path: updatesPath, operation: api.Updates, template: "updates"},
 		}},
 	}
 }
 
-// placeKeywords returns, by path, what the search finds a place by besides its title. The results show the words.
-func placeKeywords() map[string]string {
-	delivery := i18n.Text("smart host, smarthost, relay, message size, max attachment size, quota, mailbox size, recall, footer, disclaimer")
-	return map[string]string{
-		"/system":             i18n.Text("mesh, node, master, maintenance, stolen server, decommission"),
-		"/history":            i18n.Text("outage, downtime, last night, timeline, events"),
-		"/people":             i18n.Text("password, offboarding, forwarding, automatic reply, out of office, move mailbox, delete user"),
-		addOfficePath:         i18n.Text("join, branch, relay server"),
-		groupsPath:            i18n.Text("distribution list, team address"),
-		"/people/directories": i18n.Text("Active Directory, LDAP, Samba"),
-		"/mail":               i18n.Text("delayed mail, late, bounce, retry"),
-		filterPage:            i18n.Text("spam, virus, attachments, rspamd, ClamAV"),
-		companyRulesPath:      i18n.Text("transport rules, message filters, Bcc, copy"),
-		collectPath:           i18n.Text("POP3 download, fetchmail, provider"),
-		sendersPath:           i18n.Text("allowlist, blocklist, whitelist, blacklist"),
-		domainsPath:           i18n.Text("domain alias, catch-all, unknown addresses, footer, disclaimer, signature"),
-		"/domain/dns":         i18n.Text("MX, SPF, DKIM, DMARC, MTA-STS, zone file"),
-		replicasPath:          i18n.Text("failover, copy limit, bandwidth"),
-		backupsPath:           i18n.Text("S3 bucket, restore points, backup key"),
-		oldMailPath:           i18n.Text("import, old server, Exchange, Microsoft 365, Google, cutover"),
-		securityPath:          i18n.Text("two-factor authentication, 2FA, MFA, passkeys, external forwarding"),
-		administratorsPath:    i18n.Text("roles, auditor, API tokens, networks allowed to open the console"),
-		ssoPath:               i18n.Text("SSO, OpenID Connect, OIDC, Entra ID, Keycloak"),
-		certificatePath:       i18n.Text("TLS, SSL, Let's Encrypt, ACME, certificate authority"),
-		settingsPath:          i18n.Text("logo, language, time zone, web proxy"),
-		mailSettingsPath:      delivery,
-		clientSettingsPath:    i18n.Text("ActiveSync, POP3, IMAP, SMTP, ports, server name, LDAP address book, Outlook, local DNS"),
-		alertSettingsPath:     i18n.Text("postmaster, abuse, notifications, webhook, test alert, heartbeat"),
-		updatesPath:           i18n.Text("version, upgrade, release notes, restart, reboot"),
-	}
+// accountSection lists the pages that open from the account menu instead of the sidebar.
+func accountSection() navSection {
+	return navSection{Title: "Your account", Places: []place{
+		{Title: "Your account", Path: accountPath, operation: api.ChangeOwnPassword, template: "account"},
+		{Title: "API tokens", Path: apiTokensPath, operation: api.APITokens, template: "apitokens"},
+	}}
 }
 
 // placeTitle returns the title of the place at path, or "" if there is none.
@@ -211,7 +244,7 @@ func (x *frame) Navigation() (n navigation) {
 		for _, s := range all {
 			s.Places = slices.DeleteFunc(s.Places, func(p place) bool { return !api.IsAllowed(x.Actor.Role, p.operation) })
 			for i, p := range s.Places {
-				if p.Path == x.path || slices.Contains(p.details, x.path) {
+				if p.Path == x.path || slices.ContainsFunc(p.details, func(d detail) bool { return d.path != "" && d.path == x.path }) {
 					s.Places[i].IsCurrent, s.IsCurrent = true, true
 					n.Current = s
 				}

@@ -60,15 +60,15 @@ func (s *Server) searchPage(ctx context.Context, x *frame, r *http.Request) erro
 		})
 	}
 	searches.Wait()
+
+	// A kind that has only a warning goes below those with matches.
+	slices.SortStableFunc(kinds, func(a, b *searchKind) int { return min(len(b.Matches), 1) - min(len(a.Matches), 1) })
 	x.Body = slices.DeleteFunc(kinds, func(k *searchKind) bool { return len(k.Matches) == 0 && !k.IsIncomplete })
 	return nil
 }
 
 func (s *Server) searchKinds(x *frame, q string) []*searchKind {
 	return []*searchKind{
-		{Title: "Pages and settings", operation: api.Status, find: func(ctx context.Context) ([]match, error) {
-			return findPlaces(x.Navigation(), i18n.FromContext(ctx), q), nil
-		}},
 		{Title: "Offices", operation: api.OfficeHealth, find: func(context.Context) ([]match, error) {
 			return matching(x.Status.Members, q, func(m apitypes.Member) (match, []string) {
 				return match{s.displayName(m.Name), m.Host, officePath(m.Name)}, []string{m.Name}
@@ -92,8 +92,15 @@ func (s *Server) searchKinds(x *frame, q string) []*searchKind {
 		searchIn(s, q, "Rooms and equipment", roomKind.path, api.Rooms, func(r apitypes.Room) (match, []string) {
 			return match{r.Name, r.Address, roomKind.url(r.Address)}, nil
 		}),
+		// Pages follow the directory, whose objects match only if they have every word.
+		{Title: "Pages and settings", operation: api.Status, find: func(ctx context.Context) ([]match, error) {
+			return s.index.findPages(x.Actor.Role, i18n.FromContext(ctx), q)
+		}},
 		{Title: "Messages§search", operation: api.Trace, AllURL: traceURL(q), find: func(ctx context.Context) ([]match, error) {
 			return s.findMessages(ctx, q)
+		}},
+		{Title: "Help", operation: api.Status, find: func(context.Context) ([]match, error) {
+			return s.index.findTopics(q), nil
 		}},
 	}
 }
@@ -112,20 +119,6 @@ func matching[T any](all []T, q string, describe func(T) (m match, otherNames []
 	for _, object := range all {
 		if m, otherNames := describe(object); has(q, m.Name, m.Detail, strings.Join(otherNames, " ")) {
 			matches = append(matches, m)
-		}
-	}
-	return matches
-}
-
-// findPlaces searches the titles and keywords of the pages, in the reader's language and in English.
-func findPlaces(n navigation, l *i18n.Language, q string) (matches []match) {
-	keywords, english := placeKeywords(), i18n.ByCode("en")
-	for _, group := range n.Groups {
-		for _, section := range group.Sections {
-			matches = append(matches, matching(section.Places, q, func(p place) (match, []string) {
-				path := strings.Join(slices.Compact([]string{l.T(section.Title), l.T(p.Title)}), " › ")
-				return match{path, l.T(keywords[p.Path]), p.Path}, []string{english.T(section.Title), english.T(p.Title), keywords[p.Path]}
-			})...)
 		}
 	}
 	return matches

@@ -34,6 +34,13 @@ func TestSearch(t *testing.T) {
 		{query: "audit", want: `"/security/audit"`},
 		{language: "cs", query: "paticka", want: `"/settings/mail"><b>Nastavení`},
 		{language: "de", query: "quota", want: `"/settings/mail"><b>Einstellungen`},
+		{query: "resetting passwords", want: "Reset password · Select a user in the list first."},
+		{query: "start maintenance", want: "Start maintenance… · Select an office in the list first."},
+		{language: "cs", query: "reset password", want: "Obnovit heslo · Nejprve vyberte uživatele"},
+		{query: "prometheus", want: `"/help/metrics`},
+		{query: "admin@company.test", want: "Messages", unwanted: "Pages and settings"},
+		{query: "the ? \xff", want: "Messages", unwanted: "Pages and settings"},
+		{role: apitypes.OfficeAdmin, query: "start maintenance", want: "Messages", unwanted: "Start maintenance"},
 		{query: "mala eva", want: `/people/edit?address=eva%40x`},
 		{query: "boss", want: `/people/edit?address=eva%40x`},
 		{query: "sales", want: `"/people?q=sales">Show all matches`, unwanted: "sales5@x"},
@@ -52,14 +59,6 @@ func TestSearch(t *testing.T) {
 		_, results, _ := strings.Cut(string(page), "<main")
 		if !strings.Contains(results, tc.want) || tc.unwanted != "" && strings.Contains(results, tc.unwanted) {
 			t.Errorf("%+v:\n%s", tc, results)
-		}
-	}
-}
-
-func TestKeywordsBelongToPlaces(t *testing.T) {
-	for path := range placeKeywords() {
-		if placeTitle(path) == "" {
-			t.Errorf("%s is not in the site map", path)
 		}
 	}
 }

@@ -49,6 +49,7 @@ type Server struct {
 	login   layout.LoginRenderer
 	letters welcome.Renderer
 	door    door
+	index   searchIndex
 
 	twoFactor *twofactor.Flow // nil if Deps.TwoFactor is
 
@@ -93,6 +94,7 @@ func New(d Deps) (*Server, error) {
 	}
 	calls := api.Handler(d.API, d.WatchStatus)
 	s := &Server{d: d, calls: calls, node: api.NewInProcessClient(calls), login: login, letters: sheets,
+		index:    newSearchIndex(),
 		sessions: map[string]*session{},
 		imported: map[string]string{}, drafts: map[string]draft{}, passwordSteps: map[mesh.ID]passwordStep{}}
 	if s.pages, err = templates(s.timeZone, s.displayName); err != nil {
@@ -163,6 +165,7 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 	mux.HandleFunc("GET "+mergesPath, s.page(s.mergesPage))
 	mux.HandleFunc("GET "+mainAddressesPath, s.page(s.mainAddressesPage))
 	mux.HandleFunc("GET "+devicesPath, s.page(s.devicesPage))
+	mux.HandleFunc("GET "+phonesPath, s.page(s.phonesPage))
 	mux.HandleFunc("GET /people/mail", s.page(s.mailbackPage))
 	mux.HandleFunc("GET "+oldMailPath, s.page(s.oldMailPage))
 	mux.HandleFunc("GET "+oldMailExportPath, s.exportImportReport)

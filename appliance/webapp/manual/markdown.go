@@ -23,11 +23,15 @@ type document struct {
 
 type heading struct{ ID, Text string }
 
+func newMarkdown() goldmark.Markdown {
+	// The Content-Security-Policy forbids style attributes.
+	return goldmark.New(goldmark.WithExtensions(
+		extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
+}
+
 // convert renders Markdown with tables. Raw HTML is left out.
 func convert(source []byte) (doc document, err error) {
-	// The Content-Security-Policy forbids style attributes.
-	markdown := goldmark.New(goldmark.WithExtensions(
-		extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
+	markdown := newMarkdown()
 	root := markdown.Parser().Parse(text.NewReader(source))
 	uses := map[string]int{}
 	var outside []*ast.Link
