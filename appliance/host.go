@@ -32,7 +32,7 @@ func (n *Node) host(feature string) part.Host {
 // reads, or checks the gate itself before each effect.
 func (n *Node) ungatedHost(feature string) part.Host {
 	return part.Host{Company: n.company, Offices: &n.offices, Store: store{n}, Notify: notifier{n}, Alerts: n.alerts, Lifecycle: &n.life,
-		Declared: Declared, Config: n.cfg, Env: n.env, Gate: n.gate(), Clock: n.clock, Log: n.logger(feature)}
+		Declared: Declared, Config: n.cfg, Env: n.env, Gate: n.gate(), Clock: n.clock, Log: n.logger(feature), LastStatus: n.lastStatus}
 }
 
 // gate returns the node's gate. It looks up its components on each call.

@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/proxies"
@@ -91,13 +92,14 @@ type Node struct {
 	parts   parts
 
 	// What part.Host provides.
-	life    lifecycle.State
-	alerts  *alerts.Registry
-	clock   *clock.Guard
-	log     *slog.Logger
-	state   *domain.Machine
-	company company
-	offices offices.Mesh
+	life       lifecycle.State
+	alerts     *alerts.Registry
+	lastStatus *laststatus.Store
+	clock      *clock.Guard
+	log        *slog.Logger
+	state      *domain.Machine
+	company    company
+	offices    offices.Mesh
 
 	// These are created during startup, when the store or the link has been opened.
 	queue     *queue.Queue
@@ -195,6 +197,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.proxies = proxies.New(cfg, n.logger("proxies"))
 	n.env.Listen = n.ports.Track(n.proxies.Listen(n.env.Listen))
 
+	n.lastStatus = laststatus.New(n.env.Files, cfg.DataDir, n.logger("status"))
 	n.record = record.New(n.env.Files, cfg.DataDir)
 	n.cluster = newCluster(n)
 	n.reconciler = newReconciler(n)

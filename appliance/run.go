@@ -81,6 +81,10 @@ func (n *Node) run(ctx context.Context) (err error) {
 	closeStore := sync.OnceFunc(n.store.Close)
 	defer closeStore()
 
+	n.lastStatus.Load(n.record.NodeID.String())
+	n.alerts.Restore(n.lastStatus)
+	pages.Go("last status", n.lastStatus.Run) // this group stops last
+
 	socket, err := listener.OpenMesh(ctx, n.host("listener"))
 	if err != nil {
 		return ignoreCanceled(fmt.Errorf("open the mesh port: %w", err))

@@ -40,7 +40,9 @@ shown only once and is not stored at any office.`,
 		return a.print(s, "OFFICE STORED-AT LAST-BACKUP STATE", func(add func(...any)) {
 			row := func(o apitypes.OfficeBackup, state string) {
 				last := "-"
-				if !o.At.IsZero() {
+				if o.IsUnknown {
+					last = "unknown"
+				} else if !o.At.IsZero() {
 					last = o.At.Local().Format("2006-01-02 15:04")
 				}
 				add(o.Office, dash(o.To), last, withMachine(state, o.Machine))
@@ -54,6 +56,8 @@ shown only once and is not stored at any office.`,
 					row(o, "running")
 				case o.Error != "":
 					row(o, o.Error)
+				case o.IsUnknown:
+					row(o, "the backup location has not responded yet")
 				case o.At.IsZero():
 					row(o, "starts in a few minutes")
 				case o.NextDestination != "":

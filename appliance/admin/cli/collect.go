@@ -23,7 +23,9 @@ func describeCollection(m apitypes.CollectedMailbox) string {
 	case m.Disabled:
 		return "off"
 	case r == nil:
-		return "not checked yet"
+		return "no result known yet"
+	case r.At.IsZero():
+		return r.Error
 	case r.Error != "":
 		return fmt.Sprintf("%s failed: %s", r.At.Local().Format(time.DateTime), r.Error)
 	}

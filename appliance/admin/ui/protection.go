@@ -63,7 +63,7 @@ func describeReplicas(x speaker, p apitypes.Protection) (text string, isOK bool)
 		case o.Replicas == apitypes.ReplicasOff:
 			return x.T("Replicas are off"), false
 		case o.Mailboxes == 0:
-		case o.Replicas == apitypes.ReplicasUnknown:
+		case o.Replicas == apitypes.ReplicasUnknown || o.IsReplicaUnknown:
 			unknown++
 		case o.Incomplete > 0 || o.Replicas != apitypes.ReplicasReplicating && o.Replicas != apitypes.ReplicasHomeDown:
 			lacking++
@@ -84,8 +84,11 @@ func describeReplicas(x speaker, p apitypes.Protection) (text string, isOK bool)
 // describeBackups describes the least protected office. now is in the company's time zone.
 func describeBackups(x speaker, p apitypes.Protection, now time.Time) (text string, isOK bool) {
 	oldest, verified, lacking := now, now, 0
+	unknown := 0
 	for _, o := range p.Offices {
-		if o.BackupAt.IsZero() || o.IsBackupLocal {
+		if o.IsBackupUnknown && !o.IsBackupLocal {
+			unknown++
+		} else if o.BackupAt.IsZero() || o.IsBackupLocal {
 			lacking++
 		} else if o.BackupAt.Before(oldest) {
 			oldest = o.BackupAt
@@ -99,6 +102,8 @@ func describeBackups(x speaker, p apitypes.Protection, now time.Time) (text stri
 		return x.T("Backups are off"), false
 	case lacking > 0:
 		return x.Count(lacking, "None known for %d office|None known for %d offices"), false
+	case unknown > 0:
+		return x.Count(unknown, "Unknown for %d office|Unknown for %d offices"), false
 	case p.Bucket != nil:
 		text, isOK = describeBucket(x, p.Bucket, age)
 		return text, isOK && now.Sub(oldest) < backupOverdue

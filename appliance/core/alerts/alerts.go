@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/laststatus"
 )
 
 // Severity ranks alerts. A higher value is more severe.
@@ -55,8 +56,8 @@ type Condition struct {
 	NextStep string `json:"next,omitempty"`
 	// NextMessage is the format and arguments of NextStep. It is omitted if there are no arguments.
 	NextMessage *phrase.Message `json:"next_message,omitempty"`
-	// Since is when the alert began.
-	Since time.Time `json:"since"`
+	// Since is when the alert began, or when its office first noticed it. It is omitted if that is unknown.
+	Since time.Time `json:"since,omitzero"`
 	// Stage is incremented when administrators should be notified of the same alert again, for
 	// example as an expiration date approaches.
 	Stage int `json:"-"`
@@ -112,6 +113,7 @@ func (c Condition) MarshalJSON() ([]byte, error) {
 type Registry struct {
 	mu      sync.Mutex
 	list    map[[2]string]Condition
+	store   *laststatus.Store // nil until Restore
 	changed func()
 }
 
@@ -135,6 +137,7 @@ func (b *Registry) Set(c Condition) {
 	}
 	c.SeverityName = c.Severity.String()
 	b.list[key] = c
+	b.save()
 	b.mu.Unlock()
 	if b.changed != nil && !reflect.DeepEqual(old, c) {
 		b.changed()
@@ -145,7 +148,10 @@ func (b *Registry) Set(c Condition) {
 func (b *Registry) Clear(name, subject string) {
 	b.mu.Lock()
 	_, had := b.list[[2]string{name, subject}]
-	delete(b.list, [2]string{name, subject})
+	if had {
+		delete(b.list, [2]string{name, subject})
+		b.save()
+	}
 	b.mu.Unlock()
 	if had && b.changed != nil {
 		b.changed()
@@ -156,11 +162,16 @@ func (b *Registry) Clear(name, subject string) {
 // first).
 func (b *Registry) Conditions() []Condition {
 	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.sorted()
+}
+
+// sorted implements Conditions. The caller holds b.mu.
+func (b *Registry) sorted() []Condition {
 	out := make([]Condition, 0, len(b.list))
 	for _, c := range b.list {
 		out = append(out, c)
 	}
-	b.mu.Unlock()
 	slices.SortFunc(out, func(x, y Condition) int {
 		if x.Severity != y.Severity {
 			return int(y.Severity) - int(x.Severity)

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"posthouse/appliance/core/laststatus"
 )
 
 func TestTheGravestComesFirstAndKeepsItsBeginning(t *testing.T) {
@@ -57,5 +59,29 @@ func TestSettingAnEqualMessageIsNoChange(t *testing.T) {
 	}
 	if changes != 2 {
 		t.Errorf("got %d changes, want 2", changes)
+	}
+}
+
+func TestAnEventOutlastsRestartsUntilItIsCleared(t *testing.T) {
+	store := laststatus.New(nil, "", nil)
+	restart := func() *Registry {
+		r := New(nil)
+		r.Restore(store)
+		return r
+	}
+	began := time.Unix(1e9, 0)
+
+	r := restart()
+	r.Set(Warningf(ArchiveUnreadable, "", "Content is missing.").WithSince(began))
+	r.Set(Warningf(DiskFilling, "", "It is detected again."))
+
+	r = restart()
+	if got := r.Conditions(); len(got) != 1 || got[0].Severity != SeverityWarning || !got[0].Since.Equal(began) {
+		t.Errorf("got %+v", got)
+	}
+
+	r.Clear(ArchiveUnreadable, "")
+	if got := restart().Conditions(); len(got) != 0 {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -90,6 +90,8 @@ type OfficeBackup struct {
 	NextDestination string    `json:"next,omitempty"`
 	At              time.Time `json:"at"`           // time of the last complete backup; the zero time if there is none
 	Due             time.Time `json:"due,omitzero"` // when the next backup starts
+	// IsUnknown is true if At is zero only because the office could not ask its backup location yet.
+	IsUnknown bool `json:"unknown,omitempty"`
 	// Running is true while a backup is in progress.
 	Running bool   `json:"running,omitempty"`
 	Error   string `json:"error,omitempty"` // why the last attempt failed

@@ -32,8 +32,8 @@ type CollectedMailbox struct {
 
 // CollectRun is the result of one run. It counts the messages that were at the provider.
 type CollectRun struct {
-	// At is when the run ended.
-	At time.Time `json:"at"`
+	// At is when the run ended. It is omitted if no run could start.
+	At time.Time `json:"at,omitzero"`
 	// Error is why the run failed, with the provider's text.
 	Error string `json:"error,omitempty"`
 	// Delivered counts the messages that the mailbox's office has confirmed.

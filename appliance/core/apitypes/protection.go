@@ -17,6 +17,8 @@ type OfficeProtection struct {
 	Office string `json:"office"` // name of the office
 	// Replicas is the most severe state among the replicas of the office's mailboxes.
 	Replicas ReplicaState `json:"replicas"`
+	// IsReplicaUnknown is true if neither the office nor the one that stores its replicas has responded.
+	IsReplicaUnknown bool `json:"replica_unknown,omitempty"`
 	// Mailboxes is the number of users, shared mailboxes and rooms that the office hosts.
 	Mailboxes int `json:"mailboxes"`
 	// Incomplete is the number of those mailboxes that have no complete replica.
@@ -27,6 +29,8 @@ type OfficeProtection struct {
 	ReplicatedUntil time.Time `json:"replicated_until,omitzero"`
 	// BackupAt is the time of the last complete backup. It is omitted if there is none or it is unknown.
 	BackupAt time.Time `json:"backup_at,omitzero"`
+	// IsBackupUnknown is true if BackupAt is omitted although the office may have a backup.
+	IsBackupUnknown bool `json:"backup_unknown,omitempty"`
 	// IsBackupLocal is true if the backup is in a folder on the office's own machine.
 	IsBackupLocal bool `json:"backup_local,omitempty"`
 	// BackupCheckedAt is when a drill last found the stored backup intact. It is omitted if none has.

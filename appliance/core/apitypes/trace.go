@@ -83,7 +83,7 @@ type TracedMessage struct {
 
 // TraceStep is one event in the delivery of a message.
 type TraceStep struct {
-	// At is the time of the event.
+	// At is the time of the event. For "waits" and "in quarantine", which are listed last, it is when the message was accepted.
 	At time.Time `json:"at"`
 	// Office is the name of the office that recorded the event.
 	Office string `json:"office"`

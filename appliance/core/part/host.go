@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/setting"
 	"posthouse/mailstore"
@@ -38,6 +39,8 @@ type Host struct {
 	Declared setting.Catalog
 	// Alerts holds the health conditions that are set and cleared by events.
 	Alerts *alerts.Registry
+	// LastStatus holds the results that administrators must still see after a restart.
+	LastStatus *laststatus.Store
 	// Lifecycle reports whether the node has started.
 	Lifecycle *lifecycle.State
 	// Config is this office's configuration file. It must not be modified.

@@ -76,7 +76,7 @@ type Part struct {
 	RegisterData func()
 	// Conditions calls add for each health condition (an alert or a notice for administrators) that
 	// the feature computes on demand. Conditions that are set and cleared by events belong in the
-	// node's alerts.Registry.
+	// node's alerts.Registry. A condition whose Since is zero or now is dated from its first appearance.
 	Conditions func(now time.Time, add func(alerts.Condition))
 	// Tasks are the feature's background work. They start once the node is ready.
 	Tasks []task.Task

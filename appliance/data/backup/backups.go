@@ -19,7 +19,6 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/placement"
@@ -94,6 +93,7 @@ type Backups struct {
 	mu        sync.Mutex
 	requested task.Signal // starts a backup without waiting for the night
 	is        apitypes.OfficeBackup
+	key       string // the public key to which is applies
 	// isLoaded is set once run has made its first pass, which reads the time of the last backup.
 	isLoaded bool
 	extra    extraSchedule
@@ -117,6 +117,7 @@ type Backups struct {
 func New(h part.Host, d Deps) *Backups {
 	state := h.Company.State()
 	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}}
+	b.is.IsUnknown = true
 	b.kept = &Store{
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
 		ExtraDir:  func() string { return settingFolder.Get(state) },
@@ -274,6 +275,7 @@ func (b *Backups) run(ctx context.Context) error {
 	var wait time.Duration
 	var hold holdSchedule
 	paused := false
+	stored := b.restoreStatus()
 	for was, wasKey, known := "", "", false; ; {
 		asked := false
 		select {
@@ -297,8 +299,13 @@ func (b *Backups) run(ctx context.Context) error {
 		}
 		if asked = asked || wasKey != "" && key != wasKey; to != was || key != wasKey {
 			b.set(func(is *apitypes.OfficeBackup) {
-				if is.Running, is.Error = false, ""; key != wasKey { // only the old key opens the existing backup
+				is.Running = false
+				if was != "" || to != stored.To {
+					is.Error = ""
+				}
+				if key != b.key { // only the old key opens the existing backup
 					is.At = time.Time{}
+					b.key = key
 				}
 			})
 			was, wasKey, known = to, key, false
@@ -311,9 +318,9 @@ func (b *Backups) run(ctx context.Context) error {
 		b.mu.Unlock()
 		if !known && !asked {
 			if x, err := b.listOwn(ctx, dial); err == nil {
-				if known, last = true, x.At; !x.At.IsZero() {
-					b.set(func(is *apitypes.OfficeBackup) { is.At, is.To = x.At, to })
-				}
+				known = true
+				last = x.At
+				b.noteListed(to, x.At)
 				if !x.HasOfficeState() {
 					last = time.Time{}
 				}
@@ -338,13 +345,6 @@ func (b *Backups) run(ctx context.Context) error {
 		b.mu.Unlock()
 		b.judge()
 	}
-}
-
-func (b *Backups) set(f func(*apitypes.OfficeBackup)) {
-	b.mu.Lock()
-	f(&b.is)
-	b.mu.Unlock()
-	b.Lifecycle.Changes.Send()
 }
 
 func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, hold *holdSchedule) error {
@@ -377,8 +377,10 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 		switch is.Running, is.Error = false, ""; {
 		case err == nil:
 			is.At, is.To = x.At, to
+			is.IsUnknown = false
 		case errors.Is(err, ErrPaused):
 			is.Running = true
+		case ctx.Err() != nil: // a stop is not a failure
 		case errors.Is(err, link.ErrUnreachable):
 			is.Error = to + ", which stores the backup, is unreachable."
 		case errors.Is(err, ErrFull):
@@ -408,86 +410,6 @@ func (b *Backups) send(ctx context.Context, x Summary, dial Dial, s Source) (sen
 		return err
 	})
 	return sent, err
-}
-
-// judge raises an alert if the last successful backup is too old.
-func (b *Backups) judge() {
-	b.mu.Lock()
-	is := b.is
-	b.mu.Unlock()
-	if is.Error == "" || b.Company.Now().Sub(is.At).Abs() < old {
-		b.Alerts.Clear(alerts.BackupOverdue, "")
-		return
-	}
-	text := phrase.New("This office has no backup yet.")
-	if !is.At.IsZero() {
-		text = phrase.New("This office was last backed up on %s.", is.At.In(b.Company.TimeZone()).Format("2 January"))
-	}
-	b.Alerts.Set(alerts.Warningf(alerts.BackupOverdue, "", "%v Last attempt: %s", text, is.Error).
-		WithNext("The backup is retried automatically; posthouse backup status shows all offices."))
-}
-
-// OfficeStatus implements api.OfficeBackup.
-func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, error) {
-	b.mu.Lock()
-	out, isLoaded, progress := b.is, b.isLoaded, b.progress
-	progress.BytesPerSecond = b.meter.BytesPerSecond()
-	b.mu.Unlock()
-	if out.Running && progress.TotalBytes > 0 {
-		if x, ok := b.keeper(); ok {
-			progress.LimitBitsPerSecond = b.SaturatedLimit(x.ID)
-		}
-		out.Progress = progress.WithEstimate()
-	}
-	to, dial, on := b.target(link.Bulk)
-	if on && !isLoaded && out.At.IsZero() && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting
-		defer cancel()
-		if x, err := List(ctx, b.Offices.Self(), dial); err == nil {
-			out.At, out.To = x.At, to
-		}
-	}
-	out.Office = b.Offices.Name()
-	if err := b.checkNotHeld(); err != nil {
-		out.Error = err.Error()
-	}
-	if DestinationOf(b.state).IsLost {
-		out.Error = "No other office is available to store the backup."
-	}
-	if _, there := b.state.NodeByName(out.To); !there && !filepath.IsAbs(out.To) {
-		out.At = time.Time{} // it was lost with the office that stored it
-	}
-	if out.At.IsZero() {
-		out.To = to
-	} else if to != out.To {
-		out.NextDestination = to
-	}
-	if on && !out.At.IsZero() {
-		out.Due = next(out.At.In(b.Company.TimeZone()))
-	}
-	for id, x := range b.kept.All() {
-		if m, ok := b.state.Node(id); ok && m.Member() {
-			x.Office = m.Name // it may have been renamed since
-		}
-		dir, _ := b.kept.last(id)
-		b.mu.Lock()
-		cached := b.stored[dir]
-		b.mu.Unlock()
-		out.Stored = append(out.Stored, apitypes.StoredBackup{
-			Office: x.Office, Node: id, At: x.At, Folder: b.kept.folderOf(id), Bytes: x.SizeBytes, Expires: b.earliestExpiry(id, x.At),
-			Points: cached.points, UsedBytes: cached.usedBytes, PrunableAt: cached.lowersAt,
-			EstimatedBytes: x.estimate(cmp.Or(b.retention(), apitypes.ProposedRetention())),
-		})
-	}
-	if out.At.IsZero() {
-		var err error
-		if out.MailBytes, err = b.SizeBytes(); err != nil {
-			return out, err
-		}
-	}
-	b.describeBucket(&out)
-	slices.SortStableFunc(out.Stored, func(a, b apitypes.StoredBackup) int { return strings.Compare(a.Office, b.Office) })
-	return out, nil
 }
 
 // PublicKey returns the public key with which backups are encrypted, or "" if backups are off.

@@ -64,7 +64,7 @@ var runsCall = peer.Call[apitypes.CollectedMailboxRef, map[string]*apitypes.Coll
 func (s *Service) serveRuns(_ context.Context, _ peer.Caller, ref apitypes.CollectedMailboxRef) (map[string]*apitypes.CollectRun, error) {
 	runs := map[string]*apitypes.CollectRun{}
 	for _, a := range accountsKey.Get(s.state) {
-		runs[a.Name], _, _ = s.lastRun(a)
+		runs[a.Name] = s.statusOf(a).Last
 		if a.Name == ref.Name {
 			s.requestRun(a)
 		}
@@ -88,7 +88,7 @@ func (s *Service) addLastRuns(ctx context.Context, all []apitypes.CollectedMailb
 		all[i].LastRun = runs[all[i].Name]
 		if collector == 0 && !all[i].Disabled {
 			text := phrase.New("No mail is collected, because %s runs an older version of Posthouse.", s.state.NodeName(master))
-			all[i].LastRun = &apitypes.CollectRun{At: s.h.Now(), Error: text.String()}
+			all[i].LastRun = &apitypes.CollectRun{Error: text.String()}
 		}
 	}
 }

@@ -233,7 +233,7 @@ func (f *fixture) run(count int) apitypes.CollectRun {
 			f.queue = nil
 		}
 	}
-	if last, _, _ := f.service.lastRun(f.account); last != nil {
+	if last := f.service.statusOf(f.account).Last; last != nil {
 		return *last
 	}
 	return apitypes.CollectRun{}

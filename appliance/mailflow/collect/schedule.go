@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -8,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh/panics"
@@ -31,10 +33,31 @@ type job struct {
 	nextSignIn      time.Time // the earliest that the provider allows
 	postponedRuns   int
 	isRunning       bool
-	last            *apitypes.CollectRun
-	failedRuns      int
-	unverified      int     // of the last run
+	status          runStatus
 	memory          *memory // only the running worker uses its fields
+}
+
+// runStatus is the part of a job that outlasts a restart.
+type runStatus struct {
+	Last         *apitypes.CollectRun `json:"last,omitempty"`
+	FailedRuns   int                  `json:"failed_runs,omitempty"`
+	FailingSince time.Time            `json:"failing_since,omitzero"`
+	Unverified   int                  `json:"unverified,omitempty"` // of the last run
+}
+
+// statusKey is indexed by the account's ID.
+const statusKey laststatus.Key[map[string]runStatus] = "collect"
+
+// saveStatus stores the status of all jobs. The caller holds s.mu.
+func (s *Service) saveStatus() {
+	all := map[string]runStatus{}
+	for id, j := range s.jobs {
+		all[id] = j.status
+	}
+	if len(all) == 0 {
+		all = nil
+	}
+	statusKey.Set(s.h.LastStatus, all)
 }
 
 // start returns when the next run may start.
@@ -74,7 +97,7 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 		id := a.id()
 		isEnabled[id] = true
 		if s.jobs[id] == nil {
-			s.jobs[id] = &job{}
+			s.jobs[id] = &job{status: statusKey.Get(s.h.LastStatus)[id]}
 		}
 		j := s.jobs[id]
 		if j.memory == nil || j.account.To != a.To {
@@ -93,6 +116,7 @@ func (s *Service) claim() (*job, *run, time.Duration) {
 		}
 	}
 	maps.DeleteFunc(s.jobs, func(id string, j *job) bool { return !isEnabled[id] && !j.isRunning })
+	s.saveStatus() // a claim follows each run, except one that a stop has interrupted
 	if next == nil {
 		return nil, nil, task.UntilWoken
 	}
@@ -136,21 +160,22 @@ func (s *Service) finish(j *job, r *run, err error) {
 
 	r.result.At = s.h.Now()
 	if err == nil {
-		j.failedRuns = 0
+		j.status = runStatus{}
 		if t := s.trials[r.id()]; t != nil && t.listing.Since == r.Since {
 			delete(s.trials, r.id())
 		}
 	} else {
-		j.failedRuns++
+		j.status.FailedRuns++
+		j.status.FailingSince = cmp.Or(j.status.FailingSince, r.result.At)
 		r.result.Error = err.Error()
 	}
-	j.last = new(r.result)
-	j.unverified = r.unverified
+	j.status.Last = new(r.result)
+	j.status.Unverified = r.unverified
 	delay := time.Duration(r.IntervalMinutes) * time.Minute
 	switch {
 	case j.due.IsZero(): // another run was requested meanwhile
 		return
-	case j.failedRuns == 1:
+	case j.status.FailedRuns == 1:
 		delay = retryDelay
 	case r.fetched > 0 && r.hasMore:
 		delay = 0
@@ -160,33 +185,38 @@ func (s *Service) finish(j *job, r *run, err error) {
 	j.due = time.Now().Add(delay)
 }
 
-// lastRun returns nil unless this office collects and has finished a run.
-func (s *Service) lastRun(a account) (_ *apitypes.CollectRun, failedRuns, unverified int) {
+// statusOf returns the zero value unless this office collects and has finished a run.
+func (s *Service) statusOf(a account) runStatus {
 	if a.Disabled || !s.isCollector() {
-		return nil, 0, 0
+		return runStatus{}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	j := s.jobs[a.id()]
-	if j == nil {
-		return nil, 0, 0
+	if j := s.jobs[a.id()]; j != nil {
+		return j.status
 	}
-	return j.last, j.failedRuns, j.unverified
+	return statusKey.Get(s.h.LastStatus)[a.id()]
 }
 
 func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 	for _, a := range accountsKey.Get(s.state) {
-		last, failedRuns, unverified := s.lastRun(a)
-		if failedRuns >= failuresForAlert {
-			add(alerts.Warningf(alerts.CollectionFailing, a.Name, "Mail from the mailbox %s cannot be collected: %s", a.Name, last.Error).
-				WithNext("The mail stays at the provider. Check the settings on the page Collected mailboxes."))
+		status := s.statusOf(a)
+		last := status.Last
+		if last == nil {
+			continue
 		}
-		if last != nil && last.Oversized > 0 {
+
+		if status.FailedRuns >= failuresForAlert {
+			add(alerts.Warningf(alerts.CollectionFailing, a.Name, "Mail from the mailbox %s cannot be collected: %s", a.Name, last.Error).
+				WithNext("The mail stays at the provider. Check the settings on the page Collected mailboxes.").WithSince(status.FailingSince))
+		}
+		if last.Oversized > 0 {
 			add(alerts.Warningf(alerts.CollectionOversized, a.Name,
 				"Messages in the mailbox %s are too large to collect and stay at the provider (%d).", a.Name, last.Oversized).
 				WithNext("Read and delete them at the provider, or raise the maximum message size."))
 		}
-		if unverified > 0 {
+		if unverified := status.Unverified; unverified > 0 {
 			add(alerts.Warningf(alerts.CollectionUnverified, a.Name,
 				"Messages in the mailbox %s cannot be compared with the collected mail and stay at the provider (%d).", a.Name, unverified).
 				WithNext("Check that they have arrived, and delete them at the provider."))

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/mesh"
@@ -42,6 +43,9 @@ type watcher struct {
 	due      time.Time
 	wasLive  map[string]bool // by domain
 }
+
+// liveDomainsKey holds watcher.wasLive. Without it, a restarted master would take a lost MX record for one that never existed.
+const liveDomainsKey laststatus.Key[map[string]bool] = "dns.live"
 
 // senders returns the offices that deliver the company's mail to other servers now.
 func (c *Checker) senders() (offices []*domain.Node) {
@@ -75,7 +79,15 @@ func (c *Checker) watch(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+
+	stored := liveDomainsKey.Get(c.h.LastStatus)
+	clear(w.wasLive)
+	for _, d := range c.state.LocalDomains() {
+		w.wasLive[d.Name] = stored[d.Name]
+	}
 	problems, failure := c.findProblems(ctx, senders)
+	liveDomainsKey.Set(c.h.LastStatus, w.wasLive)
+
 	w.due = time.Now().Add(checkInterval)
 	if failure != nil || len(problems) > 0 {
 		w.due = time.Now().Add(recheckInterval)

@@ -70,10 +70,12 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		return err
 	})
 	t.Unreachable = slices.Compact(slices.Sorted(slices.Values(append(silent, t.Unreachable...))))
+	for _, m := range found {
+		slices.SortStableFunc(m.Steps, compareSteps)
+	}
 	err = tr.addQueued(ctx, found)
 	for _, id := range selection.IDs {
 		m := found[id]
-		slices.SortStableFunc(m.Steps, compareSteps)
 		m.Steps = SimplifySteps(m.Steps)
 		if !r.DelayedUntil.IsZero() && !wasDelayed(m, r.DelayedUntil) {
 			continue
@@ -258,12 +260,13 @@ func merge(found map[string]*apitypes.TracedMessage, messages []apitypes.TracedM
 	}
 }
 
-// addQueued adds a step to each message that is queued or quarantined now, which no stored step records.
+// addQueued adds a step to each message that is queued or quarantined now, which no stored step records. The step comes
+// last, because it is the present state, and is dated from the start of that state.
 func (tr tracing) addQueued(ctx context.Context, found map[string]*apitypes.TracedMessage) error {
 	queued, queueErr := tr.ListQueued(ctx)
 	for _, e := range queued.Entries {
 		if m := found[e.MessageID]; m != nil {
-			s := apitypes.TraceStep{At: tr.h.now(), Office: e.Office, Action: "waits", Detail: e.Reason}
+			s := apitypes.TraceStep{At: e.Accepted, Office: e.Office, Action: "waits", Detail: e.Reason}
 			for _, r := range e.Recipients {
 				if r.State != "done" {
 					s.To = append(s.To, r.Address)
@@ -275,7 +278,7 @@ func (tr tracing) addQueued(ctx context.Context, found map[string]*apitypes.Trac
 	quarantined, err := tr.ListQuarantined(ctx)
 	for _, e := range quarantined.Entries {
 		if m := found[e.MessageID]; m != nil {
-			m.Steps = append(m.Steps, apitypes.TraceStep{At: tr.h.now(), Office: e.Office, Action: "in quarantine", To: e.Recipients,
+			m.Steps = append(m.Steps, apitypes.TraceStep{At: e.Accepted, Office: e.Office, Action: "in quarantine", To: e.Recipients,
 				Detail: e.Reason})
 		}
 	}

@@ -3,6 +3,8 @@
 package alertmail
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +14,8 @@ import (
 const (
 	after = 5 * time.Minute // how long an alert must last before it is emailed
 	quiet = 2 * time.Minute // how long it must be gone before it counts as resolved
+	// redetection is how long a restarted office may take to detect a problem again.
+	redetection = 15 * time.Minute
 )
 
 // Tracker remembers which alerts have been emailed. The zero value is ready to use.
@@ -38,6 +42,7 @@ type state struct {
 	alerts.Condition
 	first, last time.Time
 	told        bool
+	isRestored  bool // it has not been seen since the restart
 }
 
 // Alert is an email notification that an alert has been raised or resolved.
@@ -46,6 +51,44 @@ type Alert struct {
 	// IsResolved is true if the email reports that the alert has ended, and false if it reports an
 	// active alert.
 	IsResolved bool
+	// LastSeen is when a resolved alert was last active. It is zero if the alert ended around a restart.
+	LastSeen time.Time
+}
+
+// Reported returns the alerts whose resolution is still owed, for Restore.
+func (w *Tracker) Reported() (reported []alerts.Stored) {
+	for _, s := range w.known {
+		if s.told && !needsTraffic(s.Name) {
+			reported = append(reported, s.Stored())
+		}
+	}
+
+	slices.SortFunc(reported, func(a, b alerts.Stored) int {
+		x, y := a.Condition, b.Condition
+		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Subject, y.Subject), cmp.Compare(x.Office, y.Office))
+	})
+	return reported
+}
+
+// needsTraffic reports whether only a new message or connection reveals an alert, so that its absence after a restart proves nothing.
+func needsTraffic(name string) bool {
+	switch name {
+	case alerts.RouteFailing, alerts.ProviderRejects, alerts.InternetUnreachable, alerts.OldServerUnreachable:
+		return true
+	case alerts.SSOClientRejected, alerts.SSOAddressUnverified, alerts.ProxyUnlisted, alerts.ProxyHeaderMissing:
+		return true
+	}
+	return false
+}
+
+// Restore returns a Tracker that continues after a restart: it does not repeat the reported alerts, and reports their end.
+func Restore(reported []alerts.Stored, now time.Time) *Tracker {
+	w := &Tracker{known: map[Key]*state{}}
+	for _, stored := range reported {
+		c := stored.Restore()
+		w.known[KeyOf(c)] = &state{Condition: c, last: now, told: true, isRestored: true}
+	}
+	return w
 }
 
 // Update takes the active alerts and returns the notifications that are due. To ignore an alert,
@@ -66,16 +109,22 @@ func (w *Tracker) Update(cs []alerts.Condition, now time.Time) (out []Alert) {
 		}
 		again := s.told && c.Stage > s.Stage
 		s.last, s.Condition = now, c
+		s.isRestored = false
 		if again || !s.told && now.Sub(s.first).Abs() >= after {
 			s.told = true
 			out = append(out, Alert{Condition: c})
 		}
 	}
 	for key, s := range w.known {
-		if gone := now.Sub(s.last).Abs(); gone > 0 && !s.told || gone >= quiet {
-			if delete(w.known, key); s.told {
-				out = append(out, Alert{Condition: s.Condition, IsResolved: true})
-			}
+		switch gone := now.Sub(s.last).Abs(); {
+		case !s.told && gone > 0:
+			delete(w.known, key)
+		case s.isRestored && gone >= redetection:
+			delete(w.known, key)
+			out = append(out, Alert{Condition: s.Condition, IsResolved: true})
+		case !s.isRestored && gone >= quiet:
+			delete(w.known, key)
+			out = append(out, Alert{Condition: s.Condition, IsResolved: true, LastSeen: s.last})
 		}
 	}
 	return out
@@ -83,10 +132,14 @@ func (w *Tracker) Update(cs []alerts.Condition, now time.Time) (out []Alert) {
 
 // Format returns the subject and body of the alert's message. statusURL is the URL of the office's
 // status page.
-func (a *Alert) Format(statusURL string, now time.Time) (subject, text string) {
+func (a *Alert) Format(statusURL string) (subject, text string) {
 	subject, next := a.Text, a.NextStep
 	if a.IsResolved {
-		subject, next = "Resolved: "+a.Text, "The problem was resolved at "+now.Format("15:04")+". No action is needed."
+		subject = "Resolved: " + a.Text
+		next = "The problem was resolved. No action is needed."
+	}
+	if !a.LastSeen.IsZero() {
+		next = "The problem was resolved at " + a.LastSeen.Format("15:04") + ". No action is needed."
 	}
 	text = clean(a.Text) + "\n\n"
 	if next != "" {

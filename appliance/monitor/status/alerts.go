@@ -8,10 +8,14 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/laststatus"
+	"posthouse/appliance/monitor/alertmail"
 	"posthouse/mesh"
 )
 
 const alertInterval = 30 * time.Second
+
+const emailedKey laststatus.Key[[]alerts.Stored] = "alerts.emailed"
 
 // emailAlerts notifies the postmaster of alerts that have persisted or ended.
 func (o *Monitor) emailAlerts(ctx context.Context) error {
@@ -20,17 +24,31 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 		return nil
 	}
 	offices := o.others()
-	own := slices.DeleteFunc(s.Conditions, func(c alerts.Condition) bool { return !o.isSender(c, offices) })
+	own := slices.DeleteFunc(slices.Clone(s.Conditions), func(c alerts.Condition) bool { return !o.isSender(c, offices) })
 	words := i18n.CLIEnglish.WithOfficeNames(o.h.Company.State().OfficeDisplayName)
+
+	if o.emailed == nil {
+		o.emailed = alertmail.Restore(emailedKey.Get(o.h.LastStatus), s.AsOf)
+	}
 	for _, a := range o.emailed.Update(own, o.h.Company.Now()) {
+		isStillActive := slices.ContainsFunc(s.Conditions, func(c alerts.Condition) bool {
+			return c.Severity > alerts.SeverityNotice && alertmail.KeyOf(c) == alertmail.KeyOf(a.Condition)
+		})
+		if a.IsResolved && isStillActive {
+			continue // another office has become its sender
+		}
 		if v := o.h.Offices.View(); a.IsResolved && (isInMaintenance(v) || concernsMaintenance(v, a.Condition)) {
 			continue // it may be only silenced
 		}
 		a.Text, a.NextStep = words.Render(a.TextPhrase()), words.Render(a.NextPhrase())
-		subject, text := a.Format("https://"+o.h.Config.Host+"/", o.h.Company.Now())
+		subject, text := a.Format("https://" + o.h.Config.Host + "/")
 		if _, err := o.d.NotifyPostmaster(ctx, subject, text); err != nil && ctx.Err() == nil {
 			o.h.Log.Warn("cannot send alert email", "what", a.Text, "err", err)
 		}
+	}
+
+	if ctx.Err() == nil { // a stop may have prevented a message
+		emailedKey.Set(o.h.LastStatus, o.emailed.Reported())
 	}
 	return nil
 }
@@ -45,7 +63,7 @@ func (o *Monitor) CompanyAlerts(ctx context.Context) (active []alerts.Condition,
 	for _, c := range s.Conditions {
 		if c.Office == "" && (!seenByAll[c.Name] || c.Name == alerts.OfficeIsolated || c.Name == alerts.OfficeRevoked) {
 			c.Office = s.Node
-			c = c.WithText("%s: %v", s.Node, c.TextPhrase())
+			c = withOfficeLabel(c)
 		}
 		c.Name, c.Subject = cut(c.Name), cut(c.Subject) // another office chose them
 		active = append(active, c)

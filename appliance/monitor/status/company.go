@@ -52,7 +52,7 @@ func RemoteConditions(local []alerts.Condition, offices []OfficeReport, now time
 			if o.IsStale(now) {
 				c = c.WithText("%s, as of %v: %v", o.Name, apitypes.FormatTime(o.AsOf, now), c.TextPhrase())
 			} else {
-				c = c.WithText("%s: %v", o.Name, c.TextPhrase())
+				c = withOfficeLabel(c)
 			}
 			if c.NextStep != "" {
 				c = c.WithNext("At %s: %v", o.Name, c.NextPhrase())
@@ -61,6 +61,14 @@ func RemoteConditions(local []alerts.Condition, offices []OfficeReport, now time
 		}
 	}
 	return out
+}
+
+// withOfficeLabel makes the text of c begin with c.Office.
+func withOfficeLabel(c alerts.Condition) alerts.Condition {
+	if strings.HasPrefix(c.Text, c.Office+" ") {
+		return c
+	}
+	return c.WithText("%s: %v", c.Office, c.TextPhrase())
 }
 
 // IsReportedElsewhere reports whether another office is responsible for emailing the alert c. That

@@ -112,12 +112,13 @@ type Deps struct {
 
 // Monitor computes the status of this office and the company. It is safe for concurrent use.
 type Monitor struct {
-	h part.Host
-	d Deps
+	h      part.Host
+	d      Deps
+	onsets onsets
 
 	// Each of these belongs to one task.
 	reporter Reporter
-	emailed  alertmail.Tracker
+	emailed  *alertmail.Tracker
 }
 
 // New returns the status monitor.
@@ -247,7 +248,9 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	if apitypes.ActorFromContext(ctx).Role != apitypes.OfficeAdmin { // the totals include mail that this role cannot list
 		s.QueuedMessages, s.QuarantinedMessages = companyTotals(is, offices, s.AsOf)
 	}
-	is.Conditions = silence(v, append(o.h.Alerts.Conditions(), o.conditions(&s, &m, &w)...))
+	found := append(o.h.Alerts.Conditions(), o.conditions(&s, &m, &w)...)
+	o.onsets.date(found, s.AsOf)
+	is.Conditions = silence(v, found)
 	s.Conditions = append(slices.Clip(is.Conditions), RemoteConditions(is.Conditions, offices, s.AsOf)...)
 	slices.SortStableFunc(s.Conditions, func(a, b alerts.Condition) int { return int(b.Severity) - int(a.Severity) })
 	worst, text := alerts.Summarize(s.Conditions)

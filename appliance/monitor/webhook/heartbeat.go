@@ -50,7 +50,7 @@ func (b *heartbeat) beat(ctx context.Context) error {
 		b.failingSince = time.Now()
 	case time.Since(b.failingSince) >= failureDelay:
 		b.h.Alerts.Set(alerts.Warningf(alerts.HeartbeatFailing, "heartbeat", "The heartbeat cannot be sent to %s: %s.", u.Host, err.Error()).
-			WithNext("Check the URL and the monitoring service."))
+			WithNext("Check the URL and the monitoring service.").WithSince(b.h.Now().Add(-time.Since(b.failingSince))))
 	}
 	return nil
 }

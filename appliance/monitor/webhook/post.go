@@ -29,7 +29,7 @@ type payload struct {
 	About    string    `json:"about"`
 	Severity string    `json:"severity"`
 	Office   string    `json:"office"`
-	Since    time.Time `json:"since"`
+	Since    time.Time `json:"since,omitzero"`
 	Summary  string    `json:"summary"`
 	Next     string    `json:"next"`
 	Company  string    `json:"company"`

@@ -70,10 +70,15 @@ func (s *Service) locked(f func()) {
 
 // step queues the notifications that have become due, and works through the queue.
 func (s *Service) step(ctx context.Context) (time.Duration, error) {
+	if s.tracker == nil {
+		s.restore()
+	}
+	defer s.save()
+
 	state := s.h.Company.State()
 	u, version := storedURL(state, urlSecret), urlSecret.Version(state)
 	if u == nil || version != s.version { // a new receiver knows of no alert
-		s.version, s.tracker, s.queue = version, alertmail.Tracker{}, nil
+		s.version, s.tracker, s.queue = version, new(alertmail.Tracker), nil
 		s.locked(func() { clear(s.posted) })
 		s.clearFailure()
 	}
@@ -162,7 +167,8 @@ func (s *Service) noteFailure(host string, err error) {
 	if time.Since(s.failingSince) >= failureDelay {
 		// With a subject, the alert appears once even if all candidates raise it.
 		s.h.Alerts.Set(alerts.Warningf(alerts.WebhookFailing, "webhook", "Alerts cannot be sent to the webhook at %s: %s.", host, err.Error()).
-			WithNext("The calls are retried automatically. Check the webhook's URL and the server."))
+			WithNext("The calls are retried automatically. Check the webhook's URL and the server.").
+			WithSince(s.h.Now().Add(-time.Since(s.failingSince))))
 	}
 }
 

@@ -47,9 +47,9 @@ type Service struct {
 	status Status
 
 	// These belong to the task.
-	version      uint64 // of the secret
-	tracker      alertmail.Tracker
-	queue        []notification // oldest first
+	version      uint64             // of the secret
+	tracker      *alertmail.Tracker // nil until the first step
+	queue        []notification     // oldest first
 	failingSince time.Time
 
 	mu        sync.Mutex

@@ -112,15 +112,12 @@ type Directories struct {
 	running sync.Mutex // one comparison at a time
 	// replicas records which entries each server has returned, by directory name. running guards it.
 	replicas map[string]*directory.Replicas
-
-	mu   sync.Mutex
-	last map[string]apitypes.Directory // how the last comparison at this node went: Compared and Fault
 }
 
 // New returns the manager of the company's LDAP directories for this node. It starts no goroutines.
 func New(h part.Host, d Deps) *Directories {
 	return &Directories{h: h, deps: d, state: h.Company.State(), client: ldapdir.Client{Dial: h.Env.Dial},
-		last: map[string]apitypes.Directory{}, replicas: map[string]*directory.Replicas{},
+		replicas: map[string]*directory.Replicas{},
 		outside: passwords.NewDirectoryChecker(d.PasswordChecker, func() passwords.VerifierStore { return keptRows{h.Store.Rows()} },
 			func(p string) (string, error) { return passwords.NewVerifier(p, h.Env.Random) }, h.Now)}
 }

@@ -50,9 +50,9 @@ func (d *Directories) show(s *source) apitypes.Directory {
 		r.Office = d.office(r.Office)
 		x.HomeRules = append(x.HomeRules, r.String())
 	}
-	d.mu.Lock()
-	x.LastSync, x.Problem = d.last[s.name].LastSync, d.last[s.name].Problem
-	d.mu.Unlock()
+	last := lastSyncsKey.Get(d.h.LastStatus)[s.name]
+	x.LastSync = last.At
+	x.Problem = last.Problem
 	for id, url := range s.Offices {
 		if x.Offices == nil {
 			x.Offices = map[string]string{}

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -61,7 +63,7 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 		err = &ldapdir.Fault{Code: ldapdir.Rights,
 			Text: "The bind account does not have permission to read unique identifiers (objectGUID or entryUUID)."}
 	}
-	if !r.DryRun {
+	if !r.DryRun && !errors.Is(ctx.Err(), context.Canceled) { // a stop is no fault of the directory
 		d.reportRead(s.name, err)
 		defer func() { d.remember(&out, err) }()
 	}
@@ -115,17 +117,33 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 	return out, context.Cause(ctx)
 }
 
-// remember stores the result of a sync for api.Directories.
+// lastSync is the status of a directory at the office that has synced it.
+type lastSync struct {
+	At      time.Time `json:"at,omitzero"` // of the last complete read
+	Problem string    `json:"problem,omitempty"`
+}
+
+// lastSyncsKey is indexed by the directory's name.
+const lastSyncsKey laststatus.Key[map[string]lastSync] = "directories"
+
+// remember stores the result of a sync for api.Directories. The caller holds d.running.
 func (d *Directories) remember(r *apitypes.DirectoryReport, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	x := d.last[r.Name]
-	if x.Problem = ""; err != nil {
-		x.Problem = faultOf(err).Text + " " + faultOf(err).NextStep
-	} else if x.LastSync = d.h.Now(); r.Stopped {
-		x.Problem = r.StopReason()
+	stored := lastSyncsKey.Get(d.h.LastStatus)
+	all := map[string]lastSync{}
+	for _, s := range d.sources() {
+		all[s.name] = stored[s.name]
 	}
-	d.last[r.Name] = x
+
+	last := lastSync{At: d.h.Now()}
+	if err != nil {
+		last.At = stored[r.Name].At
+		last.Problem = faultOf(err).Text + " " + faultOf(err).NextStep
+	} else if r.Stopped {
+		last.Problem = r.StopReason()
+	}
+
+	all[r.Name] = last
+	lastSyncsKey.Set(d.h.LastStatus, all)
 }
 
 // reportRead sets or clears the alert about a directory that is not syncing.

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/passwords"
@@ -30,7 +31,6 @@ type guessLog struct {
 
 	mu      sync.Mutex
 	guesses map[credentials.Account][]guess // oldest first
-	guessed map[credentials.Account]guessedPassword
 }
 
 type guess struct {
@@ -40,10 +40,14 @@ type guess struct {
 }
 
 type guessedPassword struct {
-	from    netip.Addr
-	at      time.Time
-	version uint64 // the account's CredVersion
+	Account credentials.Account `json:"account"`
+	From    netip.Addr          `json:"from"`
+	At      time.Time           `json:"at"`
+	Version uint64              `json:"version"` // the account's CredVersion
 }
+
+// guessedKey has at most one entry for each account. guessLog.mu guards its changes.
+const guessedKey laststatus.Key[[]guessedPassword] = "guessed-passwords"
 
 // Part returns the alerts about password guessing.
 func (s *Service) Part() part.Part { return part.Part{Name: "login", Conditions: s.reportGuessing} }
@@ -66,7 +70,9 @@ func (s *Service) noteAttempt(a credentials.Account, from netip.Addr, password s
 	}
 	isFromClient := func(g guess) bool { return g.network == network && now.Sub(g.at) < guessLife }
 	if count(l.guesses[a], isFromClient) >= guessesBeforeSuccess {
-		l.guesses[a], l.guessed[a] = slices.DeleteFunc(l.guesses[a], isFromClient), guessedPassword{from.Unmap(), now, version}
+		l.guesses[a] = slices.DeleteFunc(l.guesses[a], isFromClient)
+		others := slices.DeleteFunc(guessedKey.Get(s.h.LastStatus), func(g guessedPassword) bool { return g.Account == a })
+		guessedKey.Set(s.h.LastStatus, append(others, guessedPassword{a, from.Unmap(), now, version}))
 	}
 }
 
@@ -96,15 +102,23 @@ func (s *Service) reportGuessing(_ time.Time, add func(alerts.Condition)) {
 	l, now := &s.guessLog, s.h.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for a, g := range l.guessed {
-		name, exists := a.Name(s.state)
-		if !exists || now.Sub(g.at) >= guessLife || g.version != s.passwordVersion(a) {
-			delete(l.guessed, a)
+
+	var recent []guessedPassword
+	for _, g := range guessedKey.Get(s.h.LastStatus) {
+		if now.Sub(g.At) >= guessLife {
 			continue
 		}
-		add(alerts.Warningf(alerts.PasswordGuessed, name, "The correct password of %s was entered from %s after many wrong ones.", name, g.from).
-			WithNext("Check the sign-in history, and replace the password unless its owner made these attempts.").WithSince(g.at))
+		recent = append(recent, g)
+
+		name, exists := g.Account.Name(s.state)
+		if !exists || g.Version != s.passwordVersion(g.Account) {
+			continue
+		}
+		add(alerts.Warningf(alerts.PasswordGuessed, name, "The correct password of %s was entered from %s after many wrong ones.", name, g.From).
+			WithNext("Check the sign-in history, and replace the password unless its owner made these attempts.").WithSince(g.At))
 	}
+	guessedKey.Set(s.h.LastStatus, recent)
+
 	var targets []string
 	for a, guesses := range l.guesses {
 		if len(guesses) == 0 || now.Sub(guesses[len(guesses)-1].at) >= guessLife {

@@ -61,7 +61,7 @@ func TestGuessingAlerts(t *testing.T) {
 	try("2001:db8::2", 1, same, nil)
 	expect("a correct guess from the same IPv6 network", "warning password.guessed")
 	now = now.Add(guessLife)
-	if expect("a day", ""); len(s.guessLog.guesses)+len(s.guessLog.guessed) != 0 {
+	if expect("a day", ""); len(s.guessLog.guesses)+len(guessedKey.Get(s.h.LastStatus)) != 0 {
 		t.Error("entries remain")
 	}
 }

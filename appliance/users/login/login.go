@@ -97,8 +97,7 @@ func New(h part.Host, d Deps) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{h: h, d: d, state: h.Company.State(), Checker: check}
-	s.guessLog = guessLog{seed: maphash.MakeSeed(), guesses: map[credentials.Account][]guess{},
-		guessed: map[credentials.Account]guessedPassword{}}
+	s.guessLog = guessLog{seed: maphash.MakeSeed(), guesses: map[credentials.Account][]guess{}}
 	s.server = passwords.NewServer(check, s.localVerifier)
 	s.Failures.OnFailure = func(from netip.Addr, user string, times int) {
 		s.h.Log.Warn("wrong password", "from", from.String(), "user", user, "times", times)

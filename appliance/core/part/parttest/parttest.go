@@ -24,6 +24,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
@@ -71,6 +72,9 @@ type Office struct {
 	IsCutOff atomic.Bool
 	// ClockOffset is added to the office's wall clock, in nanoseconds.
 	ClockOffset atomic.Int64
+
+	// LastStatus outlasts the services of a test, as it does a restart.
+	LastStatus *laststatus.Store
 
 	// A test may adjust these before it uses the Host.
 	Config    *config.Config
@@ -126,6 +130,7 @@ func (c *Company) addOffice(name string, isCandidate bool, actor string) *Office
 	o.Alerts = alerts.New(o.Lifecycle.Changes.Send)
 	o.Env = environment.Environment{Files: new(files), Random: rand.Reader, Logger: slog.New(slog.DiscardHandler),
 		Now: func() time.Time { return time.Now().Round(0).Add(time.Duration(o.ClockOffset.Load())) }}.WithDefaults()
+	o.LastStatus = laststatus.New(o.Env.Files, o.Config.DataDir, o.Env.Logger)
 	o.MailOptions.Now = o.Env.Now
 	node := domain.AdmitNode{ID: o.ID, Name: name, Host: o.Config.Host, Key: key.Hash(), Seal: key.SealKey(), Voter: isCandidate,
 		Level: domain.Level}
@@ -228,7 +233,7 @@ func (c *Company) must(err error) {
 func (o *Office) Host() part.Host {
 	return part.Host{Company: company{part.CompanyReader{Machine: o.State, Office: o.Name, Clock: o.Env.Now}, o}, Offices: offices{o},
 		Store: store{o}, Notify: notifier{o}, Alerts: o.Alerts, Lifecycle: o.Lifecycle, Config: o.Config, Env: o.Env, Log: o.Env.Logger,
-		Declared: o.declared}
+		Declared: o.declared, LastStatus: o.LastStatus}
 }
 
 // Serve makes the parts' operations and handlers reachable from other offices, and passes changes to them.

@@ -16,25 +16,21 @@ import (
 // maxLag is the lag above which administrators are warned.
 const maxLag = time.Hour
 
-func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
+func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 	state := s.Company.State()
 	if !replicas.IsEnabled(state) || s.Lifecycle.CheckStarted() != nil {
 		return
 	}
-	report := func(c alerts.Condition) {
-		c.Since = now
-		add(c)
-	}
-	s.ownConditions(report)
-	s.deletedConditions(report)
+	s.ownConditions(add)
+	s.deletedConditions(add)
 	for _, name := range outdated(state) {
-		report(alerts.Warningf(alerts.ReplicationUnsupported, name,
+		add(alerts.Warningf(alerts.ReplicationUnsupported, name,
 			"%s runs a version of Posthouse without replication, so its mailboxes are not replicated "+
 				"and any replicas it stores are not updated.", name).
 			WithNext("To use replicas, update Posthouse at the office %s.", name))
 	}
 	if s.Company.CheckCanAdminister() == nil {
-		s.failoverConditions(report)
+		s.failoverConditions(add)
 	}
 }
 
@@ -44,7 +40,7 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	// Damaged backups have their own alert.
 	if d := s.reportOf(self).Drill; d != nil && len(d.Problems) > max(d.DamagedBackups, 0) {
 		add(alerts.Warningf(alerts.ReplicaDrillFailed, "", "The last replica drill found problems. %s", d.Problems[0]).
-			WithNext("Fix the cause, then repeat the drill: posthouse replica verify."))
+			WithNext("Fix the cause, then repeat the drill: posthouse replica verify.").WithSince(d.At))
 	}
 	if _, hosted := state.UserCount(self); hosted == 0 {
 		return

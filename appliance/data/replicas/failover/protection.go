@@ -57,6 +57,7 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	}
 	backups, err := s.BackupStatus(ctx)
 	c.Own.BackupAt = backups.At
+	c.Own.IsBackupUnknown = backups.IsUnknown
 	c.Own.BackupCheckedAt = s.backupCheckedAt(backups.To)
 	c.Bucket = backups.Bucket
 	state := s.Company.State()
@@ -158,6 +159,12 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		if !hasResponded {
 			_, p.Mailboxes = state.UserCount(x.ID)
 			s.addStored(&p, t)
+
+			_, hasKeeperResponded := t.offices[state.NodeName(place)]
+			p.IsReplicaUnknown = replicas.IsEnabled(state) && place != 0 && !hasKeeperResponded && p.ReplicatedUntil.IsZero()
+		}
+		if out.HasBackups && p.BackupAt.IsZero() {
+			p.IsBackupUnknown = own.Own.IsBackupUnknown || !hasResponded
 		}
 		switch {
 		case !replicas.IsEnabled(state):
