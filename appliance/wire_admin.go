@@ -219,6 +219,7 @@ func newStatus(n *Node) *status.Monitor {
 		IsDiskFull:         func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
 		KeyHash:            func() mesh.KeyHash { return n.cluster.Key.Hash() },
 		RefreshStoreAlerts: n.store.UpdateAlerts,
+		RestartOf:          restartPlans(n).RestartOf,
 		OutageStart:        n.timeline.OutageStart,
 		SetupPage:          func() (url, code string) { return n.setup.Page() },
 		DescribeNode: func() apitypes.Status {
@@ -250,6 +251,7 @@ func newStatus(n *Node) *status.Monitor {
 func newTimeline(n *Node) *timeline.Service {
 	return timeline.New(n.host("timeline"), timeline.Deps{Counts: n.counters.Snapshot,
 		UserCounts: func() map[mesh.NodeID]int { return n.accounts.UserCounts() },
+		RestartOf:  restartPlans(n).RestartOf,
 		Starts:     func() uint64 { return n.record.Boot },
 		Links:      func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		Queues:     func() ([]queue.DestRow, error) { return n.queue.List() },
@@ -269,6 +271,7 @@ func newDiskMonitor(n *Node) *diskspace.Monitor {
 func newMeshHealth(n *Node) *meshhealth.Monitor {
 	return meshhealth.New(n.host("mesh"), meshhealth.Deps{Ports: &n.ports, UserCounts: n.accounts.UserCounts,
 		FullMailboxes: n.space.FullMailboxes, IsDiskFull: func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
+		RestartOf:   restartPlans(n).RestartOf,
 		IsDiskHung:  n.cluster.Peers.IsDiskHung,
 		Links:       func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		Traffic:     func() map[link.Class]link.Traffic { return n.cluster.Link.Traffic() },

@@ -56,7 +56,7 @@ func meshPart(n *Node, announcements membership.Announcements) Part {
 		Disk: n.diskWatch, Internet: &n.sending.Line, Queue: n.queueAdmin, Repairs: n.mailboxes.Repairs, Switchover: n.switchover,
 		Parts:         &n.parts, // a pointer, because the list is still being built
 		Announcements: announcements,
-		FirstSettings: firstSettings, OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin,
+		FirstSettings: firstSettings, OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin, AnnounceRestart: restartPlans(n).Announce,
 	})
 	return n.cluster.Members.Part()
 }
@@ -102,6 +102,7 @@ var publicationKinds = map[string]publish.Audience{
 	status.PublicationKind:       publish.Members,
 	reachability.PublicationKind: publish.Members,
 	mailinglists.PublicationKind: publish.Members,
+	updates.PublicationKind:      publish.Members,
 	logo.PublicationKind:         publish.Members,
 	failover.PublicationKind:     publish.Candidates,
 	websignin.EndedSessionKind:   publish.Members,
@@ -187,6 +188,8 @@ func maintenancePart(n *Node) Part {
 		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return cl.Elections.Election().TransferTo(ctx, to) },
 	}).Part()
 }
+
+func restartPlans(n *Node) updates.Plans { return updates.Plans{Host: n.host("updates")} }
 
 func updatesPart(n *Node, describeMachine func() apitypes.Machine) Part {
 	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status, Merges: n.merges.List,

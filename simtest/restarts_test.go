@@ -109,6 +109,9 @@ func TestRollingRestartLosesNoMail(t *testing.T) {
 		succeeds(t, api.RestartAll.Do(Ctx(), w.Office("praha").API(), api.None{}))
 		time.Sleep(15 * time.Minute)
 		w.Until("the rollout stops", 2*time.Minute, func() bool { return hasAlert("hq") && hasAlert("praha") })
+		if w.Office("hq").Status().Health.Outage == nil {
+			t.Error("an overdue restart is not an outage")
+		}
 		w.Start("plzen")
 		time.Sleep(90 * time.Second)
 		if !hasRestarted("plzen") {

@@ -110,7 +110,8 @@ func queueChart(stats apitypes.Statistics) chart {
 func delayedMailURL(i apitypes.Incident) string {
 	isTraced := time.Since(i.Start) < apitypes.MaxTraceDays*24*time.Hour
 	hasMail := i.DelayedMessages > 0 || i.End.IsZero()
-	if i.Kind != apitypes.IncidentOutage || i.IsSample || !isTraced || !hasMail {
+	wasDown := i.Kind == apitypes.IncidentOutage || i.Kind == apitypes.IncidentRestart
+	if !wasDown || i.IsSample || !isTraced || !hasMail {
 		return ""
 	}
 	query := url.Values{"office": {i.Office}, "outage": {i.Start.Format(time.RFC3339)}}

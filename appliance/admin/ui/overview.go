@@ -37,7 +37,7 @@ func (o overviewOffice) IsDown() bool { return o.IsAbsent() }
 // rank orders the offices: those with a problem first.
 func (o overviewOffice) rank() int {
 	switch {
-	case o.IsDown() && !o.IsInMaintenance:
+	case o.IsDown() && !o.IsInMaintenance && o.Restart == nil:
 		return 0
 	case o.State != "serving" || o.IsInMaintenance:
 		return 1

@@ -30,8 +30,10 @@ type listedOffice struct {
 	Alerts []alerts.Condition // the warnings and problems that it reports or that are about it
 }
 
-// IsDown reports whether the office is out of service for another reason than maintenance.
-func (o listedOffice) IsDown() bool { return o.State != "serving" && !o.IsInMaintenance }
+// IsDown reports whether the office is out of service for another reason than maintenance or a planned restart.
+func (o listedOffice) IsDown() bool {
+	return o.State != "serving" && !o.IsInMaintenance && o.Restart == nil
+}
 
 func (o listedOffice) urgency() int {
 	return slices.Index([]bool{o.IsDown(), len(o.Alerts) > 0, o.IsInMaintenance, true}, true)

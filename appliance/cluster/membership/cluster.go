@@ -161,4 +161,6 @@ type Deps struct {
 	OnIndirectRoute func(mesh.NodeID)
 	// Restart replaces the node with a new one that has the intent, which may be empty, as Members.Resumed.
 	Restart func(join.Intent)
+	// AnnounceRestart notifies the other offices that the coming restart is not an outage.
+	AnnounceRestart func(context.Context)
 }

@@ -25,7 +25,8 @@ var (
 	// restartStoppedKey holds an apitypes.RolloutFailure as JSON.
 	restartStoppedKey = setting.Key[string]{Name: "restarts.stopped", Codec: setting.Text, IsReserved: true,
 		Label: setting.Label{Name: "restart status", IsSecondary: true}}
-	// pendingRestartKey holds the office that has not returned from its restart yet, its former boot ID and the time, as JSON.
+	// pendingRestartKey holds the office that has not returned from its restart yet, its former boot ID, the time and who
+	// ordered it, as JSON.
 	pendingRestartKey = setting.Key[pendingRestart]{Name: "restarts.pending", Codec: setting.JSON[pendingRestart](), IsReserved: true,
 		Label: setting.Label{Name: "restart status", IsSecondary: true}}
 )
@@ -194,6 +195,9 @@ func (u *Manager) restart(ctx context.Context, office string) error {
 		return err
 	}
 	p := pendingRestart{Office: o.Office, BootID: o.Machine.BootID, At: u.h.Now()}
+	if actor := u.h.Company.ActorName(ctx); actor != u.restarts.actor {
+		p.By = actor
+	}
 	err = pendingRestartKey.Update(ctx, u.h.Company, func(stored *pendingRestart) error {
 		if err := u.checkNotRestarting(*stored); err != nil {
 			return err

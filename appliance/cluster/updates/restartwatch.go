@@ -29,6 +29,7 @@ type pendingRestart struct {
 	Office string    `json:"office"`
 	BootID string    `json:"boot_id"` // before the restart
 	At     time.Time `json:"at"`
+	By     string    `json:"by,omitempty"` // the administrator; "" in a rollout
 }
 
 func (p pendingRestart) equal(q pendingRestart) bool {

@@ -60,7 +60,8 @@ type Manager struct {
 	h part.Host
 	d Deps
 	// dir holds the request files. The update service writes its status files to dir + "-update".
-	dir string
+	dir          string
+	announceWake task.Signal
 
 	lastRecorded time.Time // the end of the last update in the audit log, or the start of this process
 	// Only the task of rollOut changes these.
@@ -94,6 +95,7 @@ func (u *Manager) Part() part.Part {
 		api.RestartAll.HandleWithConfirmation(u.confirmRestartAll, api.NoResult(u.restartAll)),
 		api.ScheduleRestarts.Handle(api.NoResult(u.scheduleRestarts)), api.RequestRestart.Handle(api.NoResult(u.requestRestart))},
 		Conditions: u.conditions, Tasks: []task.Task{
+			{Name: "update announcement", Wake: &u.announceWake, Step: u.announceUpdate},
 			{Name: "update audit", Step: task.Every(30*time.Second, u.recordResult)},
 			{Name: "update of all offices", Delay: time.Minute, Step: u.rollOut},
 		}}
@@ -222,6 +224,7 @@ func (u *Manager) start(ctx context.Context, office string) error {
 	u.mu.Lock()
 	u.requested = u.h.Company.Now()
 	u.mu.Unlock()
+	u.announceWake.Notify()
 	return u.h.Company.RecordAuditAs(ctx, u.h.Company.ActorName(ctx), "Started the update of "+u.h.Offices.Name())
 }
 

@@ -126,6 +126,8 @@ const (
 	OfficeUnreachable = "node.unreachable"
 	// OfficeShutDown reports that another office announced its shutdown and has not started again.
 	OfficeShutDown = "node.left"
+	// OfficeRestarting reports that another office is absent for a restart that Posthouse has started, and is not overdue.
+	OfficeRestarting = "node.restarting"
 	// OfficeIsolated reports that this office cannot reach any of the other offices.
 	OfficeIsolated = "node.alone"
 	// DirectConnectionLost reports that the direct connection to an office failed within the last

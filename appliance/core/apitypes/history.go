@@ -64,6 +64,7 @@ type IncidentKind string
 // The values of IncidentKind.
 const (
 	IncidentOutage      IncidentKind = "outage"      // an office was off or cut off
+	IncidentRestart     IncidentKind = "restart"     // an office was off for a restart that Posthouse had started
 	IncidentRelayed     IncidentKind = "relayed"     // two offices had no direct connection
 	IncidentMaintenance IncidentKind = "maintenance" // an office was drained
 	IncidentMaster      IncidentKind = "master"      // another office became the master
@@ -86,7 +87,7 @@ const (
 
 // Incident is an event in the mesh, such as an outage.
 type Incident struct {
-	// Kind is "outage", "relayed", "maintenance", "master", "update", "failover", "revoked" or "removed".
+	// Kind is "outage", "restart", "relayed", "maintenance", "master", "update", "failover", "revoked" or "removed".
 	Kind IncidentKind `json:"kind"`
 	// Office is the name of the affected office, or of the new master.
 	Office string `json:"office"`
@@ -97,6 +98,8 @@ type Incident struct {
 	End time.Time `json:"end,omitzero"`
 	// Cause is "unknown", "power", "shutdown" or "line". Only an outage has one.
 	Cause OutageCause `json:"cause,omitempty"`
+	// Restart describes an incident of the kind "restart". A restart that became overdue is an outage.
+	Restart *PlannedRestart `json:"restart,omitempty"`
 	// Users is the number of users that the office hosted at the start of an outage.
 	Users int `json:"users,omitempty"`
 	// DelayedMessages is the number of messages to and from the office that waited in a queue during an outage.

@@ -20,6 +20,8 @@ type Member struct {
 	// IsInMaintenance is true while the office is in maintenance mode, regardless of State. The command
 	// "posthouse office drain" starts that mode, and "posthouse office resume" ends it.
 	IsInMaintenance bool `json:"maintenance,omitempty"`
+	// Restart is set while the office is out of service for a restart that Posthouse has started, until that is overdue.
+	Restart *PlannedRestart `json:"restart,omitempty"`
 	// Candidate is true if the office is a master candidate: it can become master and stores all password
 	// hashes. Otherwise the office is branch-only, a role with fewer privileges for sites where the
 	// machine might be stolen.

@@ -34,6 +34,8 @@ type Deps struct {
 	Certificate func() (*tls.Certificate, error)
 	// UserCounts returns the number of users hosted at each office.
 	UserCounts func() map[mesh.NodeID]int
+	// RestartOf returns the planned restart that would explain an office's absence now, or nil.
+	RestartOf func(mesh.NodeID) *apitypes.PlannedRestart
 	// IsDiskHung reports whether an office's disk hangs.
 	IsDiskHung func(mesh.NodeID) bool
 	// IsDiskFull and FullMailboxes return what the offices have announced about their space.

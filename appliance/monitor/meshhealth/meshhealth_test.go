@@ -55,7 +55,9 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 			o.Office = hq.AddOffice(fmt.Sprintf("o%02d", i), false)
 		}
 		o.Lifecycle.SetStage("")
-		o.Monitor = New(o.Host(), Deps{Ports: new(Ports), Queue: func() Queue { return o },
+		o.Monitor = New(o.Host(), Deps{
+			RestartOf: func(mesh.NodeID) *apitypes.PlannedRestart { return nil },
+			Ports:     new(Ports), Queue: func() Queue { return o },
 			Traffic:     func() map[link.Class]link.Traffic { return map[link.Class]link.Traffic{link.Bulk: {SentBytes: 7}} },
 			Disk:        func() (int64, int64, error) { return 1000, int64(100 + i), nil },
 			Certificate: func() (*tls.Certificate, error) { return nil, errors.New("no certificate") },

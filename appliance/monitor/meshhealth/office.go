@@ -123,12 +123,14 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 	isLate := func(q apitypes.QueueSummary) bool {
 		return q.Reason != apitypes.QueueHeld && m.h.Now().Sub(q.Since) > lateAfter
 	}
-	switch {
+	switch restart := m.d.RestartOf(x.ID); {
 	case x.Maintenance:
 		return phrase.New("%s is in maintenance.", x.Name), nil
 	case slices.ContainsFunc(m.d.Links(), func(p link.PeerInfo) bool { return p.ID == x.ID && len(p.Twins) > 0 }):
 		return phrase.New("Two machines are running as %s.", x.Name),
 			phrase.New("Switch off the copy. The other machine then continues by itself within a minute.")
+	case restart != nil && !isOnline(x):
+		return restart.Describe(x.Name), nil
 	case x.State == mesh.Left:
 		return phrase.New("%s was shut down.", x.Name),
 			phrase.New("Start that office's server again; queued mail will then be delivered automatically.")

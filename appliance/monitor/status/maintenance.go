@@ -12,7 +12,7 @@ import (
 // switching it off. Alerts that suggest a theft, such as alerts.MasterRejected, are never silenced.
 var aboutAvailability = []string{
 	alerts.OfficeUnreachable, alerts.OfficeShutDown, alerts.DiskFull, alerts.DiskHung, alerts.DirectConnectionLost, alerts.MailDelayed,
-	"replica.",
+	alerts.OfficeRestarting, "replica.",
 }
 
 // concernsMaintenance reports whether c is about the availability of an office in maintenance.

@@ -21,6 +21,7 @@ const (
 var seenByAll = map[string]bool{
 	alerts.OfficeUnreachable:    true,
 	alerts.OfficeShutDown:       true,
+	alerts.OfficeRestarting:     true,
 	alerts.OfficeIsolated:       true,
 	alerts.DiskFull:             true,
 	alerts.DiskHung:             true,

@@ -85,6 +85,8 @@ type Deps struct {
 	UserCounts func() map[mesh.NodeID]int
 	// OutageStart returns when the current outage of the named office began, according to the stored history.
 	OutageStart func(office string) (time.Time, bool)
+	// RestartOf returns the planned restart that would explain an office's absence now, or nil.
+	RestartOf func(mesh.NodeID) *apitypes.PlannedRestart
 	// IsDiskFull reports whether an office has announced that its disk is full.
 	IsDiskFull func(mesh.NodeID) bool
 	// FullMailboxes returns the mailboxes that their home offices report as full, as the keys of a new
@@ -224,6 +226,9 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 			}
 		}
 		x.Twins = paths[m.ID].Twins
+		if m.State != mesh.Serving && len(x.Twins) == 0 {
+			x.Restart = o.d.RestartOf(m.ID)
+		}
 		if port := o.d.Cluster.Peers.MeshPort(m.ID); port != join.DefaultPort {
 			x.MeshPort = port
 		}
@@ -250,7 +255,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	}
 	found := append(o.h.Alerts.Conditions(), o.conditions(&s, &m, &w)...)
 	o.onsets.date(found, s.AsOf)
-	is.Conditions = silence(v, found)
+	is.Conditions = silence(v, explainRestarts(&s, found))
 	s.Conditions = append(slices.Clip(is.Conditions), RemoteConditions(is.Conditions, offices, s.AsOf)...)
 	slices.SortStableFunc(s.Conditions, func(a, b alerts.Condition) int { return int(b.Severity) - int(a.Severity) })
 	worst, text := alerts.Summarize(s.Conditions)
@@ -263,6 +268,8 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	s.Health.Outage = o.describeOutage(&s)
 	if worst > 0 {
 		s.Health.Summary = summarize(&s)
+	} else if i := slices.IndexFunc(s.Conditions, isRestartNotice); i >= 0 {
+		s.Health.Summary = s.Conditions[i].Text
 	}
 	return s, is, nil
 }

@@ -212,6 +212,7 @@ func decodeBatch(response []byte, since, now int64, isOffice func(mesh.NodeID) b
 		if p.Failovers != nil {
 			p.Failovers = maps.Collect(maps.All(p.Failovers))
 		}
+		p.Restarts = boundRestarts(p.Restarts, isOffice)
 		p.Drained = slices.Clone(slices.Compact(slices.Sorted(slices.Values(
 			slices.DeleteFunc(p.Drained, func(id mesh.NodeID) bool { return !isOffice(id) })))))
 		p.Peers, p.Queued = maps.Collect(maps.All(p.Peers)), maps.Collect(maps.All(p.Queued)) // releases the space of deleted entries

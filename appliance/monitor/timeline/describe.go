@@ -49,6 +49,14 @@ func headline(x apitypes.Incident) *phrase.Message {
 		return phrase.New("%s was in maintenance.", x.Office)
 	case x.Kind == apitypes.IncidentMaintenance:
 		return phrase.New("%s is in maintenance.", x.Office)
+	case x.Restart != nil && !isOver:
+		return x.Restart.Describe(x.Office)
+	case x.Restart != nil && x.Restart.IsUpdate:
+		return phrase.New("%s restarted for an update.", x.Office)
+	case x.Restart != nil && x.Restart.OrderedBy != "":
+		return phrase.New("%s restarted, as ordered by %s.", x.Office, x.Restart.OrderedBy)
+	case x.Restart != nil:
+		return phrase.New("%s restarted as planned.", x.Office)
 	case x.Cause == apitypes.CauseShutdown && isOver:
 		return phrase.New("%s was shut down or restarted.", x.Office)
 	case x.Cause == apitypes.CauseShutdown:

@@ -32,6 +32,8 @@ type Deps struct {
 	Counts        func() apitypes.MailCounts
 	Queues        func() ([]queue.DestRow, error)
 	FreeDiskBytes func() int64
+	// RestartOf returns the planned restart that would explain an office's absence now, or nil.
+	RestartOf func(mesh.NodeID) *apitypes.PlannedRestart
 	// Dial is part.Offices.Dial.
 	Dial func(ctx context.Context, to mesh.NodeID, service string, class link.Class) (net.Conn, error)
 }
@@ -141,7 +143,8 @@ func (s *Service) OutageStart(office string) (time.Time, bool) {
 func (s *Service) outageStarts() map[string]time.Time {
 	starts, now := map[string]time.Time{}, s.h.Now()
 	for _, x := range buildTimeline(s.offices(now), now.Unix(), now.Unix()).Incidents {
-		if x.Kind == apitypes.IncidentOutage && x.End.IsZero() {
+		isDown := x.Kind == apitypes.IncidentOutage || x.Kind == apitypes.IncidentRestart
+		if isDown && x.End.IsZero() {
 			starts[x.Office] = x.Start
 		}
 	}

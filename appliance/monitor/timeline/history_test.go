@@ -53,7 +53,9 @@ func (o *testOffice) start() {
 	o.starts++
 	o.inbound.Store(0)
 	starts := o.starts
-	o.Service = New(o.Host(), Deps{Starts: func() uint64 { return starts }, FreeDiskBytes: func() int64 { return 5 << 30 },
+	o.Service = New(o.Host(), Deps{
+		RestartOf: func(mesh.NodeID) *apitypes.PlannedRestart { return nil },
+		Starts:    func() uint64 { return starts }, FreeDiskBytes: func() int64 { return 5 << 30 },
 		UserCounts: func() map[mesh.NodeID]int { return nil }, Queues: func() ([]queue.DestRow, error) { return nil, nil },
 		Dial:   o.dial,
 		Counts: func() apitypes.MailCounts { return apitypes.MailCounts{Inbound: o.inbound.Load()} },

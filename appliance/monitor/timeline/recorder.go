@@ -62,6 +62,7 @@ func (s *Service) record(ctx context.Context) error {
 	if r.current.Start != 0 {
 		r.measure(s.h.Offices.View())
 		r.current.End, r.current.IsStopped = max(s.h.Now().Unix(), r.current.End), true
+		r.noteRestart(&r.current, s.h.Offices.Self())
 		r.save(context.WithoutCancel(ctx))
 	}
 	return nil
@@ -143,6 +144,9 @@ func (r *recorder) describeView(view *mesh.View) period {
 			p.Peers[m.ID] = unreachable
 		}
 		r.connectBy[m.ID] = deadline
+		if p.Peers[m.ID].isDown() {
+			r.noteRestart(&p, m.ID)
+		}
 	}
 	return p
 }

@@ -49,12 +49,14 @@ type period struct {
 	Queued map[mesh.NodeID]int `cbor:"12,keyasint,omitempty"`
 	// Failovers holds the offices whose mailboxes this one took over.
 	Failovers map[mesh.NodeID]failover `cbor:"13,keyasint,omitempty"`
+	// Restarts holds the planned restarts of the offices that were down, and of this one if the period ended with its stop.
+	Restarts map[mesh.NodeID]restart `cbor:"14,keyasint,omitempty"`
 }
 
 // hasSameView reports whether q continues p.
 func (p *period) hasSameView(q *period) bool {
 	return p.Boot == q.Boot && p.Version == q.Version && p.LastAdmitted == q.LastAdmitted && p.Master == q.Master &&
-		p.Election == q.Election && maps.Equal(p.Peers, q.Peers) && slices.Equal(p.Drained, q.Drained)
+		p.Election == q.Election && maps.Equal(p.Peers, q.Peers) && slices.Equal(p.Drained, q.Drained) && maps.Equal(p.Restarts, q.Restarts)
 }
 
 // countBefore returns the number of periods that start before the Unix time t.

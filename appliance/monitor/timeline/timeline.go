@@ -67,7 +67,11 @@ func buildTimeline(offices []office, since, until int64) apitypes.Timeline {
 		if x.kind == apitypes.IncidentRelayed && x.end-x.start < minRelayedSeconds || !x.isOpen && x.end < since {
 			continue
 		}
-		t.Incidents = append(t.Incidents, b.export(x))
+		exported := b.export(x)
+		t.Incidents = append(t.Incidents, exported)
+		if exported.Kind == apitypes.IncidentRestart {
+			b.markRestart(x)
+		}
 		if x.kind == apitypes.IncidentRelayed {
 			b.markRelayed(x, until+1)
 		}
@@ -263,6 +267,12 @@ func (b *builder) export(x *incident) apitypes.Incident {
 		for _, n := range peaks {
 			out.DelayedMessages += n
 		}
+	}
+
+	out.Restart = b.plannedRestart(x, out.Cause)
+	if out.Restart != nil {
+		out.Kind = apitypes.IncidentRestart
+		out.Cause = ""
 	}
 	return out
 }

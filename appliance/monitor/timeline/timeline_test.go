@@ -48,6 +48,10 @@ func TestTimeline(t *testing.T) {
 	losing := func(id mesh.NodeID, how reach, from, to int64) []period {
 		return []period{{Start: 100, End: from}, {Start: from, End: to, Peers: peers{id: how}}, {Start: to, End: now + 1}}
 	}
+	restarting := func(due int64) []office {
+		before := period{Start: 100, End: 300, Boot: 1, IsStopped: true, Restarts: map[mesh.NodeID]restart{1: {Due: due}}}
+		return company([]period{before, {Start: 500, End: now + 1, Boot: 2}})
+	}
 	for _, c := range []struct {
 		name      string
 		offices   []office
@@ -56,6 +60,8 @@ func TestTimeline(t *testing.T) {
 	}{
 		{"a lone office loses power", company([]period{{Start: 100, End: 300, Boot: 1}, {Start: 500, End: now + 1, Boot: 2}}),
 			"outage a power 300-500", "online<300 down<500 online<1000"},
+		{"a planned restart", restarting(600), "restart a 300-500", "online<300 maintenance<500 online<1000"},
+		{"an overdue restart", restarting(400), "outage a shutdown 300-500", "online<300 down<500 online<1000"},
 		{"a lone office is restored from a backup", company([]period{{Start: 100, End: 300, Boot: 1}, {Start: 500, End: now + 1, Boot: 1 << 32}}),
 			"outage a power 495-500", "online<300 unknown<495 down<500 online<1000"},
 		{"the clock jumps ahead", company([]period{{Start: 100, End: 300}, {Start: 500, End: now + 1}}),
