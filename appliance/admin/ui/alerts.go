@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
 )
 
 // alarm is an alert as the console shows it, with one entry for each cause.
@@ -82,4 +83,13 @@ func (x *frame) OutageActions(office string) outageActions {
 	hasReplicas := slices.ContainsFunc(x.Status.Conditions,
 		func(c alerts.Condition) bool { return c.Name == alerts.FailoverAvailable && c.Subject == office })
 	return outageActions{office, x.Can().Mesh && hasReplicas, x.Can().Mesh && !hasReplicas}
+}
+
+// Headline returns a few words that stand for the alert, or "" if its text does. The text about an outage is short, and names
+// the offices and the time.
+func (a alarm) Headline() i18n.Text {
+	if a.IsOutage() || a.Name == alerts.OfficeIsolated {
+		return ""
+	}
+	return remedyFor(a.Name).headline
 }

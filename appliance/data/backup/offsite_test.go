@@ -184,3 +184,19 @@ func TestAlertWhileTheBucketIsBehind(t *testing.T) {
 	hq.office.Apply(&domain.ReportVersion{Node: hq.office.ID, Version: "1", Level: bucketLevel - 1})
 	expect("hq runs an older version")
 }
+
+func TestUnknownBackupIsNotReportedAsNone(t *testing.T) {
+	o := newOffsiteOffice(t, parttest.NewOffice(t))
+	expect := func(want string) {
+		t.Helper()
+		o.set(func(is *apitypes.OfficeBackup) { is.Error = "It failed." })
+		o.judge()
+		if got := o.Alerts.Conditions(); len(got) != 1 || !strings.Contains(got[0].Text, want) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+
+	expect("last backup is unknown")
+	o.noteListed("praha", time.Time{})
+	expect("has no backup yet")
+}

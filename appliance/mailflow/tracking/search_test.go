@@ -75,6 +75,8 @@ func (u officeUsers) ManagesUsers(ctx context.Context, addresses ...string) (som
 	}), false
 }
 
+var heldSince = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // newTracing serves an office's history. Its queue holds the message "queued", and its quarantine the message "held".
 func newTracing(o *parttest.Office) tracing {
 	const anna, eva = "anna@company.test", "eva@company.test"
@@ -84,7 +86,8 @@ func newTracing(o *parttest.Office) tracing {
 				Recipients: []apitypes.QueueRecipient{{Address: anna, State: "done"}, {Address: eva, State: "waiting"}}}}}, nil
 		},
 		ListQuarantined: func(context.Context) (apitypes.CompanyQuarantine, error) {
-			return apitypes.CompanyQuarantine{Entries: []apitypes.QuarantinedMessage{{MessageID: "held", Recipients: []string{anna}}}}, nil
+			return apitypes.CompanyQuarantine{Entries: []apitypes.QuarantinedMessage{{MessageID: "held", Recipients: []string{anna},
+				Accepted: heldSince}}}, nil
 		},
 		MessageIDs: func(_ context.Context, isQuarantined bool) (map[string]bool, error) {
 			return map[string]bool{"held": isQuarantined, "queued": !isQuarantined}, nil
@@ -243,4 +246,12 @@ func TestTraceListsTheMailThatAnOutageDelayed(t *testing.T) {
 			t.Errorf("found %q", got)
 		}
 	})
+}
+
+func TestQuarantineStepHasItsOwnTime(t *testing.T) {
+	m := new(apitypes.TracedMessage)
+	err := newTracing(parttest.NewOffice(t)).addQueued(t.Context(), map[string]*apitypes.TracedMessage{"held": m})
+	if err != nil || len(m.Steps) != 1 || !m.Steps[0].At.Equal(heldSince) {
+		t.Errorf("got %+v, %v", m.Steps, err)
+	}
 }

@@ -219,3 +219,17 @@ func TestErrorsOmitTheSecret(t *testing.T) {
 		}
 	})
 }
+
+func TestQueuedCallsOutlastARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, offices, _ := start(t)
+		w.with(func() { w.response["hq"] = refused })
+		w.raise(12*time.Minute, "a")
+
+		restarted := New(offices[0].Host(), w)
+		restarted.restore()
+		if len(restarted.queue) != 1 || len(restarted.tracker.Reported()) != 1 || time.Since(restarted.failingSince) < failureDelay {
+			t.Errorf("got %+v", stateKey.Get(offices[0].LastStatus))
+		}
+	})
+}
