@@ -21,7 +21,7 @@ func TestRestartedOfficeKnowsItsBackupWhileTheStoringOfficeIsDown(t *testing.T) 
 			return status
 		}
 		succeeds(t, api.ChangeBackup.Do(Ctx(), plzen.API(), apitypes.BackupChange{To: "praha"}))
-		succeeds(t, api.BackUpNow.Do(Ctx(), plzen.API(), apitypes.BackupRequest{}))
+		succeeds(t, api.BackUpNow.Do(Ctx(), plzen.API(), apitypes.BackupRequest{AllOffices: true}))
 		w.Until("plzen has a backup", time.Minute, func() bool { return !backup().At.IsZero() })
 		want := backup().At
 		time.Sleep(6 * time.Second)
