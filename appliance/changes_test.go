@@ -39,9 +39,9 @@ func TestChangesAreDescribedInPlainLanguage(t *testing.T) {
 		{"Changed recall in the settings", []string{"recall: off → none"}, []string{"Turned on message recall"}, nil},
 		{"Changed firststeps offices in the settings", []string{"firststeps offices: none → hq praha"}, nil, nil},
 		{"Changed outbound of praha in the settings", []string{`outbound of praha: direct → "none"`},
-			[]string{"Users at praha can no longer send external mail"}, []string{`route for external mail (praha): direct → "none"`}},
+			[]string{"Users at praha can no longer send external mail"}, []string{"route for external mail (praha): direct → none"}},
 		{"Changed outbound of praha in the settings", []string{"outbound of praha: direct → none"},
-			[]string{"External mail from praha is now sent through the master"}, []string{"route for external mail (praha): direct → none"}},
+			[]string{"External mail from praha is now sent through the master"}, []string{"route for external mail (praha): direct → master"}},
 		{"Changed domain catch-all of company.com in the settings", []string{"domain catch-all of company.com: none → anna@company.com"},
 			[]string{"Mail for unknown addresses at company.com is now delivered to anna@company.com"}, nil},
 		{"Changed backup place and backup to in the settings",
@@ -75,6 +75,10 @@ func TestChangesAreDescribedInPlainLanguage(t *testing.T) {
 			[]string{"Changed the setting “census of praha”", "Changed the setting “census on”", "Turned on POP3"},
 			[]string{"census of praha: set", "census on: none → on"}},
 		{"Changed census key and the secret census key in the settings", nil, []string{"Changed the setting “census key”"}, nil},
+		{"Changed the replica placement", []string{"replica of plzen: 8c1f0a6be2d94c57 → 8c1f0a6be2d94c57 chosen"},
+			[]string{"Changed the replica placement"}, nil},
+		{"Changed archive days in the settings", []string{"archive days: 30 → 3660"},
+			[]string{"The archive retention period is now 10 years"}, []string{"archive retention period: 30 days → 10 years"}},
 		{"Changed badge of user anna@x", []string{"badge: a → b"}, []string{"Changed the badge of anna@x"}, []string{"badge: a → b"}},
 	} {
 		lines, isSecondary := Declared.Describe(c.text, c.details)

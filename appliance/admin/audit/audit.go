@@ -73,7 +73,7 @@ func (l *Log) Part() part.Part {
 // returns once the entry is on disk.
 func (l *Log) Record(ctx context.Context, actor, text string) error {
 	e := entry{Time: l.h.Now().UnixMilli(), Office: l.h.Offices.Self(), ID: identity.NewID(), Actor: actor, Text: text,
-		From: apitypes.ClientFromContext(ctx)}
+		From: apitypes.ClientFromContext(ctx), Request: apitypes.RequestFromContext(ctx)}
 	binary.BigEndian.PutUint32(e.ID[:], -l.actions.Add(1)) // orders the actions of one millisecond
 	// The action has happened, so a client must not be able to suppress the entry by disconnecting.
 	if err := l.store(context.WithoutCancel(ctx), []entry{e}, nil); err != nil {

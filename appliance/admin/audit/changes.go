@@ -31,23 +31,25 @@ const (
 
 // proposal is a command that this office has submitted for a client.
 type proposal struct {
-	from string
-	at   time.Time
+	from    string
+	request uint64
+	at      time.Time
 }
 
 // change is an applied command with what the journal of the domain state does not record.
 type change struct {
 	domain.Entry
-	from    string
+	proposal
 	details []string
 }
 
-// NoteProposal remembers the client address in ctx for a command that this office is about to propose.
+// NoteProposal remembers the client address and the request in ctx for a command that this office is about to propose.
 func (l *Log) NoteProposal(ctx context.Context, command mesh.ID) {
-	if from := apitypes.ClientFromContext(ctx); from != "" {
+	p := proposal{from: apitypes.ClientFromContext(ctx), request: apitypes.RequestFromContext(ctx), at: time.Now()}
+	if p.from != "" || p.request != 0 {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.proposals[command] = proposal{from, time.Now()}
+		l.proposals[command] = p
 	}
 }
 
@@ -67,7 +69,7 @@ func (l *Log) enqueue(c domain.Change) {
 	}
 	l.mu.Lock()
 	if isCommand && len(l.pending) < maxPending {
-		l.pending = append(l.pending, change{e, l.proposals[e.ID].from, details})
+		l.pending = append(l.pending, change{e, l.proposals[e.ID], details})
 	} else {
 		l.isJournalDue = true
 	}
@@ -137,6 +139,7 @@ func (l *Log) storeChanges(ctx context.Context, changes []change) error {
 			}
 			e.Text = nameAccountKind(l.h.Company.State(), c.Entry, e.Text)
 			e.From = c.from
+			e.Request = c.request
 			e.Details = l.h.Declared.Redact(c.details)
 			if text, isSecondary := l.describe(&e); !isSecondary { // a search recognizes a secondary change by its original text
 				e.Text = reword(text)

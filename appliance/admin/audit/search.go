@@ -57,32 +57,63 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 		from = max(from, timeKey(q.Until.UnixMilli()-1))
 	}
 	state := l.h.Company.State()
-	words, by := strings.Fields(strings.ToLower(q.Words)), strings.ToLower(strings.TrimSpace(q.By))
-	isFound := func(e *entry) bool {
-		x, _ := l.result("", e)
-		return hasWords(&x, words)
-	}
-	others := coverage{log: l, isFound: isFound, mentions: map[int64]map[mention]bool{}}
-	err := l.scan(ctx, from, func(key string, e *entry) bool {
-		x, isSecondary := l.result(key, e)
-		switch {
-		case x.At.Before(q.Since):
-			return false
-		case !isActor(x.By, by) || !hasWords(&x, words):
-		case isSecondary && others.covers(e):
-		case len(list.Entries) == cmp.Or(q.Limit, defaultLimit):
-			list.NextPage = key
-		default:
-			list.Entries = append(list.Entries, x)
-		}
-		return list.NextPage == ""
-	})
+	err := l.fill(ctx, &list, from, q)
 	for _, office := range state.Members() {
 		if l.isCandidate() && !l.h.Offices.IsReachable(office.ID) {
 			list.Unreachable = append(list.Unreachable, office.Name)
 		}
 	}
 	return list, err
+}
+
+// fill adds one page of the entries that match q to list, starting at the given key.
+func (l *Log) fill(ctx context.Context, list *apitypes.AuditList, from string, q apitypes.AuditSearch) error {
+	words := strings.Fields(strings.ToLower(q.Words))
+	by := strings.ToLower(strings.TrimSpace(q.By))
+	isFound := func(e *entry) bool {
+		x, _ := l.result("", e)
+		return hasWords(&x, words)
+	}
+	others := coverage{log: l, isFound: isFound, mentions: map[int64]map[mention][]request{}}
+	isNeeded := func(s step) bool { return !s.isSecondary || !others.covers(s.stored) }
+
+	var current act
+	flush := func() {
+		x, isMatch := current.find(words)
+		switch {
+		case !isMatch || !slices.ContainsFunc(current, isNeeded):
+		case len(list.Entries) == cmp.Or(q.Limit, defaultLimit):
+			list.NextPage = x.ID
+		default:
+			list.Entries = append(list.Entries, x)
+		}
+		current = nil
+	}
+
+	err := l.scan(ctx, from, func(key string, e *entry) bool {
+		if time.UnixMilli(e.Time).Before(q.Since) {
+			return false
+		}
+		if !isActor(e.Actor, by) {
+			return true
+		}
+
+		s := step{stored: e}
+		s.shown, s.isSecondary = l.result(key, e)
+		if s.isSecondary && e.Request == 0 && (!hasWords(&s.shown, words) || !isNeeded(s)) {
+			return true // it must not separate the entries around it
+		}
+
+		if current != nil && !current.continuesWith(s) {
+			flush()
+		}
+		current = append(current, s)
+		return list.NextPage == ""
+	})
+	if current != nil && list.NextPage == "" {
+		flush()
+	}
+	return err
 }
 
 // result returns an entry as a search shows it.

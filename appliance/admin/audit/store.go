@@ -58,8 +58,10 @@ type entry struct {
 	Details []string `cbor:"8,keyasint,omitempty"`
 	// Received is when a branch-only office delivered the entry late, in Unix milliseconds.
 	Received int64 `cbor:"9,keyasint,omitempty"`
+	// Request is shared by the entries of one command. It is 0 for background work and for older releases.
+	Request uint64 `cbor:"10,keyasint,omitempty"`
 
-	// isAddressOnly means that the entry may only supply From to one that is already stored.
+	// isAddressOnly means that the entry may only supply From and Request to one that is already stored.
 	isAddressOnly bool
 }
 
@@ -93,10 +95,13 @@ func shorten(s string, limit int) string {
 }
 
 // complete fills in what the stored entry e lacks, and reports whether it has changed. Only the proposing office knows a
-// change's client address, and an office that has caught up from a snapshot does not know the details.
+// change's client address and request, and an office that has caught up from a snapshot does not know the details.
 func (e *entry) complete(other *entry) (isChanged bool) {
 	if e.Index != 0 && e.From == "" && other.From != "" {
 		e.From, isChanged = other.From, true
+	}
+	if e.Index != 0 && e.Request == 0 && other.Request != 0 {
+		e.Request, isChanged = other.Request, true
 	}
 	if e.Index != 0 && e.Details == nil && other.Details != nil && !other.isAddressOnly {
 		e.Text, e.Details, isChanged = other.Text, other.Details, true

@@ -2,11 +2,13 @@ package audit
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/mesh"
 )
 
 // slotMillis divides the time into slots. Entries in the same or in adjacent slots may stem from one request.
@@ -34,7 +36,17 @@ func (l *Log) present(e *entry) (text string, details []string, isSecondary bool
 	if text != e.Text {
 		text = reword(text)
 	}
-	return text, l.h.Declared.DescribeDetails(l.h.Company.State(), text, e.Details), isSecondary
+
+	state := l.h.Company.State()
+	for _, detail := range l.h.Declared.DescribeDetails(state, text, e.Details) {
+		details = append(details, withNames(state, detail))
+	}
+
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		lines[i] = clarify(state, e, line)
+	}
+	return strings.Join(lines, "\n"), details, isSecondary
 }
 
 // coverage finds the entries that make a secondary change redundant. It serves one search.
@@ -42,11 +54,17 @@ type coverage struct {
 	log *Log
 	// isFound reports whether the search shows an entry, since a redundant change must not be the only match.
 	isFound  func(e *entry) bool
-	mentions map[int64]map[mention]bool // for each slot that was read
+	mentions map[int64]map[mention][]request // for each slot that was read
 }
 
 // mention stands for an entry that is not secondary. address is one that the entry names, or "" for any entry.
 type mention struct{ actor, address string }
+
+// request identifies the command that has caused an entry. id is 0 if that is unknown.
+type request struct {
+	office mesh.NodeID
+	id     uint64
+}
 
 // covers reports whether the actor of a change has an entry at about the same time that is not secondary. If the change is to an
 // account, that entry must name the account.
@@ -55,19 +73,24 @@ func (c coverage) covers(change *entry) bool {
 	if addresses := addressesIn(change.Text); len(addresses) > 0 {
 		wanted.address = addresses[len(addresses)-1]
 	}
+	mayBeSameCommand := func(r request) bool {
+		isComparable := r.office == change.Office && r.id != 0 && change.Request != 0
+		return !isComparable || r.id == change.Request
+	}
+
 	for slot := change.Time/slotMillis - 1; slot <= change.Time/slotMillis+1; slot++ {
 		if c.mentions[slot] == nil {
 			c.mentions[slot] = c.read(slot)
 		}
-		if c.mentions[slot][wanted] {
+		if slices.ContainsFunc(c.mentions[slot][wanted], mayBeSameCommand) {
 			return true
 		}
 	}
 	return false
 }
 
-func (c coverage) read(slot int64) map[mention]bool {
-	mentions := map[mention]bool{}
+func (c coverage) read(slot int64) map[mention][]request {
+	mentions := map[mention][]request{}
 	self := c.log.h.Offices.Self()
 	isCandidate := c.log.isCandidate()
 	newest := entryPrefix + timeKey((slot+1)*slotMillis-1)
@@ -85,7 +108,8 @@ func (c coverage) read(slot int64) map[mention]bool {
 			return true
 		}
 		for _, address := range append(addressesIn(e.Actor+" "+text), "") {
-			mentions[mention{e.Actor, address}] = true
+			m := mention{e.Actor, address}
+			mentions[m] = append(mentions[m], request{e.Office, e.Request})
 		}
 		return true
 	})

@@ -53,7 +53,7 @@ func TestEachChangeIsShownOnceInWords(t *testing.T) {
 		change("limiter", sizelimit.Attribute.Command(anna, "-1"))
 		hq.expect("limiter", "hq|limiter||Removed the size limit for external mail from anna@company.test|")
 		change("raiser", sizelimit.Attribute.Command(anna, "2097152"))
-		hq.expect("raiser", "hq|raiser||The size limit for external mail from anna@company.test is now 2097152 bytes|"+
+		hq.expect("raiser", "hq|raiser||The size limit for external mail from anna@company.test is now 2 MB|"+
 			"size limit for external mail: unlimited → "+apitypes.FormatSize(2<<20))
 		change("mover", accounts.FailoverAttribute.Command(anna, accounts.FailoverValue(praha.ID, 2)))
 		hq.expect("mover", "hq|mover||Changed the office before the failover of anna@company.test|office before the failover: none → praha")

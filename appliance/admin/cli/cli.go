@@ -253,7 +253,7 @@ func (a *app) on(f func(c *cobra.Command, n *api.Client, args []string) error) f
 		if err != nil {
 			return err
 		}
-		ctx, withdrawals := api.TrackWithdrawals(c.Context())
+		ctx, withdrawals := api.TrackWithdrawals(apitypes.WithNewRequest(c.Context()))
 		defer func() {
 			if warning := withdrawals.Warning(ctx, n); warning != "" {
 				fmt.Fprintln(a.Err, warning)

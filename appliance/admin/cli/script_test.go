@@ -73,11 +73,12 @@ func checkCondition(name string) (bool, error) {
 }
 
 // exits CODE posthouse ARGS... runs a command, checks its exit code, and waits until all
-// offices have applied what it changed.
+// offices have applied what it changed. It also checks the command's audit entry.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE command args...")
 	}
+	start := time.Now()
 	err := ts.Exec(args[1], args[2:]...)
 	got := 0
 	if err != nil {
@@ -89,6 +90,7 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("exit code %d (%v), want %s", got, err, args[0])
 	}
 	barrier(ts)
+	checkAudit(ts, start)
 }
 
 // await NAME STATE [WORD] waits until the node says that it is in that state,

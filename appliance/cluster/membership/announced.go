@@ -54,7 +54,7 @@ func (ms *Members) admitAnnounced(ctx context.Context, c join.Caller, admission 
 		return join.Verdict{}, false
 	}
 	if v.Node != 0 {
-		err := cl.Company.RecordAuditAs(ctx, cl.actor(), fmt.Sprintf("The announced office %s joined from %s", admission.Name, c.From.Addr()))
+		err := cl.Company.RecordAuditAs(ctx, actor, fmt.Sprintf("The announced office %s joined from %s", admission.Name, c.From.Addr()))
 		if err != nil {
 			cl.logger("join").Error("could not write to the audit log", "err", err)
 		}

@@ -24,7 +24,7 @@ const (
 
 // relayList holds the IDs of relay servers and of their join tokens; see domain.RelaysKey.
 var relayList = setting.Key[[]string]{Name: domain.RelaysKey, Codec: setting.List(" "), Level: relayLevel,
-	Label: setting.Label{Name: "relay servers"}}
+	Label: setting.Label{Name: "relay servers", IsSecondary: true}}
 
 // waitingRelays holds the IDs of the latest join tokens whose relay servers join with the outbound mode "none".
 var waitingRelays = setting.Key[[]string]{Name: "office.waiting-relays", Codec: setting.List(" "), Level: 6,

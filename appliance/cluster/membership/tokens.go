@@ -112,6 +112,9 @@ func (ms *Members) IssueToken(ctx context.Context, r apitypes.TokenRequest) (api
 		if err := ms.recordRelays(ctx, relayToken); err != nil {
 			return apitypes.Token{}, err
 		}
+		if err := cl.Company.RecordAudit(ctx, "Created a join token for a relay server"); err != nil {
+			cl.logger("join").Error("could not write to the audit log", "err", err)
+		}
 	}
 	at := ""
 	if r.ConnectTo != "" {

@@ -14,7 +14,7 @@ var (
 	// domainKeys holds the DKIM keys that a domain was brought with: their name, a space and dkim.Public.Text. The domain's DNS records
 	// name these keys, so they sign its mail until the company's are published there.
 	domainKeys = setting.Key[string]{Name: "domain.dkim.", Codec: setting.Text, Owner: setting.Domain,
-		Label: setting.Label{Name: "DKIM keys"}}
+		Label: setting.Label{Name: "DKIM keys", Show: setting.FirstWord}}
 	// privateDomainKeys holds dkim.Keys.Text for the value of the same name.
 	privateDomainKeys = setting.Secret{Name: "domain.dkim.", Owner: setting.Domain, Label: setting.Label{Name: "DKIM keys"},
 		AfterTheft: setting.Advice{NoAction: "The advice for the company's DKIM keys covers them."}}

@@ -182,7 +182,8 @@ func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
 			r.unfinished = start
 		}
 	}
-	if u.watchRestart(u.restarts.acting(ctx)) {
+	watcher := apitypes.Actor{Name: "restart monitor", Role: apitypes.CompanyAdmin} // the restart may not belong to a rollout
+	if u.watchRestart(apitypes.WithActor(ctx, watcher)) {
 		u.updates.started, u.restarts.started = time.Time{}, time.Time{} // the wait does not count toward recoveryLimit
 		return busyInterval, nil
 	}

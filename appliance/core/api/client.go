@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -91,6 +92,8 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte) (*htt
 	}
 	if c.isPeer {
 		ForwardClient(req)
+	} else if id := apitypes.RequestFromContext(ctx); id != 0 {
+		req.Header.Set(requestHeader, strconv.FormatUint(id, 16))
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {

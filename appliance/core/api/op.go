@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh/peerjson"
@@ -121,9 +122,26 @@ func serveOp(o requestMaker, path string, f untypedHandler) http.HandlerFunc {
 			WriteError(w, apitypes.Errorf(apitypes.Usage, "request", "Invalid request for %s: %v.", path, err))
 			return
 		}
-		response, err := f(r.Context(), request)
+		response, err := f(requestContext(r), request)
 		answer(w, response, err)
 	}
+}
+
+// requestHeader carries the request ID that the calls of one command share. It is read only on the control socket.
+const requestHeader = "X-Posthouse-Request"
+
+// requestContext returns the context of r with a request ID for the audit log.
+func requestContext(r *http.Request) context.Context {
+	ctx := r.Context()
+	if apitypes.RequestFromContext(ctx) != 0 {
+		return ctx
+	}
+
+	id, err := strconv.ParseUint(r.Header.Get(requestHeader), 16, 64)
+	if err == nil && apitypes.ActorFromContext(ctx).Name == apitypes.LocalActor {
+		return apitypes.WithRequest(ctx, id)
+	}
+	return apitypes.WithNewRequest(ctx)
 }
 
 // NoResult adapts a function that returns only an error to the signature of an operation that

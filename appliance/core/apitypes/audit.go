@@ -2,6 +2,7 @@ package apitypes
 
 import (
 	"context"
+	"math/rand/v2"
 	"net/netip"
 	"time"
 )
@@ -73,4 +74,20 @@ func WithClient(ctx context.Context, address netip.Addr) context.Context {
 func ClientFromContext(ctx context.Context) string {
 	address, _ := ctx.Value(clientKey{}).(string)
 	return address
+}
+
+type requestKey struct{}
+
+// WithNewRequest returns a copy of ctx with a new request ID. The audit log shows the effects of one request as one entry.
+func WithNewRequest(ctx context.Context) context.Context { return WithRequest(ctx, rand.Uint64()) }
+
+// WithRequest returns a copy of ctx that continues the request with the given ID.
+func WithRequest(ctx context.Context, id uint64) context.Context {
+	return context.WithValue(ctx, requestKey{}, id)
+}
+
+// RequestFromContext returns the request ID in ctx, or 0.
+func RequestFromContext(ctx context.Context) uint64 {
+	id, _ := ctx.Value(requestKey{}).(uint64)
+	return id
 }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
@@ -31,6 +33,8 @@ type Label struct {
 	IsPrivate bool
 	// Show turns a stored text into words. It is optional. IDs are replaced with names afterward.
 	Show func(text string) string
+	// Default is the word by which users know the absence of a value, if that is not "none".
+	Default string
 	// Unless names a key whose change in the same command makes this one redundant.
 	Unless string
 }
@@ -42,6 +46,26 @@ func WholeText(text string) string { return text }
 func FirstWord(text string) string {
 	word, _, _ := strings.Cut(text, " ")
 	return word
+}
+
+// ShowNumber returns a Label.Show that formats an integer with its unit.
+func ShowNumber[N int | int64](format func(N) string) func(string) string {
+	return func(text string) string {
+		n, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return text
+		}
+		return format(N(n))
+	}
+}
+
+// ShowTime is a Label.Show for a time in RFC 3339 format.
+func ShowTime(text string) string {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return text
+	}
+	return t.UTC().Format("2006-01-02 15:04 UTC")
 }
 
 // Fields has labels for the fields of domain.Settings and domain.User, under the names that the domain state uses.
@@ -223,7 +247,7 @@ func (x change) sentence() string {
 		args = append(args, x.owner)
 	}
 	if x.hasValues && !anyID.MatchString(x.is) && (x.owner != "" || !strings.HasSuffix(x.key, ".")) {
-		args = append(args, apitypes.FormatDate(x.is))
+		args = append(args, apitypes.FormatDate(x.show(x.is)))
 	}
 	n := strings.Count(text, "%")
 	if n > len(args) {
@@ -266,7 +290,7 @@ func (c Catalog) Redact(details []string) []string {
 // has the lines of Describe.
 func (c Catalog) DescribeDetails(state *domain.Machine, text string, details []string) (described []string) {
 	withNames := func(detail string) string {
-		return anyID.ReplaceAllStringFunc(detail, func(id string) string { return cmp.Or(nameOf(state, id), "…") })
+		return anyID.ReplaceAllStringFunc(detail, func(id string) string { return cmp.Or(NameOf(state, id), "…") })
 	}
 	for _, detail := range details {
 		x := c.parseStored(text, detail)
@@ -280,7 +304,11 @@ func (c Catalog) DescribeDetails(state *domain.Machine, text string, details []s
 			continue
 		}
 		if x.hasValues {
-			values = x.show(x.was) + " → " + x.show(x.is)
+			was, is := withNames(x.show(x.was)), withNames(x.show(x.is))
+			if was == is {
+				continue
+			}
+			values = was + " → " + is
 		}
 		subject = x.label.Name
 		if x.owner != "" {
@@ -304,14 +332,19 @@ func (x change) isRedundant(text string) bool {
 }
 
 func (x change) show(text string) string {
-	if text == "none" || x.label.Show == nil {
+	switch {
+	case text == "none":
+		return cmp.Or(x.label.Default, text)
+	case text == `"none"`:
+		return "none"
+	case x.label.Show == nil:
 		return text
 	}
 	return x.label.Show(text)
 }
 
-// nameOf returns the name of the office, domain, user, group or administrator with an ID, or "".
-func nameOf(state *domain.Machine, text string) string {
+// NameOf returns the name of the office, domain, user, group or administrator with an ID, or "".
+func NameOf(state *domain.Machine, text string) string {
 	if id, err := mesh.ParseNodeID(text); err == nil {
 		if office, ok := state.Node(id); ok {
 			return office.Name

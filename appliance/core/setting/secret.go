@@ -103,5 +103,5 @@ func (d Declaration) subject(state *domain.Machine, suffix string) (name string,
 	if d.AfterTheft.Subject != nil {
 		return d.AfterTheft.Subject(state, Secret{Name: d.Name + suffix})
 	}
-	return cmp.Or(nameOf(state, suffix), suffix), true
+	return cmp.Or(NameOf(state, suffix), suffix), true
 }

@@ -35,7 +35,7 @@ const (
 
 // budgetSetting holds how many bytes the drill may read from the bucket in a month.
 var budgetSetting = setting.Key[*int64]{Name: "backup.verify-budget", Codec: setting.JSON[*int64](), Level: 6,
-	Label: setting.Label{Name: "monthly limit for verifying the bucket"}}
+	Label: setting.Label{Name: "monthly limit for verifying the bucket", Show: setting.ShowNumber(apitypes.FormatSize)}}
 
 func (b *Backups) budgetBytes() int64 {
 	if budget := budgetSetting.Get(b.state); budget != nil {

@@ -38,8 +38,8 @@ var (
 		MergeNote: "The company's archive will store the new users' mail from now on."}
 	// archiveDays holds the number of days for which the archive keeps a message.
 	archiveDays = setting.Key[int]{Name: "archive.days", Codec: setting.Int(),
-		Label: setting.Label{Name: "archive retention period", Sentences: map[string]string{
-			"*": "The archive retention period is now %s days"}},
+		Label: setting.Label{Name: "archive retention period", Show: setting.ShowNumber(apitypes.FormatRetention), Sentences: map[string]string{
+			"*": "The archive retention period is now %v"}},
 		MergeNote: "If the server has an archive, its messages older than %s days will be deleted."}
 	// archiveOutside limits the archive to external mail.
 	archiveOutside = setting.Key[bool]{Name: "archive.outside", Codec: setting.Flag("yes"),

@@ -30,7 +30,7 @@ const maxGreetingDelaySeconds = 25
 
 // GreetingDelay holds the seconds that other mail servers wait for the SMTP greeting.
 var GreetingDelay = setting.Key[int]{Name: "greeting-delay", Codec: setting.Int(), Level: 6,
-	Label: setting.Label{Name: "SMTP greeting delay"}}
+	Label: setting.Label{Name: "SMTP greeting delay", Show: func(seconds string) string { return seconds + " s" }}}
 
 // ChangeGreetingDelay adds a new delay to changes, unless seconds is nil.
 func ChangeGreetingDelay(state *domain.Machine, seconds *int, changes map[string]string) error {

@@ -28,7 +28,7 @@ var (
 		AfterTheft: setting.Advice{Kind: apitypes.SecretSmarthost, Text: apitypes.SmarthostAdvice, Subject: defaultHost}}
 	// outboundMode holds how an office's external mail leaves. It is absent for mesh.OutboundMaster.
 	outboundMode = setting.Key[mesh.Outbound]{Name: "outbound.", Codec: setting.String[mesh.Outbound](), Owner: setting.Office,
-		Label: setting.Label{Name: "route for external mail", Sentences: map[string]string{
+		Label: setting.Label{Name: "route for external mail", Default: "master", Sentences: map[string]string{
 			"direct": "External mail from %s is now sent directly", `"none"`: "Users at %s can no longer send external mail",
 			"none": "External mail from %s is now sent through the master"}}}
 	// policyMode holds the mode of the company's MTA-STS policy.

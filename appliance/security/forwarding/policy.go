@@ -15,7 +15,7 @@ import (
 
 // SettingKey forbids forwarding mail to external addresses. It is absent while such forwarding is allowed.
 var SettingKey = setting.Key[string]{Name: "external-forwarding", Codec: setting.Text, Level: signin.RequiredLevel,
-	Label: setting.Label{Name: "external forwarding setting", Sentences: map[string]string{
+	Label: setting.Label{Name: "external forwarding setting", Default: "allow", Sentences: map[string]string{
 		"forbid": "External forwarding is now forbidden", "none": "External forwarding is now allowed"}},
 	MergeNote: "The company does not allow external forwarding, so rules that forward mail externally will stop working."}
 

@@ -27,13 +27,13 @@ var (
 	// Attribute holds a user's own size limit for external mail in bytes, or -1 for none.
 	Attribute = setting.Attribute{Name: "outgoing-limit", Level: requiredLevel, Merge: setting.Carry,
 		Label: setting.Label{Name: "size limit for external mail", Show: show, Sentences: map[string]string{
-			"*": "The size limit for external mail from %s is now %s bytes", "-1": "Removed the size limit for external mail from %s",
+			"*": "The size limit for external mail from %s is now %s", "-1": "Removed the size limit for external mail from %s",
 			"none": "%s now has the domain's size limit for external mail"}}}
 	// domainLimit holds a domain's size limit for external mail, in bytes.
 	domainLimit = setting.Key[int64]{Name: "domain.outgoing-limit.", Codec: setting.Format(parse, Text), Owner: setting.Domain,
 		Level: requiredLevel, Merge: setting.Convert,
 		Label: setting.Label{Name: "size limit for external mail", Show: show, Sentences: map[string]string{
-			"*": "The size limit for external mail from %s is now %s bytes", "none": "Removed the size limit for external mail from %s"}}}
+			"*": "The size limit for external mail from %s is now %s", "none": "Removed the size limit for external mail from %s"}}}
 )
 
 // Declared lists what the package stores in the domain state.

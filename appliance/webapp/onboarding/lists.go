@@ -313,7 +313,7 @@ func (n *Service) next() (first *list) {
 
 // complete creates the users and groups of a list that do not exist yet.
 func (n *Service) complete(ctx context.Context, l *list) {
-	ctx = apitypes.WithActor(ctx, l.actor())
+	ctx = apitypes.WithNewRequest(apitypes.WithActor(ctx, l.actor()))
 	groups := map[string][]string{}
 	var failed []string
 	for i := range l.Users {

@@ -112,6 +112,8 @@ func (s *Service) place(ctx context.Context, r apitypes.ReplicaPlacement) (list 
 		}
 		if r.At != "" {
 			s.logAuditError(s.Company.RecordAudit(ctx, fmt.Sprintf("The replicas of %s are now stored at %s", home.Name, state.NodeName(p.Office))))
+		} else {
+			s.logAuditError(s.Company.RecordAudit(ctx, fmt.Sprintf("The replicas of %s are now placed automatically", home.Name)))
 		}
 	}
 	return s.list(ctx)
