@@ -7,12 +7,12 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"path"
 	"strconv"
 	"strings"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/mailstore/access"
 )
 
@@ -22,7 +22,7 @@ type done struct {
 	Back    string // path of the page to return to
 	Text    string
 	Lines   []string // lines for the user to copy
-	Message string   // shown on the previous page; "" uses the text from the operation's confirmation
+	Message string   // shown on the previous page; "" uses the text from the operation's confirmation, or else resultOf
 	Quiet   bool     // show no message, because the page itself shows the progress of background work
 	// LetterUser is the user to whom the administrator can give a welcome letter instead of the
 	// password, so that the user can choose a password that no one else knows.
@@ -52,7 +52,7 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		r, back, err := s.mergeEdit(r, pages) // q.form stays as submitted, so that it is merged again after a confirmation
 		if d.Back = back; err == nil {
 			acting, withdrawals := api.TrackWithdrawals(apitypes.WithActor(r.Context(), apitypes.ActorFromContext(ctx)))
-			d, err = f(q.confirming(acting), r)
+			d, err = f(q.confirming(apitypes.WithNewRequest(acting)), r)
 			warning = withdrawals.Warning(acting, s.node)
 		}
 		backURL, _ := r.URL.Parse(cmp.Or(d.Back, "/")) // a path of the console
@@ -77,7 +77,8 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 			pages.ServeHTTP(w, asPageRequest(context.WithValue(r.Context(), undoneKey{}, err), r, backURL))
 		case d.Text == "":
 			if q.person && (!d.Quiet || warning != "") {
-				message := q.withHandovers(cmp.Or(d.Message, q.done, answer(r.URL.Path)))
+				message := q.withHandovers(cmp.Or(d.Message, q.done, resultOf(path.Base(r.URL.Path), r.PostForm)))
+				d.Back, _, _ = strings.Cut(d.Back, "#") // the message is at the top of the page
 				d.Back = s.say(r, d.Back, message, warning)
 			}
 			http.Redirect(w, r, d.Back, http.StatusSeeOther)
@@ -86,16 +87,6 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 			s.render(w, r, http.StatusOK, "done", map[string]any{"Title": "Done", "Done": d, "Warning": warning})
 		}
 	}
-}
-
-// answer returns the default success message for the action at path.
-func answer(path string) string {
-	for _, saves := range []string{"settings", "-set", "-put", "-add"} {
-		if strings.HasSuffix(path, saves) {
-			return i18n.Text("Saved.")
-		}
-	}
-	return i18n.Text("Done.")
 }
 
 // undoneKey is the context key of the error with which a page is shown again.

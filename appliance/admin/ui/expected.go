@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
 )
 
 func (s *Server) routeExpected(mux router) {
@@ -26,7 +27,42 @@ func (s *Server) expectOffices(ctx context.Context, r *http.Request) (done, erro
 	if office != (apitypes.Announcement{}) {
 		request.Offices = append(request.Offices, office)
 	}
-	return done{Back: addOfficePath}, api.ExpectOffices.Do(ctx, s.node, request)
+
+	d := done{Back: addOfficePath}
+	status, err := api.Status.Call(ctx, s.node)
+	if err != nil {
+		return d, err
+	}
+
+	announced, err := api.ExpectOffices.Call(ctx, s.node, request)
+	if err != nil {
+		return d, err
+	}
+	d.Message = describeAnnounced(i18n.FromContext(ctx), announced, status.Host)
+	return d, nil
+}
+
+// describeAnnounced returns the result of an announcement and the next steps. The offices join through host.
+func describeAnnounced(l *i18n.Language, offices []apitypes.ExpectedOffice, host string) string {
+	var names []string
+	var needsCode, needsApproval bool
+	for _, office := range offices {
+		names = append(names, office.Name)
+		if office.From == "" {
+			needsApproval = true
+		} else if !office.SkipCodeCheck {
+			needsCode = true
+		}
+	}
+
+	text := l.T("Announced %s. Next, install Posthouse there and enter this name: %s.", strings.Join(names, ", "), host)
+	if needsCode {
+		text += " " + l.T("Then compare the code on this page.")
+	}
+	if needsApproval {
+		text += " " + l.T("An office without an address needs a setup file or your approval on this page.")
+	}
+	return text
 }
 
 func (s *Server) verifyOffice(ctx context.Context, r *http.Request) (done, error) {

@@ -65,6 +65,6 @@ func TestPartRoutesAreEditedInTheirCards(t *testing.T) {
 		b.Viewport(1280, 1400)
 		b.Screenshot(filepath.Join(dir, "routes.png"))
 	}
-	submit("#new-route", "Save", "Saved.", apitypes.MailRouteChange{Domain: "b.test", Host: new("")})
+	submit("#new-route", "Save", "The route was added.", apitypes.MailRouteChange{Domain: "b.test", Host: new("")})
 	submit("#route-612e74657374", "Test route", "The test succeeded.", apitypes.MailRouteTest{Domain: "a.test"})
 }

@@ -51,7 +51,7 @@ func (f *fakeOffices) expect(_ context.Context, r apitypes.ExpectRequest) ([]api
 		return nil, apitypes.Errorf(apitypes.Usage, "expected.invalid", "No office was announced.")
 	}
 	f.expected = []apitypes.ExpectedOffice{{Announcement: r.Offices[0], State: apitypes.ExpectedWaiting, Code: comparisonCode}}
-	return nil, nil
+	return slices.Clone(f.expected), nil
 }
 
 func (f *fakeOffices) setExpectedState(state string) {
@@ -248,11 +248,13 @@ func TestPartAddOfficeFollowsTheJoin(t *testing.T) {
 	b.Fill("#announce [name=name]", "cheb")
 	b.Fill("#announce [name=from]", "203.0.113.7")
 	b.ClickText("#announce button", "Announce")
+	b.WaitText(".said", "Announced cheb. Next, install Posthouse there")
 	b.WaitText("#expected", "203.0.113.7")
 	ops.offices.setExpectedState(apitypes.ExpectedUnverified)
 	b.WaitText("#expected", comparisonCode)
 	b.Audit()
 	b.ClickText("#expected button", "The codes match")
+	b.WaitText(".said", "Next, add its users.")
 	b.WaitText("#expected", "The office has joined")
 	b.Click("[name=role][value=candidate]")
 	b.ClickText("#office button", "Create join command")

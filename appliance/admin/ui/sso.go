@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
 )
 
 const ssoPath = "/security/sso"
@@ -56,5 +57,5 @@ func (s *Server) setSSO(ctx context.Context, r *http.Request) (done, error) {
 		change.CA = new("")
 	}
 	result, err := api.SetSingleSignOn.Call(ctx, s.node, change)
-	return s.showSSOChecks(ctx, result, answer(r.URL.Path), err)
+	return s.showSSOChecks(ctx, result, i18n.Text("Saved."), err)
 }
