@@ -216,16 +216,13 @@ func newLocalDelivery(n *Node) *localdelivery.Store {
 			hooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending, error) {
 			return n.recall.StartDelivery(ctx, d, hooks)
 		},
-		WaitForMailbox: func(ctx context.Context, m mesh.MailboxID) error {
-			if slices.ContainsFunc(n.mailSettings.Rules().ForwardingAddresses(m), n.forwardingPolicy().LeadsOutside) {
-				if err := n.cluster.CatchUp.WaitBeforeForwarding(ctx); err != nil {
-					return err
-				}
-			}
-			return n.mailboxes.AwaitTakeover(ctx, m)
+		ForwardsOutside: func(m mesh.MailboxID) bool {
+			return slices.ContainsFunc(n.mailSettings.Rules().ForwardingAddresses(m), n.forwardingPolicy().LeadsOutside)
 		},
-		Deferral: func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Restores.Deferral(m) },
-		OnFiled:  func(a *part.Arrival) { n.history.Add(tracking.FiledStep(a)) },
+		WaitBeforeForwarding: n.cluster.CatchUp.WaitBeforeForwarding,
+		WaitForMailbox:       func(ctx context.Context, m mesh.MailboxID) error { return n.mailboxes.AwaitTakeover(ctx, m) },
+		Deferral:             func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Restores.Deferral(m) },
+		OnFiled:              func(a *part.Arrival) { n.history.Add(tracking.FiledStep(a)) },
 		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error {
 			if err := collect.RecordConsumed(ctx, n.store.Rows, d); err != nil {
 				return err

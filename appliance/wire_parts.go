@@ -125,6 +125,7 @@ func makeParts(n *Node) (parts, error) {
 		n.offices.Part(n.apiHandler),
 		n.mailboxes.Part(),
 		n.relaying.Part(),
+		n.localDelivery.Part(),
 		n.withdrawals.Part(),
 		n.space.Part(),
 		n.cluster.PublishPart(),

@@ -26,3 +26,33 @@ func TestTheTraceOfAMessageShowsThatItsForwardFailed(t *testing.T) {
 		})
 	})
 }
+
+func TestAForwardThatWaitsForTheMasterHoldsUpNoLocalMail(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		plzen := w.Office("plzen")
+		(&featureLoad{w: w}).addForwarder(plzen)
+		time.Sleep(time.Minute) // the new user's welcome message may be forwarded too, after a confirmation by the master
+		forwards := func() int { return len(w.Outside.acceptances(delivery{"offer 0", externalRecipient})) }
+		stored := func() int {
+			found, err := w.readFolder(Forward.addressAt(plzen), "INBOX")
+			succeeds(t, err)
+			return len(found)
+		}
+		before := stored()
+
+		w.Cut("plzen").From("hq")
+		w.mail("plzen", "plzen.forward", "offer", 3)
+		w.mail("plzen", "plzen", "lunch", 1)
+		time.Sleep(localLimit)
+		if !w.got("plzen", "lunch", 1) {
+			t.Error("the colleague's message has not arrived")
+		}
+		if stored() != before {
+			t.Error("the forwarding mailbox has not waited for the master")
+		}
+		w.Until("the wait has ended", 16*time.Second, func() bool { return stored() == before+3 })
+
+		w.Heal("plzen").From("hq")
+		w.Until("the forward has left", time.Minute, func() bool { return forwards() == 1 })
+	})
+}

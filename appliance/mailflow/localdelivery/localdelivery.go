@@ -4,6 +4,7 @@
 package localdelivery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -24,6 +25,10 @@ type Deps struct {
 	// Start calls applyHooks and then starts storing the message; see recall.Service.StartDelivery.
 	Start func(ctx context.Context, d *mailstore.Delivery,
 		applyHooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending, error)
+	// ForwardsOutside reports whether a mailbox may forward mail out of the company.
+	ForwardsOutside func(mesh.MailboxID) bool
+	// WaitBeforeForwarding blocks until hooks may run for such a mailbox. Its only error is that of the context.
+	WaitBeforeForwarding func(context.Context) error
 	// WaitForMailbox blocks until hooks may run for a mailbox. It must wait for a takeover: a replica is held, but could be
 	// released before the store takes the message, which would then bypass the hooks.
 	WaitForMailbox func(context.Context, mesh.MailboxID) error
@@ -35,14 +40,15 @@ type Deps struct {
 	AfterHooks func(context.Context, *mailstore.Delivery) error
 }
 
-// Store implements delivery.Store. It has no state.
+// Store implements delivery.Store.
 type Store struct {
-	h part.Host
-	d Deps
+	h    part.Host
+	d    Deps
+	wait backgroundWait
 }
 
 // New returns a Store.
-func New(h part.Host, d Deps) *Store { return &Store{h, d} }
+func New(h part.Host, d Deps) *Store { return &Store{h: h, d: d} }
 
 // StartDelivery creates any missing mailboxes, applies the hooks and starts storing the message. An error or a panic
 // defers only this message.
@@ -70,6 +76,10 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 			continue
 		}
 		m := d.Rcpts[i].Mailbox
+		deferral, err := s.awaitForwarding(ctx, d, m)
+		if err != nil {
+			return err
+		}
 		if err := s.d.WaitForMailbox(ctx, m); err != nil {
 			return err
 		}
@@ -87,10 +97,10 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 		if d.Draft == nil {
 			a.Body = s.h.Store.Journal().Body(d.Source)
 		}
-		var err error
 		if a.Refusal, err = s.d.Deferral(m); err != nil {
 			return err
 		}
+		a.Refusal = cmp.Or(a.Refusal, deferral)
 		for _, p := range s.d.Parts() {
 			if p.OnArrival == nil || a.Refusal != nil || a.Done || a.IsFinal || a.Use == mailstore.Sent { // a user's own sent copy is not new mail
 				continue

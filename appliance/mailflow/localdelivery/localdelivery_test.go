@@ -33,10 +33,11 @@ func TestAPanicInAHookDefersOnlyItsMessage(t *testing.T) {
 		return nil
 	}
 	s := New(o.Host(), Deps{Parts: func() []part.Part { return []part.Part{{OnArrival: hook}} },
-		PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil },
-		WaitForMailbox: func(context.Context, mesh.MailboxID) error { return nil },
-		Deferral:       func(mesh.MailboxID) (*transport.Fault, error) { return nil, nil },
-		AfterHooks:     func(context.Context, *mailstore.Delivery) error { return nil },
+		PrepareMailbox:  func(context.Context, mesh.MailboxID) (bool, error) { return true, nil },
+		ForwardsOutside: func(mesh.MailboxID) bool { return false },
+		WaitForMailbox:  func(context.Context, mesh.MailboxID) error { return nil },
+		Deferral:        func(mesh.MailboxID) (*transport.Fault, error) { return nil, nil },
+		AfterHooks:      func(context.Context, *mailstore.Delivery) error { return nil },
 		Start: func(ctx context.Context, d *mailstore.Delivery, hooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending,
 			error) {
 			must(hooks(ctx, d))
