@@ -192,7 +192,9 @@ func (f *featureLoad) checkOtherAddresses(m *markedMail, recipients []string, al
 
 	f.w.checked(RefusedIsNowhere, 1)
 	for _, address := range reached {
-		if !slices.Contains(recipients, address) {
+		// A branch-only office is not trusted to add to Sent, so its copy for the author goes to the INBOX.
+		isSentCopy := address == m.author && m.feature == OutageReply && m.to.isBranchOnly
+		if !slices.Contains(recipients, address) && !isSentCopy {
 			f.w.violation(RefusedIsNowhere, "%s reached %s, who is not a recipient", f.describe(m), address)
 		}
 	}
