@@ -149,6 +149,7 @@ func TestFeatureRegressions(t *testing.T) {
 		100_000_066: "sendmail was told to repeat a message that was stored",
 		100_001_007: "an invitation left twice after a crash",
 		100_002_065: "mail before the first run counted as old after a restart",
+		100_005_098: "a reverted office lost its domain state at a restart before the next change",
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Log(fault)

@@ -304,6 +304,27 @@ func TestRolledBackNodeRefetches(t *testing.T) {
 	})
 }
 
+func TestStateSurvivesARestartAfterARefetch(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.found(3, inMemory).say("x")
+		w.until(time.Minute, "b is up to date", func() bool { return w.equal(1, 2) })
+		b := w.nodes[2]
+		if err := b.Refetch(t.Context(), errors.New("an older image")); err != nil {
+			t.Fatal(err)
+		}
+		w.until(time.Minute, "it votes again", func() bool {
+			l := b.current()
+			return l != nil && !l.trans.mute.Load()
+		})
+
+		b.shut()
+		w.net.cut(1, 2, true)
+		w.net.cut(3, 2, true)
+		w.start(2, b.store)
+		w.until(time.Second, "it has its state without a leader", func() bool { return w.equal(1, 2) })
+	})
+}
+
 // The vote has moved since the image was taken. What the restored node writes with its old vote must not mix with any
 // other node's log, so an administrator decides.
 func TestOldImageWithOnlyVoteWaitsForAdmin(t *testing.T) {

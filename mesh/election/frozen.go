@@ -82,6 +82,15 @@ func (e *Election) thaw() error {
 	return nil
 }
 
+// thawIfEmpty calls thaw if the stores have restored nothing. A log that was fetched again has no commit index until
+// the next command, because the machine has applied its entries before. Without a state, the node would refuse its peers.
+func (e *Election) thawIfEmpty() error {
+	if at, _ := e.d.Machine.Applied(); at > 0 {
+		return nil
+	}
+	return e.thaw()
+}
+
 // applyTail applies the stored tail, unless it continues another snapshot than base.
 func (e *Election) applyTail(base []byte) error {
 	b, err := e.d.Storage.load(tailName)

@@ -31,6 +31,8 @@ type record struct {
 	Term  uint64 `cbor:"7,keyasint,omitempty"`
 
 	Forked []Command `cbor:"8,keyasint,omitempty"`
+	// WasWiped means that Wiped has ended within the lineage; see thawIfEmpty. Releases before 1.5 ignore it.
+	WasWiped bool `cbor:"9,keyasint,omitempty"`
 }
 
 const (
@@ -156,7 +158,11 @@ func (e *Election) tryBegin() error {
 	if err == nil {
 		l.needsSnapshot.Store(rec.Must)
 		l.trans.mute.Store(rec.Wiped)
-		if err = l.restore(); err == nil {
+		err = l.restore()
+		if err == nil && rec.WasWiped {
+			err = e.thawIfEmpty()
+		}
+		if err == nil {
 			err = l.start()
 		}
 		if err != nil {

@@ -89,7 +89,7 @@ func (e *Election) caughtUp(l *raftInstance) {
 	if e.current() != l || !l.trans.mute.Load() || l.needsSnapshot.Load() {
 		return // the next poll checks again
 	}
-	if err := e.saveRecord(func(r *record) { r.Wiped = false }); err != nil {
+	if err := e.saveRecord(func(r *record) { r.Wiped, r.WasWiped = false, true }); err != nil {
 		e.log.Warn("the election's record could not be written", "err", err)
 		return
 	}
