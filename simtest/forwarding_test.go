@@ -31,7 +31,7 @@ func TestAForwardThatWaitsForTheMasterHoldsUpNoLocalMail(t *testing.T) {
 	runMesh(t, two, func(t *testing.T, w *World) {
 		plzen := w.Office("plzen")
 		(&featureLoad{w: w}).addForwarder(plzen)
-		time.Sleep(time.Minute) // the new user's welcome message may be forwarded too, after a confirmation by the master
+		time.Sleep(time.Minute) // until the setup's own mail has arrived, and its confirmation by the master has expired
 		forwards := func() int { return len(w.Outside.acceptances(delivery{"offer 0", externalRecipient})) }
 		stored := func() int {
 			found, err := w.readFolder(Forward.addressAt(plzen), "INBOX")
