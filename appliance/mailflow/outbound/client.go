@@ -32,7 +32,7 @@ func (s *Sender) routeFor(to string) (r routeVersion, secret string, _ error) {
 		}
 		key := secretOf(r.Domain)
 		text, err := key.Open(s.state)
-		if key.Version(s.state) != r.secretVersion {
+		if key.Version(s.state) != r.SecretVersion {
 			continue // the secret may be another host's
 		}
 		if err != nil { // the sign-in will fail, and the mail waits with that reason

@@ -78,7 +78,7 @@ type Sender struct {
 // New returns a Sender.
 func New(h part.Host, d Deps) *Sender {
 	web := &http.Transport{DialContext: h.Env.DialAbsolute, TLSClientConfig: &tls.Config{Time: h.Now}, DisableKeepAlives: true}
-	return &Sender{h: h, d: d, state: h.Company.State(), streaks: streaks{byRoute: map[string]streak{}},
+	return &Sender{h: h, d: d, state: h.Company.State(), streaks: streaks{store: h.LastStatus},
 		Policies: mtasts.New(mtasts.Deps{LookupTXT: h.Env.Resolver.LookupTXT, Transport: web}),
 		source:   sourceip.New(sourceip.Deps{Host: h.Config.Host, LocalAddr: h.Env.SourceAddr, Resolver: h.Env.PublicResolver})}
 }

@@ -60,6 +60,7 @@ func TestRouteThatFailsEveryMessageRaisesAnAlert(t *testing.T) {
 		if count != 1 {
 			t.Errorf("%d alerts with an empty queue", count)
 		}
+		f.Sender = New(f.h, f.d) // a restart
 		f.expectAlert("All recent messages", reply)
 		f.send("example.net", "relayed")
 		f.expectAlert()

@@ -73,7 +73,7 @@ func readTable(state *domain.Machine) (table, error) {
 // routeVersion is a route with the version of its secret. It changes whenever the next server or the credentials do.
 type routeVersion struct {
 	apitypes.MailRoute
-	secretVersion uint64
+	SecretVersion uint64 `json:"secret_version"`
 }
 
 // find returns the route with exactly this domain.
