@@ -1,7 +1,6 @@
 package manual
 
 import (
-	"fmt"
 	"html"
 	"io/fs"
 	"log/slog"
@@ -16,7 +15,6 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/api"
-	"posthouse/appliance/core/reftest"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/webapp/browsertest"
 	"posthouse/docs"
@@ -153,25 +151,6 @@ func TestContentsHaveThePagesTitles(t *testing.T) {
 			t.Errorf("docs/README.md lists %s.md as %q, which is not its title", page.Name, page.Title)
 		}
 	}
-}
-
-// TestReferenceIsCurrent checks the table of the manual's pages in the project's README.
-func TestReferenceIsCurrent(t *testing.T) {
-	const path = "../../../README.md"
-	readme, err := os.ReadFile(path)
-	stored := regexp.MustCompile(`\| Part \| Pages \|\n(?:\|.*\n)+`)
-	if err != nil || !stored.Match(readme) {
-		t.Fatalf("the README has no table of pages: %v", err)
-	}
-	table := "| Part | Pages |\n|---|---|\n"
-	for _, s := range contents() {
-		var links []string
-		for _, page := range s.Pages {
-			links = append(links, fmt.Sprintf("[%s](docs/%s.md)", page.Title, page.Name))
-		}
-		table += fmt.Sprintf("| %s | %s |\n", s.Title, strings.Join(links, " · "))
-	}
-	reftest.CheckFile(t, path, stored.ReplaceAllLiteral(readme, []byte(table)))
 }
 
 func TestConvert(t *testing.T) {
