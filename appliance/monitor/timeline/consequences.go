@@ -116,6 +116,10 @@ func (x *incident) fold(elections []*incident) {
 		switch {
 		case !x.isOpen && e.start > x.end+settleSeconds:
 			return
+		case !isReplaced && e.office == x.office && e.start > x.start:
+			return // the office became the master only afterward
+		case e.foldedInto != nil && e.start < x.start:
+			continue // it belongs to an earlier outage
 		case !isReplaced && e.peer == x.office && e.start <= x.end+noticeSeconds:
 		case !isReplaced || !isNearStart && !isNearEnd:
 			continue

@@ -24,6 +24,28 @@ func TestElectionsAreFoldedIntoTheirOutage(t *testing.T) {
 	}
 }
 
+func TestElectionsOfANearbyOutageAreNotClaimed(t *testing.T) {
+	observed := []period{
+		{Start: 100, End: 200, Master: 1, Election: 1},
+		{Start: 200, End: 300, Master: 1, Election: 1, Peers: peers{3: unreachable}},
+		{Start: 300, End: 305, Master: 1, Election: 1},
+		{Start: 305, End: 350, Master: 3, Election: 2, Peers: peers{1: unreachable}},
+		{Start: 350, End: 400, Master: 1, Election: 3},
+		{Start: 400, End: 500, Master: 1, Election: 3, Peers: peers{3: unreachable}},
+		{Start: 500, End: 1001, Master: 1, Election: 3},
+	}
+	timeline := buildTimeline(company(nil, observed, nil), 100, 1000)
+	timeline.DropFolded()
+
+	got := ""
+	for _, x := range timeline.Incidents {
+		got += x.Office + ":" + x.ActingMaster + " "
+	}
+	if got != "c: a:c c: " {
+		t.Errorf("outages and acting masters: %s", got)
+	}
+}
+
 func TestQuickFailoverAndRevocationLeaveOneOutage(t *testing.T) {
 	for _, seen := range []reach{direct, unsure, unreachable} {
 		offices := company([]period{{Start: 100, End: 311}, {Start: 311, End: 1001, Peers: peers{2: seen},
