@@ -163,6 +163,18 @@ func TestEntrySurvivesAFloodAndTheLossOfItsOffice(t *testing.T) {
 	})
 }
 
+func TestActorIsFoundAsTheConsoleShowsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hq := start(t, parttest.NewOffice(t))
+		_, err := hq.Host().Company.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{domain.OfficeNameKey + "hq": "Plzeň"}})
+		must(t, err)
+		hq.record("root on hq", "Exported a mailbox")
+		if got := hq.find(apitypes.AuditSearch{By: "root on Plzeň", Words: "exported"}).Entries; len(got) != 1 {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
 func TestSearchFilters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hq, began := start(t, parttest.NewOffice(t)), time.Now()

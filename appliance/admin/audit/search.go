@@ -69,7 +69,7 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 // fill adds one page of the entries that match q to list, starting at the given key.
 func (l *Log) fill(ctx context.Context, list *apitypes.AuditList, from string, q apitypes.AuditSearch) error {
 	words := strings.Fields(strings.ToLower(q.Words))
-	by := strings.ToLower(strings.TrimSpace(q.By))
+	by := l.storedActor(q.By)
 	isFound := func(e *entry) bool {
 		x, _ := l.result("", e)
 		return hasWords(&x, words)
@@ -125,6 +125,19 @@ func (l *Log) result(key string, e *entry) (x apitypes.AuditEntry, isSecondary b
 		x.Received = time.UnixMilli(e.Received).UTC()
 	}
 	return x, isSecondary
+}
+
+// storedActor returns an actor as entries have it, in lowercase. The console shows "root on hq" with the office's display name.
+func (l *Log) storedActor(shown string) string {
+	shown = strings.TrimSpace(shown)
+	account, place, _ := strings.Cut(shown, " on ")
+	state := l.h.Company.State()
+	for _, office := range state.Members() {
+		if strings.EqualFold(place, state.OfficeName(office.ID)) {
+			shown = account + " on " + office.Name
+		}
+	}
+	return strings.ToLower(shown)
 }
 
 func isActor(actor, name string) bool {

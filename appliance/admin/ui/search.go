@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/mail"
 	"net/url"
 	"slices"
 	"strconv"
@@ -68,6 +69,9 @@ func (s *Server) searchPage(ctx context.Context, x *frame, r *http.Request) erro
 }
 
 func (s *Server) searchKinds(x *frame, q string) []*searchKind {
+	if pasted, err := mail.ParseAddress(q); err == nil {
+		q = pasted.Address // without the name and the angle brackets
+	}
 	return []*searchKind{
 		{Title: "Offices", operation: api.OfficeHealth, find: func(context.Context) ([]match, error) {
 			return matching(x.Status.Members, q, func(m apitypes.Member) (match, []string) {

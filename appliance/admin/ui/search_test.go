@@ -42,6 +42,7 @@ func TestSearch(t *testing.T) {
 		{query: "the ? \xff", want: "Messages", unwanted: "Pages and settings"},
 		{role: apitypes.OfficeAdmin, query: "start maintenance", want: "Messages", unwanted: "Start maintenance"},
 		{query: "mala eva", want: `/people/edit?address=eva%40x`},
+		{query: "Eva Malá <eva@x>", want: `/people/edit?address=eva%40x`},
 		{query: "boss", want: `/people/edit?address=eva%40x`},
 		{query: "sales", want: `"/people?q=sales">Show all matches`, unwanted: "sales5@x"},
 		{query: "invoices", want: `/people/shared?open=invoices%40x`},
