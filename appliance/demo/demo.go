@@ -217,6 +217,11 @@ func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh b
 			return err
 		}
 	}
+	if last := &s.Nodes[len(s.Nodes)-1]; last.IsBeingAdded {
+		if _, err := s.finishAdding(ctx, o.Dir, last, func(string) {}); err != nil {
+			return err
+		}
+	}
 	if s.Filter != nil {
 		if err := s.Filter.check(ctx, s.Nodes[0].API()); err != nil {
 			return err

@@ -24,7 +24,7 @@ import (
 const maxOffices = 80
 
 // Add adds a branch with one user to a running demo, as an administrator would: it starts an empty server, gives it
-// only the master's name, and approves its code. It reports each of these in a sentence. Calling it again finishes an
+// only the master's name, and approves its code. It reports each of these in a sentence. Up or another call finishes an
 // interrupted call.
 func Add(ctx context.Context, dir, exe, name string, report func(string)) (user User, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, meshLimit, fmt.Errorf("%s has not joined within %v", name, meshLimit))
@@ -38,31 +38,43 @@ func Add(ctx context.Context, dir, exe, name string, report func(string)) (user 
 		if err := s.checkCanAdd(dir, name); err != nil {
 			return err
 		}
-		master, err := s.awaitMaster(ctx)
-		if err != nil {
-			return err
-		}
 		n, err := s.startBranch(ctx, dir, exe, name)
 		if err != nil {
 			return err
 		}
 		report(fmt.Sprintf("Started an empty server named %s.", name))
 
-		if err := s.join(ctx, n, master, report); err != nil {
-			return err
-		}
-		if err := WaitForMesh(ctx, s); err != nil {
-			return err
-		}
-		if s.Guide != nil {
-			if err := s.createGuideMailboxes(ctx, dir, master.API()); err != nil {
-				return err
-			}
-		}
-		user, err = s.createUser(ctx, master.API(), name)
+		user, err = s.finishAdding(ctx, dir, n, report)
 		return err
 	})
 	return user, err
+}
+
+// finishAdding makes a started branch join, and creates its mailboxes.
+func (s *State) finishAdding(ctx context.Context, dir string, n *Node, report func(string)) (User, error) {
+	master, err := s.awaitMaster(ctx)
+	if err != nil {
+		return User{}, err
+	}
+	if err := s.join(ctx, n, master, report); err != nil {
+		return User{}, err
+	}
+	if err := WaitForMesh(ctx, s); err != nil {
+		return User{}, err
+	}
+
+	ctx = context.WithoutCancel(ctx) // a user whose password was not saved could not be created again
+	if s.Guide != nil {
+		if err := s.createGuideMailboxes(ctx, dir, master.API()); err != nil {
+			return User{}, err
+		}
+	}
+	user, err := s.createUser(ctx, master.API(), n.Name)
+	if err != nil {
+		return User{}, err
+	}
+	n.IsBeingAdded = false
+	return user, s.save(dir)
 }
 
 func (s *State) checkCanAdd(dir, name string) error {
@@ -75,14 +87,16 @@ func (s *State) checkCanAdd(dir, name string) error {
 	if slices.Contains([]string{"outside", "guide", "filter", "mail"}, name) {
 		return fmt.Errorf("the demo itself uses the name %s; choose another", name)
 	}
-	if _, exists := s.UserAt(name); exists {
-		return fmt.Errorf("the demo already has an office named %s", name)
-	}
 	if len(s.Cuts) > 0 {
 		return errors.New("a line is cut; first run posthouse demo heal")
 	}
 	for _, n := range s.Nodes {
-		if n.Name != name && !n.IsRunning() {
+		switch {
+		case n.Name == name && !n.IsBeingAdded:
+			return fmt.Errorf("the demo already has an office named %s", name)
+		case n.Name != name && n.IsBeingAdded:
+			return fmt.Errorf("adding %s was interrupted; first run posthouse demo add %s", n.Name, n.Name)
+		case n.Name != name && !n.IsRunning():
 			return fmt.Errorf("%s is not running; first run posthouse demo start %s", n.Name, n.Name)
 		}
 	}
@@ -110,6 +124,7 @@ func (s *State) startBranch(ctx context.Context, dir, exe, name string) (*Node, 
 			return nil, err
 		}
 		n = &s.Nodes[len(s.Nodes)-1]
+		n.IsBeingAdded = true
 		if err := addRecords(dir, records); err != nil {
 			return nil, err
 		}

@@ -62,6 +62,8 @@ type Node struct {
 	ControlSocket string `json:"control_socket"`
 	// ConfigFile is the path of the office's TOML configuration file.
 	ConfigFile string `json:"config"`
+	// IsBeingAdded is true until "posthouse demo add" has finished.
+	IsBeingAdded bool `json:"being_added,omitempty"`
 }
 
 // IsRunning reports whether the office's process exists.

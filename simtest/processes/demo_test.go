@@ -1,12 +1,14 @@
 package processes
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/demo"
 )
 
 func TestIntegrationDefaultDemoHasMeetingsAndNoRspamd(t *testing.T) {
@@ -59,6 +61,14 @@ func TestIntegrationDemoStepsWorkInThePrintedOrder(t *testing.T) {
 	expect("already has an office", "demo", "add", "praha")
 	expect("Its first user is jan@company.test", "demo", "add", "brno")
 	expect(m.User("brno", 0).Password, "demo", "info")
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	if _, err := demo.Add(ctx, m.Dir, m.bin, "linz", func(string) { interrupt() }); err == nil {
+		t.Error("adding an office was not interrupted")
+	}
+	expect("karla@company.test", "demo", "up", "--detach")
+
 	m.WaitFor("demo send reports a delivery", time.Minute, func() bool { // on a busy machine, it rightly reports a queued message
 		out, _ := m.Command("demo", "send", "--dir", m.Dir, "--from", "jan@company.test", "--to", "friend@example.net")
 		return out == "Sent.\nDelivered to friend@example.net.\n"

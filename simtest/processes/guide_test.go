@@ -86,7 +86,10 @@ func (v *guideVisitor) runStep(number int) {
 	v.t.Helper()
 	results := []string{"Headquarters reached Plzeň through", "was still accepted", "was elected in place of",
 		"showed the mail of Gita", "Brno had sent and received mail"}
-	v.Click(fmt.Sprintf("#step-%d .title button", number))
+	v.Click(fmt.Sprintf(`#steps li [value="%d"]`, number))
+	if v.width == "1280" {
+		v.ClickAgain() // a double click runs the step once
+	}
 	v.await(number, results[number-1])
 	v.picture(v.Browser, fmt.Sprint("step", number))
 
@@ -106,6 +109,7 @@ func (v *guideVisitor) runStep(number int) {
 		})
 	case 5:
 		v.WaitText("#mesh", "Brno")
+		v.Wait(`document.querySelectorAll("#mesh a").length === 4`)
 		v.follow("Webmail as Jan", func(b *browsertest.Browser) { b.WaitVisible("#list") })
 	}
 }

@@ -18,7 +18,7 @@ const maxMapOffices = 8
 type meshDiagram struct {
 	Switch     []switchLink
 	IsMatrix   bool
-	HidesUsers bool
+	IsForGuide bool // the map has every line, and no numbers of users
 	Offices    []diagramOffice
 	Lines      []diagramLine // of the map
 	Height     int           // of the map, in pixels
@@ -64,7 +64,8 @@ func (d *meshDiagram) layOut(offices []overviewOffice, self string) {
 			d.Offices[i].Links = append(d.Offices[i].Links, link)
 			// One line, to this office, is enough to show that an office is down.
 			isOwn := o.Name == self || other.Name == self
-			if d.IsMatrix || k <= i || !isOwn && (o.IsDown() || other.IsDown()) {
+			isRedundant := !isOwn && !d.IsForGuide && (o.IsDown() || other.IsDown())
+			if d.IsMatrix || k <= i || isRedundant {
 				continue
 			}
 			line := diagramLine{From: &d.Offices[i], To: &d.Offices[k], OfficeLink: link}

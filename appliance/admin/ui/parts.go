@@ -40,7 +40,7 @@ func (p *Parts) Map(status apitypes.Status, health apitypes.MeshHealth) (templat
 	}
 	slices.SortFunc(offices, func(a, b overviewOffice) int { return cmp.Or(b.Priority-a.Priority, compareNumbered(a.Name, b.Name)) })
 
-	d := meshDiagram{IsMatrix: len(offices) > maxMapOffices, HidesUsers: true}
+	d := meshDiagram{IsMatrix: len(offices) > maxMapOffices, IsForGuide: true}
 	d.layOut(offices, status.Node)
 	var text strings.Builder
 	err := p.pages.Execute(&text, i18n.All[0], "mesh-connections", d)

@@ -87,9 +87,8 @@ type page struct {
 	Queues    []queueRow
 	Events    []event
 
-	Steps    []stepView
-	Repair   report // of a fault that no step has caused
-	IsBroken bool
+	Steps  []stepView
+	Repair report // of a fault that no step has caused
 }
 
 type stepView struct {
@@ -123,7 +122,6 @@ func (g *guide) servePage(w http.ResponseWriter, r *http.Request) {
 		Events:       x.events,
 		Steps:        g.stepViews(r, x, progress),
 		Repair:       progress.reports[repairOnly],
-		IsBroken:     isBroken(x.demo),
 	}
 	for _, u := range x.demo.Guide.Mailboxes {
 		p.Mailboxes = append(p.Mailboxes, link{x.name(u.Home), g.proxy.Link(r, u.Home, u.Address, "/webmail"), "webmail-" + u.Home})

@@ -21,9 +21,10 @@ const (
 
 // progress is the state of the steps.
 type progress struct {
-	reports [stepCount + 1]report // by number
-	current int                   // the step that was requested last
-	broken  int                   // the step whose fault is in effect, or repairOnly
+	reports   [stepCount + 1]report // by number
+	current   int                   // the step that is running or being repaired, or was last
+	requested int                   // the last request
+	broken    int                   // the step whose fault is in effect, or repairOnly
 }
 
 // report is what a step has to say.
@@ -44,11 +45,21 @@ func (g *guide) runSteps(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case number := <-g.requests:
+			if g.isRunning(number) {
+				continue // a double click
+			}
 			interrupt()
 			wg.Wait()
 			interrupt = g.startStep(ctx, &wg, number)
 		}
 	}
+}
+
+func (g *guide) isRunning(number int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p := g.progress
+	return p.requested == number && p.reports[p.current].Activity != ""
 }
 
 func (g *guide) startStep(ctx context.Context, wg *sync.WaitGroup, number int) (interrupt func()) {
@@ -61,6 +72,7 @@ func (g *guide) startStep(ctx context.Context, wg *sync.WaitGroup, number int) (
 		} else {
 			p.reports[number] = report{}
 		}
+		p.requested = number
 		p.current = r.number
 		p.reports[r.number].Activity = "Starting…"
 	})
@@ -107,8 +119,9 @@ func (r *run) finish(err error) {
 	r.change(func(p *progress) {
 		x := &p.reports[r.number]
 		x.Activity = ""
-		x.Error = ""
-		x.IsDone = x.IsDone || err == nil
+		if p.requested != repairOnly {
+			x.IsDone = err == nil
+		}
 		if err != nil && !errors.Is(err, context.Canceled) {
 			x.Error = err.Error()
 		}
@@ -149,6 +162,9 @@ func (r *run) repair(isRequested bool) error {
 	var broken int
 	r.change(func(p *progress) { broken = p.broken })
 	if !isBroken(s) && broken == repairOnly {
+		if isRequested {
+			r.addResult("Nothing is broken.")
+		}
 		return nil
 	}
 	heldUp := r.snapshot().mail.Totals(nil).Waiting

@@ -13,6 +13,8 @@ import (
 
 const stepCount = 5
 
+const unknownNote = " Its test mailbox cannot be read meanwhile, so that mail counts as Unknown, not as lost."
+
 // step is one experiment of the guide.
 type step struct {
 	Title  string
@@ -31,8 +33,9 @@ func steps(x *snapshot) [stepCount]step {
 	third := x.demo.Nodes[2]
 	newest := x.demo.Nodes[len(x.demo.Nodes)-1]
 	return [stepCount]step{{
-		Title:  "Cut a line",
-		Watch:  fmt.Sprintf("The line from %s to %s goes dead. Watch the map for a detour.", x.name(first.Name), x.name(second.Name)),
+		Title: "Cut a line",
+		Watch: fmt.Sprintf("The line from %s to %s goes dead. Watch the map: the offices notice the silence, and find a detour.",
+			x.name(first.Name), x.name(second.Name)),
 		Repair: "Restore the line",
 		run:    func(r *run) error { return r.cutLine(first.Name, second.Name) },
 	}, {
@@ -43,13 +46,14 @@ func steps(x *snapshot) [stepCount]step {
 		webmailAt: second.Name,
 		run:       func(r *run) error { return r.cutOff(second.Name) },
 	}, {
-		Title:  "Switch off the master",
-		Watch:  "The office that handles Internet mail loses power. Watch the ★ move on the map.",
+		Title: "Switch off the master",
+		Watch: "The office that handles Internet mail loses power. Watch the ★ move on the map; " +
+			"it later passes to the running office with the highest priority." + unknownNote,
 		Repair: "Switch it on",
 		run:    (*run).switchOffMaster,
 	}, {
 		Title:     "Switch off " + x.name(third.Name) + ", and read its mail",
-		Watch:     "Its server loses power, but another office has a copy of its mailboxes. Open the webmail to read one.",
+		Watch:     "Its server loses power, but its mailboxes have copies, which the other offices' webmail shows." + unknownNote,
 		Repair:    "Switch it on",
 		userOf:    third.Name,
 		webmailAt: second.Name,

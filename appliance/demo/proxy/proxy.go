@@ -91,7 +91,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case isOffice && r.URL.Path != enterPath && p.hasPass(r):
 		p.serveOffice(w, r, office)
 	default:
-		http.Error(w, "Open the whole link that the demo printed. To print it again, run: posthouse demo info", http.StatusForbidden)
+		http.Error(w, "Open the whole link that the demo printed. The command demo info prints it again.", http.StatusForbidden)
 	}
 }
 
