@@ -105,7 +105,7 @@ the guests. Rooms respond immediately.`,
 			return demo.RunGuard(a.In, args[0], remove)
 		}}
 	guard.Flags().BoolVar(&remove, "remove", false, "also remove the demo directory")
-	c.AddCommand(a.demoUp(), in(a.demoInfo(&dir)), in(a.demoAdd(&dir)), send, meet,
+	c.AddCommand(a.demoUp(), in(a.listing(a.demoInfo(&dir))), in(a.listing(a.demoAdd(&dir))), send, meet,
 		in(&cobra.Command{Use: "down", Short: "Stop a demo and keep its data", Args: usage(cobra.NoArgs),
 			Long: `Stops all processes of a demo and keeps its data. To restart the demo, run
 posthouse demo up with the same directory.`,

@@ -20,7 +20,7 @@ func TestOnlyCurrentMessagesAreSent(t *testing.T) {
 		`{"code":"c","text":"No.","next":"Wait."}`:                                   Errorf(Usage, "c", "No.").WithNext("%s", "Wait."),
 		`{"code":"c","text":"Other.","next":"No x.","next_message":` + message + `}`: changedError,
 
-		`{"name":"n","severity":"","text":"No x.","message":` + message + `,"since":"0001-01-01T00:00:00Z"}`:              changedAlert,
+		`{"name":"n","severity":"","text":"No x.","message":` + message + `}`:                                             changedAlert,
 		`{"text":"Other.","lines":["No x."],"do":"No x.","line_messages":[` + message + `],"do_message":` + message + `}`: changedConfirmation,
 	} {
 		if got, err := json.Marshal(value); err != nil || string(got) != want {

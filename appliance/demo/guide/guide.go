@@ -68,7 +68,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	g.page, err = template.ParseFS(files, "guide.html")
+	g.page, err = template.ParseFS(files, "pages/guide.html")
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"posthouse/appliance/demo/trickle"
 )
 
-//go:embed guide.html static
+//go:embed pages static
 var files embed.FS
 
 // routes returns the handler for the requests that the proxy has admitted.
