@@ -314,6 +314,7 @@ func TestUserPagesListsEveryPage(t *testing.T) {
 		"webmail/print", // audited by TestPartSearchAndPrint
 		"webmail/view",  // a message's own HTML, in a frame
 		"twofactor/",    // audited by TestPartTwoFactorSignInAtEveryOffice
+		"guide/",        // audited by TestPartGuide
 	}
 	paths, err := filepath.Glob("../../appliance/*/*/pages/*.html")
 	nested, _ := filepath.Glob("../../appliance/*/*/*/pages/*.html")
