@@ -268,6 +268,7 @@ func (n *closedNetwork) testCredentials(t *testing.T) {
 	vm.see("wien, other.test", "10.76.0.99 (DHCP)", "https://wien.other.test/")
 	n.checkForUpdates(vm)
 	n.checkMachine(vm)
+	checkInternetPage(t, vm.shell(openInternetPage), "its address 10.76.0.99 from DHCP", "forward these ports to 10.76.0.99")
 	vm.shell(`test ! -e /run/cloud-init/enabled
 type fsck.ext4 fsck.vfat mount.nfs mount.cifs nano ping dig vmtoolsd hv_kvp_daemon
 modinfo -n e1000e hv_netvsc nfs cifs`)

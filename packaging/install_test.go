@@ -50,6 +50,7 @@ posthouse posthouse/admin string anna
 posthouse posthouse/password password correct horse
 `, "Sign in at https://10.77.0.1/")
 	t.Logf("from a bare machine to a mesh: %s", took)
+	checkInternetPage(t, hq.shell(openInternetPage))
 	hq.write("/etc/cron.d/report", "* * * * * root echo the disk is fine\n")
 	token := parseToken(hq.run("posthouse", "token", "add"))
 	took = install(plzen, `posthouse posthouse/host string plzen.company.test
