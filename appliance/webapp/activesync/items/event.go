@@ -254,8 +254,9 @@ const busyStatusProperty = "X-MICROSOFT-CDO-BUSYSTATUS"
 func (e *Event) renderFields(n *wbxml.Node, component *ical.Component) {
 	start := e.start(component)
 	changed := cmp.Or(ParseTime(component.Value("DTSTAMP")), start.Time)
-	n.Add(wbxml.Text("DtStamp", ical.UTC(changed)), wbxml.Bool("AllDayEvent", start.Date))
+	n.Add(wbxml.Text("DtStamp", ical.UTC(changed)))
 	n.Add(wbxml.Text("StartTime", e.c.formatStamp(start)), wbxml.Text("EndTime", e.c.formatStamp(e.end(component))))
+	n.Add(wbxml.Bool("AllDayEvent", start.Date)) // Android checks it against the StartTime that it has read so far
 	n.Add(wbxml.Text("Subject", component.Text("SUMMARY")), e.c.renderLocation(component))
 	n.Add(e.c.renderNote(component.Text("DESCRIPTION")))
 	n.Add(wbxml.Int("Sensitivity", sensitivityOf(component)), wbxml.Int("BusyStatus", e.busyStatus(component)))

@@ -171,25 +171,36 @@ func (e *Event) RenderRequest() *wbxml.Node {
 	n.Add(wbxml.Text("EndTime", FormatTime(e.end(component).Time)))
 	switch {
 	case isException:
-		n.Add(wbxml.Int("InstanceType", exception), wbxml.Text("RecurrenceId", FormatTime(id.Time)))
+		n.Add(wbxml.Int("InstanceType", exception))
 	case rule != nil:
-		if firstDay := rule.Find("FirstDayOfWeek"); firstDay != nil {
-			firstDay.Space = "Email2"
-		}
-		n.Add(wbxml.Int("InstanceType", series), wbxml.New("Recurrences", rule))
+		n.Add(wbxml.Int("InstanceType", series))
 	default:
 		n.Add(wbxml.Int("InstanceType", single))
 	}
+
 	n.Add(e.c.renderLocation(component), wbxml.Text("Organizer", ical.Address(component.Get("ORGANIZER"))))
-	n.Add(wbxml.Bool("ResponseRequested", true), wbxml.Int("Sensitivity", sensitivityOf(component)))
+	if isException {
+		n.Add(wbxml.Text("RecurrenceId", FormatTime(id.Time)))
+	}
+	n.Add(wbxml.Bool("ResponseRequested", true))
+
+	if rule != nil && !isException {
+		for _, child := range slices.Concat(rule.All("CalendarType"), rule.All("FirstDayOfWeek")) {
+			child.Space = "Email2"
+		}
+		n.Add(wbxml.New("Recurrences", rule))
+	}
+
+	n.Add(wbxml.Int("Sensitivity", sensitivityOf(component)))
 	n.Add(wbxml.Int("BusyStatus", slices.Index(busyStatuses, "BUSY")), wbxml.Text("TimeZone", e.zoneRecord(component)))
-	if e.c.Version >= V160 {
-		n.Add(wbxml.Text("Calendar:UID", component.Value("UID")))
-	} else {
+	if e.c.Version < V160 {
 		n.Add(wbxml.Text("GlobalObjId", globalObjectID(component.Value("UID"))))
 	}
 	if e.c.Version >= V141 {
 		n.Add(wbxml.Int("Email2:MeetingMessageType", 1)) // a request
+	}
+	if e.c.Version >= V160 {
+		n.Add(wbxml.Text("Calendar:UID", component.Value("UID")))
 	}
 	return n
 }

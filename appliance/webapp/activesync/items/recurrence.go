@@ -24,6 +24,12 @@ const (
 // everyDay is the DayOfWeek mask with which WeekOfMonth counts days instead of weekdays.
 const everyDay = 127
 
+// gregorian is the CalendarType of all rules (MS-ASCAL section 2.2.2.10).
+const gregorian = 1
+
+// maxNumber is the greatest Interval and Occurrences (MS-ASCAL sections 2.2.2.25 and 2.2.2.32).
+const maxNumber = 999
+
 // renderPattern returns a Recurrence element without its end, or nil if the protocol cannot express the rule.
 func renderPattern(rule recurrence.Rule, start time.Time) *wbxml.Node {
 	rule = rule.Normalize(start)
@@ -61,6 +67,9 @@ func renderPattern(rule recurrence.Rule, start time.Time) *wbxml.Node {
 	}
 	if len(rule.ByMonth) > 0 {
 		n.Add(wbxml.Int("MonthOfYear", rule.ByMonth[0]))
+	}
+	if kind >= monthly {
+		n.Add(wbxml.Int("CalendarType", gregorian))
 	}
 
 	// The element expresses the rule exactly if reading it gives the rule again.
@@ -126,21 +135,23 @@ func weekdaysOf(mask int) (days []recurrence.Day) {
 // renderRecurrence returns the Recurrence element of a series, or nil if it has no rule that the protocol can express.
 func (c *Converter) renderRecurrence(series *ical.Component, start ical.Stamp) *wbxml.Node {
 	rule, err := recurrence.Parse(series.Value("RRULE"))
-	if err != nil {
+	if err != nil || max(rule.Interval, rule.Count) > maxNumber {
 		return nil
 	}
 	n := renderPattern(rule, start.Wall)
 	if n == nil {
 		return nil
 	}
+
+	const endIndex = 2 // the schema of MS-ASEMAIL has the end after Type and Interval
 	if rule.Count > 0 {
-		n.Add(wbxml.Int("Occurrences", rule.Count))
+		n.Children = slices.Insert(n.Children, endIndex, wbxml.Int("Occurrences", rule.Count))
 	} else if rule.Until != "" {
 		until, _ := series.Stamp(&ical.Property{Value: rule.Until}, start.Zone)
 		if until.Date || start.Date {
 			until = onDate(start, until.Wall)
 		}
-		n.Add(wbxml.Text("Until", c.formatStamp(until)))
+		n.Children = slices.Insert(n.Children, endIndex, wbxml.Text("Until", c.formatStamp(until)))
 	}
 	for d := time.Sunday; d <= time.Saturday && c.Version >= V141; d++ {
 		if ical.Weekday(d) == cmp.Or(rule.WeekStart, "MO") {

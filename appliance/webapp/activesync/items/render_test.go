@@ -1,0 +1,59 @@
+package items
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"posthouse/appliance/webapp/activesync/wbxml"
+)
+
+// eventOf returns an object with a VEVENT for each text, whose lines are separated by spaces.
+func eventOf(components ...string) string {
+	text := "BEGIN:VCALENDAR\n"
+	for _, lines := range components {
+		text += "BEGIN:VEVENT\nUID:u\nDTSTAMP:20270101T000000Z\n" + strings.Join(strings.Fields(lines), "\n") + "\nEND:VEVENT\n"
+	}
+	return text + "END:VCALENDAR\n"
+}
+
+func render(t *testing.T, c *Converter, text string) (*Event, *wbxml.Node, Baseline) {
+	t.Helper()
+	event, err := c.ParseEvent([]byte(text))
+	must(t, err)
+	item, baseline, err := event.Render(time.Time{})
+	must(t, err)
+	return event, item, baseline
+}
+
+func wantOrder(t *testing.T, n *wbxml.Node, want string) {
+	t.Helper()
+	var names []string
+	for _, child := range n.Elements() {
+		names = append(names, child.Name)
+	}
+	if !strings.Contains(strings.Join(names, " "), want) {
+		t.Errorf("%v lacks %s", names, want)
+	}
+}
+
+func TestStartPrecedesAllDayEvent(t *testing.T) {
+	_, item, _ := render(t, converter(V141, "Europe/Prague"), eventOf("DTSTART;VALUE=DATE:20270104"))
+	wantOrder(t, item, "StartTime EndTime AllDayEvent")
+}
+
+func TestMeetingRequestFollowsTheSchema(t *testing.T) {
+	for version, end := range map[Version]string{V140: "GlobalObjId", V141: "GlobalObjId MeetingMessageType", V161: "MeetingMessageType UID"} {
+		c := converter(version, "UTC")
+		event, _, _ := render(t, c, eventOf("DTSTART:20270104T090000Z RRULE:FREQ=YEARLY;COUNT=3"))
+		request := event.RenderRequest()
+		wantOrder(t, request, "InstanceType Location Organizer ResponseRequested Recurrences Sensitivity BusyStatus TimeZone "+end)
+		wantOrder(t, request.Find("Recurrences", "Recurrence"), "Type Interval Occurrences DayOfMonth MonthOfYear CalendarType")
+		_, err := wbxml.Encode(request)
+		must(t, err)
+
+		event, err = c.ParseEvent([]byte(eventOf("DTSTART:20270104T090000Z RECURRENCE-ID:20270104T090000Z")))
+		must(t, err)
+		wantOrder(t, event.RenderRequest(), "InstanceType Location Organizer RecurrenceId ResponseRequested Sensitivity")
+	}
+}
