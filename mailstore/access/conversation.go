@@ -67,6 +67,27 @@ func (m *Mailbox) conversation(ctx context.Context, id ID, folders []*folder) ([
 	return all, nil
 }
 
+// Thread returns every copy of the messages that are connected to a message ID, also in Junk and Trash. No message needs to have that
+// ID as its own. The entries have no StableID.
+func (m *Mailbox) Thread(ctx context.Context, id words.IDHash) (entries []Entry, err error) {
+	folders, err := m.allFolders()
+	if err != nil {
+		return nil, err
+	}
+
+	t := m.newThreadFinder(folders, threadLimits{maxConversation, maxConversationIDs})
+	t.ids[id] = true
+	t.newIDs = []words.IDHash{id}
+	members, err := t.follow(ctx)
+
+	for _, member := range members {
+		for _, x := range member.copies {
+			entries = append(entries, x.folder.entry(x.info, StableID{}))
+		}
+	}
+	return entries, err
+}
+
 // ConversationSummaries summarizes each message's thread. See Mail.ConversationSummaries.
 func (m *Mailbox) ConversationSummaries(ctx context.Context, ids []ID) ([]ConversationSummary, error) {
 	folders, err := m.searchedFolders("")
@@ -195,10 +216,8 @@ func (m *Mailbox) findThreads(ctx context.Context, ids []ID, folders []*folder, 
 	if err != nil || len(infos) == 0 {
 		return nil, err
 	}
-	t := &threadFinder{
-		mailbox: m, limits: limits, members: map[uint64]words.Links{}, candidates: map[uint64]folderUID{}, ids: map[words.IDHash]bool{},
-		folders: append([]*folder{own}, slices.DeleteFunc(folders, func(f *folder) bool { return f.validity == own.validity })...),
-	}
+	others := slices.DeleteFunc(folders, func(f *folder) bool { return f.validity == own.validity })
+	t := m.newThreadFinder(append([]*folder{own}, others...), limits)
 	for _, info := range infos {
 		links, err := m.links(&t.reader, info.Record, folderUID{own, info.UID})
 		if err != nil {
@@ -206,11 +225,27 @@ func (m *Mailbox) findThreads(ctx context.Context, ids []ID, folders []*folder, 
 		}
 		t.join(info.Record, links)
 	}
-	if err := t.addUnindexed(m.firstUnindexed()); err != nil {
+	return t.follow(ctx)
+}
+
+func (m *Mailbox) newThreadFinder(folders []*folder, limits threadLimits) *threadFinder {
+	return &threadFinder{
+		mailbox:    m,
+		folders:    folders,
+		limits:     limits,
+		members:    map[uint64]words.Links{},
+		candidates: map[uint64]folderUID{},
+		ids:        map[words.IDHash]bool{},
+	}
+}
+
+// follow returns the members, with all messages that are connected to the new message IDs.
+func (t *threadFinder) follow(ctx context.Context) ([]*threadMember, error) {
+	if err := t.addUnindexed(t.mailbox.firstUnindexed()); err != nil {
 		return nil, err
 	}
-	for len(t.newIDs) > 0 && len(t.members) < limits.messages {
-		records := slices.DeleteFunc(m.mentions(t.newIDs), t.isMember)
+	for len(t.newIDs) > 0 && len(t.members) < t.limits.messages {
+		records := slices.DeleteFunc(t.mailbox.mentions(t.newIDs), t.isMember)
 		t.newIDs = nil
 		if err := t.eachCopy(records, t.addCandidate); err != nil {
 			return nil, err

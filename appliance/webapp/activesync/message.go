@@ -109,6 +109,7 @@ func (r *request) renderMessage(id string, m *access.Message, o options) *wbxml.
 		meeting = invitation.RenderRequest()
 	}
 	n.Add(wbxml.Text("MessageClass", class), meeting, wbxml.Int("InternetCPID", utf8CodePage), wbxml.Text("ContentClass", contentClass))
+	n.Add(renderConversation(m)...)
 	if r.version >= items.V160 {
 		n.Add(wbxml.Bool("Email2:IsDraft", isDraftID(id) || m.HasFlag(mailstore.Draft)))
 		n.Add(wbxml.Optional("Email2:Bcc", formatAddresses(e.Bcc)))
