@@ -11,7 +11,7 @@ cat /run/page`
 // checkInternetPage verifies that the node's sandbox has hindered none of the page's checks.
 func checkInternetPage(t *testing.T, page string, want ...string) {
 	t.Helper()
-	wantText(t, page, "Last checked:", "respond locally", "The time is")
+	wantText(t, page, "Last checked:", "respond on this machine", "the clock showed")
 	wantText(t, page, want...)
 	wantNoText(t, page, "not permitted", "permission denied", "not supported")
 }
