@@ -76,6 +76,7 @@ import (
 	"posthouse/appliance/webapp/preferences"
 	"posthouse/appliance/webapp/roombookings"
 	"posthouse/appliance/webapp/sentcopy"
+	"posthouse/appliance/webapp/webmail"
 	"posthouse/appliance/webapp/websignin"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
@@ -179,6 +180,7 @@ type Node struct {
 	mailAccess   *mailaccess.Service
 	mailSettings *mailsettings.Service
 	outbox       *outbox.Outbox
+	webmail      *webmail.Webmail
 	preferences  *preferences.Preferences
 	roomBookings *roombookings.Service
 	sentCopies   *sentcopy.Service

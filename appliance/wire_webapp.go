@@ -76,6 +76,7 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
+	n.webmail = pages
 	return pages.Part(n.webSignIn.Portal()), nil
 }
 
@@ -89,12 +90,13 @@ func pushPart(n *Node) (Part, error) {
 	return p.Part(), err
 }
 
+// activeSyncPart must follow webmailPart.
 func activeSyncPart(n *Node) Part {
 	h := n.host("activesync")
 	phones := devices.New(h, devices.Deps{Directory: n.directories, Errors: n.webSignIn})
 	n.preferences.AddDevices(phones.Rows)
 	return activesync.New(h, activesync.Deps{Devices: phones, Portal: n.webSignIn.Portal(), Mail: n.mailAccess, Outbox: n.outbox,
-		Directory: n.calendars, Settings: n.mailSettings, OnAuthenticated: ui.MarkAuthenticated}).Part()
+		Webmail: n.webmail, Directory: n.calendars, Settings: n.mailSettings, OnAuthenticated: ui.MarkAuthenticated}).Part()
 }
 
 func contactsPart(n *Node) (Part, error) {

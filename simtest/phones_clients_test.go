@@ -147,7 +147,7 @@ func (s phoneStory) iOSAddsExistingEvents(p *phonetest.Phone) {
 	id, item := p.Find(p.Open("Calendar"), "budget")
 	s.want(item, "<OrganizerEmail>hq@")
 	s.want(string(s.plzen.event("own").Data), "ORGANIZER", "mailto:"+plzenUser)
-	s.want(p.Do(meetingResponse, 2, calendar.ID, id, ""), "<CalendarId>"+id)
+	s.want(p.Do(meetingResponse, 2, calendar.ID, id, "<SendResponse/>"), "<CalendarId>"+id)
 	s.w.Until("the organizer has the response", time.Minute, func() bool { return s.hq.answer("budget", plzenUser) == "TENTATIVE" })
 }
 

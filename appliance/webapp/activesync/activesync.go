@@ -49,6 +49,7 @@ type Deps struct {
 	Portal    *portal.Portal
 	Mail      Mailboxes
 	Outbox    *outbox.Outbox
+	Webmail   Webmail
 	Directory Directory
 	Settings  *mailsettings.Service
 	// OnAuthenticated exempts a request's connection from the limit on strangers.

@@ -59,6 +59,7 @@ func (r *request) searchAddressList(query string, page *resultPage) {
 	}
 }
 
+// resolveRecipients performs ResolveRecipients (MS-ASCMD section 2.2.1.15).
 func (r *request) resolveRecipients() (*wbxml.Node, error) {
 	choices := r.body.Find("Options")
 	period := freebusy.Interval{Start: items.ParseTime(choices.Text("Availability", "StartTime"))}
@@ -68,7 +69,7 @@ func (r *request) resolveRecipients() (*wbxml.Node, error) {
 		return nil, resolveMalformed
 	}
 	list := r.d.Directory.AddressList()
-	limit := min(max(choices.Int("MaxAmbiguousRecipients", maxResults), 1), maxResults)
+	limit := min(choices.Int("MaxAmbiguousRecipients", maxResults), maxResults)
 	response := r.root(success.element())
 	for _, to := range r.body.All("To") {
 		found := matching(list, to.Value)
@@ -77,23 +78,25 @@ func (r *request) resolveRecipients() (*wbxml.Node, error) {
 				return !slices.Contains(append([]string{p.Address}, p.Emails...), strings.ToLower(to.Value))
 			})
 		}
-		outcome := success
+		count := len(found)
+		outcome := resolveAmbiguous
 		switch {
-		case len(found) == 0:
+		case count == 0:
 			outcome = resolveNotFound
-		case len(found) > limit:
+		case count == 1:
+			outcome = success
+		case count > limit:
 			outcome = resolvePartial
-		case len(found) > 1:
-			outcome = resolveAmbiguous
+			found = found[:limit]
 		}
-		result := wbxml.New("Response", wbxml.Text("To", to.Value), outcome.element(), wbxml.Int("RecipientCount", len(found)))
-		for _, p := range found[:min(len(found), limit)] {
+		result := wbxml.New("Response", wbxml.Text("To", to.Value), outcome.element(), wbxml.Int("RecipientCount", count))
+		for _, p := range found {
 			n := wbxml.New("Recipient", wbxml.Int("Type", 1), wbxml.Text("DisplayName", p.Name), wbxml.Text("EmailAddress", p.Address))
 			if choices.Has("Availability") && outcome == success {
 				n.Add(renderAvailability(r.d.Directory.Availability(p.Address, period), period))
 			}
-			if choices.Int("CertificateRetrieval", 1) > 1 {
-				n.Add(wbxml.New("Certificates", resolveNoCertificate.element()))
+			if choices.Int("CertificateRetrieval", 1) > 1 && outcome == success {
+				n.Add(wbxml.New("Certificates", resolveNoCertificate.element(), wbxml.Int("RecipientCount", 1))) // MS-ASCMD section 2.2.3.146
 			}
 			result.Add(n)
 		}

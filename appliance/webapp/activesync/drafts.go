@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"net/mail"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/mime"
 )
 
 // Each edit replaces a draft's message, while the device expects its ServerId to stay. From version 16 on, that is therefore a
@@ -70,7 +72,11 @@ func (r *request) applyDraft(e *edit) error {
 	if e.Name == "Add" {
 		e.id = digest(messageID)
 	}
-	if isSent, err := r.isInOutbox(e.token); isSent || err != nil {
+	outgoing, err := identifyDraft(e)
+	if err != nil {
+		return draftStatus(err)
+	}
+	if isSent, err := r.isRetry(outgoing, e.token); isSent || err != nil {
 		e.known = &entry{Version: outdated} // so that the device is told to delete its copy
 		return err
 	}
@@ -95,7 +101,7 @@ func (r *request) applyDraft(e *edit) error {
 	if isChangedElsewhere && exists && isDraftID(e.id) { // both versions are kept
 		old.ID = access.ID{}
 	}
-	id, err := r.mail.SaveDraft(r.ctx, access.NewMessage{Content: reopen(text)}, old.ID)
+	id, err := r.mail.SaveDraft(r.ctx, access.NewMessage{Content: reopen(text), Flags: draftFlags(e, &old)}, old.ID)
 	if err != nil {
 		return draftStatus(err)
 	}
@@ -110,12 +116,49 @@ func (r *request) applyDraft(e *edit) error {
 	if !e.Has("Send") {
 		return nil
 	}
-	err = r.send(outbox.Message{DraftID: e.token}, text, outbox.ClientOptions{Draft: saved.Ref()})
+	err = r.send(outgoing, text, outbox.ClientOptions{Draft: saved.Ref()})
 	if errors.Is(err, submissionFailed) && e.known != nil { // the draft stays, and a message explains why
 		e.known.Version = outdated
 		return nil
 	}
 	return err
+}
+
+// identifyDraft returns the outbox entry for a draft. One that is sent as a whole MIME message has the same entry as with SendMail.
+func identifyDraft(e *edit) (outbox.Message, error) {
+	data := e.Find("ApplicationData")
+	if e.Has("Send") && isWholeMIME(data) {
+		return identify(data.Open("Body", "Data"), e.token)
+	}
+	return outbox.Message{DraftID: e.token}, nil
+}
+
+// isWholeMIME reports whether a draft's data has a MIME message to which its other elements add nothing.
+func isWholeMIME(data *wbxml.Node) bool {
+	if data.Find("Body").Int("Type", 0) != items.MIMEBody || data.Has("Attachments") {
+		return false
+	}
+
+	raw := data.Open("Body", "Data")
+	e, err := mime.ReadEnvelope(raw, raw.Size())
+	for name, length := range map[string]int{"To": len(e.To), "Cc": len(e.Cc), "Bcc": len(e.Bcc), "Subject": len(e.Subject)} {
+		if length == 0 && data.Text(name) != "" {
+			return false
+		}
+	}
+	return err == nil
+}
+
+// draftFlags returns the flags of a draft after an edit.
+func draftFlags(e *edit, old *access.Message) []mailstore.Flag {
+	isFlagged := old.HasFlag(mailstore.Flagged)
+	if flag := e.Find("ApplicationData", "Flag"); flag != nil {
+		isFlagged = flag.Text("Status") == activeFlag
+	}
+	if isFlagged {
+		return []mailstore.Flag{mailstore.Flagged}
+	}
+	return nil
 }
 
 func draftStatus(err error) error {
@@ -142,8 +185,8 @@ func (r *request) buildDraft(e *edit, old access.ID, messageID string) (text *io
 
 	switch {
 	case isMIME:
-		text, err = r.spoolCompleted(data.Open("Body", "Data"), messageID, true)
-		if err != nil || !data.Has("Attachments") {
+		text, err = r.spoolCompleted(data.Open("Body", "Data"), map[string]string{messageIDField: "<" + messageID + ">"})
+		if err != nil || isWholeMIME(data) {
 			return text, err
 		}
 		m, err = compose.ParseClientMessage(text)
@@ -154,10 +197,8 @@ func (r *request) buildDraft(e *edit, old access.ID, messageID string) (text *io
 		return nil, err
 	}
 	m.ID = messageID
-	if m.From == "" {
-		m.From = r.who.Address
-		m.FromName = r.who.Name
-	}
+	m.From = cmp.Or(m.From, r.who.Address)
+	m.FromName = cmp.Or(m.FromName, r.d.Webmail.SenderName(r.who, m.From))
 	setDraftFields(&m.Draft, data)
 	if data.Has("Attachments") {
 		if err := r.changeAttachments(e, m, old); err != nil {
@@ -183,9 +224,27 @@ func setDraftFields(d *compose.Draft, data *wbxml.Node) {
 		d.HTML = body
 	}
 	if i := data.Int("Importance", len(importances)); i < len(importances) {
-		const field = "Importance: "
-		d.Header = slices.DeleteFunc(d.Header, func(f []byte) bool { return bytes.HasPrefix(f, []byte(field)) })
-		d.Header = append(d.Header, []byte(field+importances[i]+"\r\n"))
+		setHeaderField(d, "Importance", importances[i])
+	}
+	if data.Has("ReplyTo") {
+		var addresses []string
+		for _, to := range compose.ParseRecipients(oneLine(data.Text("ReplyTo"))) {
+			if to.IsValid() {
+				addresses = append(addresses, (&mail.Address{Name: to.Name, Address: to.Address}).String())
+			}
+		}
+		setHeaderField(d, "Reply-To", strings.Join(addresses, ",\r\n "))
+	}
+}
+
+// setHeaderField replaces a field of d.Header. An empty value removes it.
+func setHeaderField(d *compose.Draft, name, value string) {
+	d.Header = slices.DeleteFunc(d.Header, func(field []byte) bool {
+		own, _, _ := bytes.Cut(field, []byte(":"))
+		return strings.EqualFold(string(own), name)
+	})
+	if value != "" {
+		d.Header = append(d.Header, []byte(name+": "+value+"\r\n"))
 	}
 }
 

@@ -3,26 +3,34 @@ package activesync
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"posthouse/appliance/mailflow/compose"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/activesync/items"
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/mime"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh/domain"
 )
 
-// notAnInvitation is the status of a MeetingResponse that cannot be applied (MS-ASCMD section 2.2.3.177.9).
-const notAnInvitation status = 2
+const (
+	// notAnInvitation is the status of a MeetingResponse that cannot be applied (MS-ASCMD section 2.2.3.177.9).
+	notAnInvitation status = 2
+	// invalidInstance is the status for an InstanceId that names no occurrence (MS-ASCMD sections 2.2.1.19 and 2.2.3.92.1).
+	invalidInstance status = 104
+	// maxNoteBytes limits the text of a response, which becomes part of a calendar object.
+	maxNoteBytes = 100_000
+)
 
 // invitationIn returns the invitation or cancellation that a message has for the user, with its METHOD, or nil.
 func (r *request) invitationIn(m *access.Message) (_ *items.Event, method string) {
@@ -80,62 +88,115 @@ func readCalendar(text io.Reader, params []mime.Param) *ical.Component {
 	return object
 }
 
+// meetingResponse performs MeetingResponse (MS-ASCMD section 2.2.1.11).
 func (r *request) meetingResponse() (*wbxml.Node, error) { return r.inTurn(r.respondToMeetings) }
 
 func (r *request) respondToMeetings(all folders) (*wbxml.Node, error) {
+	if !r.body.Has("Request") {
+		return nil, invalidXML
+	}
+
 	// An unchanged response sends nothing, but a note or a proposed time would go out again with each retry.
-	signature := digest(r.body.String())
-	isRetry := r.session.lastMeetingResponse == signature
+	row := devices.SyncRows(r.who.Mailbox, r.deviceID) + "response"
+	last, err := r.h.Store.Rows().Get(row)
+	if err != nil {
+		return nil, err
+	}
+
+	var applied []string
 	response := r.root()
 	for _, n := range r.body.All("Request") {
-		calendarID, err := r.respondToMeeting(all.byID(n.Text("CollectionId")), n, isRetry)
-		if isRefusedWrite(err) || errors.Is(err, calendars.ErrNothingToAnswer) {
-			err = notAnInvitation
+		signature := digest(n.String())
+		calendarID, err := r.respondToMeeting(all.byID(n.Text("CollectionId")), n, strings.Contains(string(last), signature))
+		if err == nil {
+			applied = append(applied, signature)
 		}
-		outcome, err := statusOf(ifGone(err, notAnInvitation))
+		result, err := renderMeetingResult(n, calendarID, err)
 		if err != nil {
 			return nil, err
 		}
-		response.Add(wbxml.New("Result", wbxml.Optional("RequestId", n.Text("RequestId")), outcome.element(),
-			wbxml.Optional("CalendarId", calendarID), wbxml.Optional("InstanceId", n.Text("InstanceId"))))
+		response.Add(result)
 	}
-	r.session.lastMeetingResponse = signature
-	return response, nil
+
+	return response, r.h.Store.Rows().Update(r.ctx, part.SettingsRows(r.who.Mailbox), func(t *rows.Tx) error {
+		t.Put(row, []byte(strings.Join(applied, " ")))
+		return nil
+	})
+}
+
+// renderMeetingResult returns the Result for the Request n, which has ended with err.
+func renderMeetingResult(n *wbxml.Node, calendarID string, err error) (*wbxml.Node, error) {
+	instance := items.ParseTime(n.Text("InstanceId"))
+	isUnknownDate := errors.Is(err, invalidInstance) && !instance.IsZero()
+	if isUnknownDate || isRefusedWrite(err) || isAny(err, calendars.ErrNothingToAnswer, submissionFailed) {
+		err = notAnInvitation
+	}
+	outcome, err := statusOf(ifGone(err, notAnInvitation))
+
+	result := wbxml.New("Result", wbxml.Optional("RequestId", n.Text("RequestId")), outcome.element())
+	result.Add(wbxml.Optional("CalendarId", calendarID))
+	if !instance.IsZero() {
+		result.Add(wbxml.Text("InstanceId", items.FormatTime(instance)))
+	}
+	return result, err
 }
 
 // findInvitation returns the invitation that a Request names, in a message or in a calendar. f is nil for a search result.
 func (r *request) findInvitation(f *folder, n *wbxml.Node) ([]byte, error) {
 	id := cmp.Or(n.Text("RequestId"), n.Text("LongId"))
-	if f == nil || f.class == mailClass {
-		m, err := r.findMessage(id)
+	instance := n.Text("InstanceId")
+	if f != nil && f.class != mailClass {
+		event, occurrence, err := r.openOccurrence(f, id, instance)
 		if err != nil {
 			return nil, err
 		}
-		if event, method := r.invitationIn(m); method == "REQUEST" {
-			return event.Bytes(), nil
-		}
+		return event.AsRequest(occurrence), nil
+	}
+
+	m, err := r.findMessage(id)
+	if err != nil {
+		return nil, err
+	}
+	event, method := r.invitationIn(m)
+	if method != "REQUEST" || instance != "" && isSeries(event) { // only a calendar item has instances
 		return nil, notAnInvitation
 	}
+	return event.Bytes(), nil
+}
+
+func isSeries(event *items.Event) bool {
+	main := event.Occurrence(time.Time{})
+	return main != nil && (main.Get("RRULE") != nil || main.Get("RDATE") != nil)
+}
+
+// openOccurrence returns the event with a ServerId, and its component for an InstanceId, which may be "".
+func (r *request) openOccurrence(f *folder, id, instance string) (*items.Event, *ical.Component, error) {
 	objects := r.objectsOf(f, options{})
 	o, date, err := objects.open(id)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	event, err := objects.items.ParseEvent(o.Data)
 	if err != nil {
-		return nil, err
+		return nil, nil, calendars.ErrNoObject
 	}
-	if n.Has("InstanceId") && date.IsZero() {
-		date = event.RecurrenceID(items.ParseTime(n.Text("InstanceId")))
+
+	if instance != "" && date.IsZero() && isSeries(event) {
+		date = event.RecurrenceID(items.ParseTime(instance))
+		nearby := event.Dates(date.AddDate(-1, 0, 0), date.AddDate(1, 0, 0)) // the occurrence may have been moved
+		if !slices.ContainsFunc(nearby, date.Equal) {
+			return nil, nil, invalidInstance
+		}
 	}
-	if occurrence := event.Occurrence(date); occurrence != nil {
-		return event.AsRequest(occurrence), nil
+	occurrence := event.Occurrence(date)
+	if occurrence == nil {
+		return nil, nil, calendars.ErrNoObject
 	}
-	return nil, notAnInvitation
+	return event, occurrence, nil
 }
 
-// respondToMeeting returns the event's ServerId, unless the user has declined.
-func (r *request) respondToMeeting(f *folder, n *wbxml.Node, isRetry bool) (calendarID string, err error) {
+// respondToMeeting returns the event's ServerId, unless the user has declined. isRepeated is set if the device's last command had n too.
+func (r *request) respondToMeeting(f *folder, n *wbxml.Node, isRepeated bool) (calendarID string, err error) {
 	answer := map[string]string{"1": "ACCEPTED", "2": "TENTATIVE", "3": "DECLINED"}[n.Text("UserResponse")]
 	if answer == "" {
 		return "", notAnInvitation
@@ -145,26 +206,63 @@ func (r *request) respondToMeeting(f *folder, n *wbxml.Node, isRetry bool) (cale
 		return "", err
 	}
 	store := r.h.Store.Calendars()
-	extra := n.Find("SendResponse")
-	if isRetry {
-		extra = nil
-	}
-	comment := fmt.Sprintf("%.10000s", items.ReadText(extra.Find("Body")))
-	if _, err := store.Reply(r.ctx, r.who.Mailbox, invitation, answer, comment); err != nil {
-		return "", err
-	}
 	meeting, err := store.Meeting(r.who.Mailbox, invitation)
 	if err != nil || meeting == nil {
-		return "", err
+		return "", cmp.Or[error](err, notAnInvitation)
 	}
-	proposed := freebusy.Interval{Start: items.ParseTime(extra.Text("ProposedStartTime")), End: items.ParseTime(extra.Text("ProposedEndTime"))}
-	if !proposed.Start.IsZero() && proposed.End.After(proposed.Start) {
-		err = store.Propose(r.ctx, r.who.Mailbox, meeting.Event, proposed, comment)
+
+	extra := n.Find("SendResponse")
+	isForwarded := meeting.Answer == "" && (meeting.CanAdd || meeting.HasCopy)
+	hasMessage := items.ReadText(extra.Find("Body")) != "" || extra.Has("ProposedStartTime")
+	switch {
+	case isForwarded && !hasMessage:
+		return "", r.respondToForwarded(invitation, meeting, answer)
+	case isRepeated && meeting.Answer == answer:
+	case r.version >= items.V160 && extra == nil: // MS-ASCMD section 2.2.3.163
+		err = store.ReplyQuietly(r.ctx, r.who.Mailbox, invitation, answer)
+	default:
+		err = r.sendResponse(invitation, meeting, answer, extra)
 	}
 	if err != nil || answer == "DECLINED" {
 		return "", err
 	}
+
+	meeting, err = store.Meeting(r.who.Mailbox, invitation)
+	if err != nil || meeting == nil {
+		return "", err
+	}
 	return objectID(meeting.Collection, meeting.Name), nil
+}
+
+// respondToForwarded adds or removes a personal copy of a meeting to which the user is not invited, as the webmail does.
+func (r *request) respondToForwarded(invitation []byte, meeting *schedule.Meeting, answer string) (err error) {
+	store := r.h.Store.Calendars()
+	switch {
+	case answer != "DECLINED" && meeting.CanAdd:
+		_, _, err = store.ApplyMessage(r.ctx, r.who.Mailbox, invitation)
+	case answer == "DECLINED" && meeting.CanDelete:
+		_, _, err = store.DeleteMessageEvents(r.ctx, r.who.Mailbox, invitation)
+	}
+	return err
+}
+
+// sendResponse responds to the organizer, with the note and the proposed time in extra, which may be nil.
+func (r *request) sendResponse(invitation []byte, meeting *schedule.Meeting, answer string, extra *wbxml.Node) error {
+	note := items.ReadText(extra.Find("Body"))
+	if len(note) > maxNoteBytes {
+		return r.refuseSize(outbox.Message{DraftID: digest(note), Subject: meeting.Title}, maxNoteBytes)
+	}
+	proposed := freebusy.Interval{Start: items.ParseTime(extra.Text("ProposedStartTime")), End: items.ParseTime(extra.Text("ProposedEndTime"))}
+	hasProposal := extra.Text("ProposedStartTime") != ""
+	if hasProposal && (proposed.Start.IsZero() || !proposed.End.After(proposed.Start)) {
+		return notAnInvitation
+	}
+
+	store := r.h.Store.Calendars()
+	if _, err := store.Reply(r.ctx, r.who.Mailbox, invitation, answer, note); err != nil || !hasProposal {
+		return err
+	}
+	return store.Propose(r.ctx, r.who.Mailbox, meeting.Event, proposed, note)
 }
 
 // schedulingPart returns the invitation, cancellation or reply that a device's calendar has put into a message, or nil. A file
@@ -191,7 +289,7 @@ func schedulingPart(text *io.SectionReader) *ical.Component {
 // would lack. object is its calendar part.
 func hasOwnContent(object *ical.Component, text *io.SectionReader) bool {
 	structure, err := mime.Parse(text, text.Size())
-	if err != nil {
+	if err != nil || object.Events()[0].Text("COMMENT") != "" {
 		return true
 	}
 
@@ -203,7 +301,7 @@ func hasOwnContent(object *ical.Component, text *io.SectionReader) bool {
 	for parts := []*mime.Part{structure.Root}; len(parts) > 0; parts = parts[1:] {
 		p := parts[0]
 		switch {
-		case p.Type == "multipart":
+		case p.Type == "multipart" && len(p.Children) > 0:
 			parts = append(parts, p.Children...)
 		case p.Type != "text" || p.Disposition == "attachment":
 			return true
@@ -225,35 +323,67 @@ func hasOwnContent(object *ical.Component, text *io.SectionReader) bool {
 }
 
 // sendScheduling sends a device's own scheduling message to those whom the calendar store does not notify, or to all its
-// recipients if it has content of its own. Each of them gets a version of an invitation once, however often the device repeats it.
-func (r *request) sendScheduling(object *ical.Component, text *io.SectionReader, choices outbox.ClientOptions) error {
-	recipients, _, err := compose.ParseRecipientsOf(text)
-	if err != nil || len(recipients) == 0 || len(recipients) > outbox.MaxRecipients {
-		return invalidMIME
+// recipients if it has content of its own. Each of them gets it once, however often the device repeats it.
+func (r *request) sendScheduling(m outbox.Message, object *ical.Component, text *io.SectionReader, choices outbox.ClientOptions) error {
+	recipients, err := r.recipientsOf(m, text)
+	if err != nil {
+		return err
+	}
+	if len(recipients) == 0 || len(recipients) > outbox.MaxRecipients {
+		return r.send(m, text, choices) // which explains the refusal
 	}
 	notified, err := r.notifiedByStore(object)
 	if err != nil {
 		return err
 	}
-	event := object.Events()[0]
-	version := digest(methodOf(object), event.Value("UID"), event.Value("RECURRENCE-ID"), event.Value("SEQUENCE"), event.Value("DTSTART"))
-	if methodOf(object) == "REPLY" { // the user may return to an earlier response
-		version = digest(version, r.body.Text("ClientId"))
+	version, olderVersion, err := r.schedulingVersions(m, object, text)
+	if err != nil {
+		return err
 	}
+	isReply := methodOf(object) == "REPLY"
+	hasCopy, err := r.isInSent(text)
+	if err != nil || hasCopy && len(recipients) == 1 {
+		return err
+	}
+
 	isRedundant := !hasOwnContent(object, text)
+	trustsOlderVersion := isRedundant || isReply || hasCopy
 	var failure error
 	for _, to := range recipients {
-		if isRedundant && slices.Contains(notified, strings.ToLower(to)) {
+		address := strings.ToLower(to)
+		hasOlderEntry, err := r.isInOutbox(digest(olderVersion, address))
+		if err != nil {
+			return err
+		}
+		if hasOlderEntry && trustsOlderVersion || isRedundant && slices.Contains(notified, address) {
 			continue
 		}
-		m := outbox.Message{DraftID: digest(version, strings.ToLower(to)), To: []string{to}}
-		failure = cmp.Or(r.send(m, text, choices), failure)
-		choices.OmitsCopy = true
+
+		err = r.send(outbox.Message{DraftID: digest(version, address), To: []string{to}}, text, choices)
+		failure = cmp.Or(err, failure)
+		choices.OmitsCopy = choices.OmitsCopy || err == nil
 	}
-	if failure == nil && methodOf(object) == "REPLY" && notified == nil { // before a MeetingResponse can overtake the outbox
+	if failure == nil && isReply && notified == nil { // before a MeetingResponse can overtake the outbox
 		return r.h.Store.Calendars().Answered(r.ctx, r.who.Mailbox, object)
 	}
 	return failure
+}
+
+// schedulingVersions returns what identifies a scheduling message, now and in release 1.4, which disregarded its text. iOS repeats
+// invitations as new messages, so their Message-ID does not count.
+func (r *request) schedulingVersions(m outbox.Message, object *ical.Component, text *io.SectionReader) (current, older string, err error) {
+	event := object.Events()[0]
+	older = digest(methodOf(object), event.Value("UID"), event.Value("RECURRENCE-ID"), event.Value("SEQUENCE"), event.Value("DTSTART"))
+	if methodOf(object) == "REPLY" { // the user may return to an earlier response
+		return m.DraftID, digest(older, r.body.Text("ClientId")), nil
+	}
+
+	f, err := readFingerprint(text)
+	current = digest(older, f.content)
+	for _, name := range []string{"SUMMARY", "LOCATION", "DESCRIPTION", "COMMENT", "DTEND", "DURATION", "RRULE"} {
+		current = digest(current, event.Value(name))
+	}
+	return current, older, err
 }
 
 func methodOf(object *ical.Component) string {
@@ -274,8 +404,8 @@ func (r *request) notifiedByStore(object *ical.Component) ([]string, error) {
 	}
 	switch {
 	case methodOf(object) == "REPLY":
-		hasNote := event.Text("COMMENT") != "" // which the store's reply lacked
-		if stored == nil || hasNote || !r.hasResponded(stored, isDeleted, object) {
+		mayBeQuiet := r.version >= items.V160 // see respondToMeeting
+		if stored == nil || mayBeQuiet || !r.hasResponded(stored, isDeleted, object) {
 			return nil, nil
 		}
 		return participants, nil

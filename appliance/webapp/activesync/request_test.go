@@ -24,15 +24,18 @@ func FuzzRequestTexts(f *testing.F) {
 		f.Add("To: a@b\n\n" + strings.Repeat("x", 4095) + end)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		r := &request{who: portal.User{Address: "eva@company.test"}}
+		r := &request{Server: &Server{d: Deps{Webmail: ownName{}}}, who: portal.User{Address: "eva@company.test"}}
 		r.parseBase64Query(text)
-		parseQuery(text)
+		translateKQL(text)
 
 		var out bytes.Buffer
-		if err := r.writeCompleted(&out, strings.NewReader(text), "id@company.test", true); err != nil {
+		if err := r.writeCompleted(&out, strings.NewReader(text), map[string]string{messageIDField: "<id@company.test>"}); err != nil {
 			t.Fatal(err)
 		}
 		message := wbxml.Opaque("Mime", out.String()).Open()
+		if _, err := readFingerprint(message); err != nil {
+			t.Error(err)
+		}
 		if object := schedulingPart(message); object != nil {
 			hasOwnContent(object, message)
 		}

@@ -2,22 +2,35 @@ package activesync
 
 import (
 	"cmp"
+	"encoding/hex"
 	"errors"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/portal"
 	"posthouse/appliance/webapp/activesync/items"
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )
 
+// Webmail makes phones name senders and search as the webmail does. See webmail.Webmail for the methods.
+type Webmail interface {
+	SenderName(who portal.User, address string) string
+	ParseSearch(who portal.User, lang *i18n.Language, now time.Time, folders []access.Folder, text string) (access.Query, []string, bool)
+}
+
+// maxResults is how many results one response has.
+const maxResults = 100
+
+// The status codes of Find and Search (MS-ASCMD sections 2.2.3.177.2 and 2.2.3.177.13).
 const (
-	// maxResults is how many results one response has.
-	maxResults = 100
-	// searchInvalid is the status for a query that Search or Find cannot run (MS-ASCMD section 2.2.3.177.13).
-	searchInvalid status = 2
+	searchInvalid       status = 2
+	findUnknownFolder   status = 3
+	searchUnknownFolder status = 11
 )
 
 // resultPage is a range of a search's results.
@@ -41,6 +54,7 @@ func (p *resultPage) addTo(n *wbxml.Node) *wbxml.Node {
 	return n.Add(wbxml.Int("Total", p.total))
 }
 
+// search performs Search (MS-ASCMD section 2.2.1.16).
 func (r *request) search() (*wbxml.Node, error) {
 	store := r.body.Find("Store")
 	page, err := newResultPage(store.Find("Options"))
@@ -67,25 +81,28 @@ func (r *request) search() (*wbxml.Node, error) {
 	return r.root(success.element(), wbxml.New("Response", page.addTo(result))), err
 }
 
+// find performs Find (MS-ASCMD section 2.2.1.2).
 func (r *request) find() (*wbxml.Node, error) {
 	addressList := r.body.Find("ExecuteSearch", "GalSearchCriterion")
 	criterion := cmp.Or(addressList, r.body.Find("ExecuteSearch", "MailBoxSearchCriterion"))
 	page, err := newResultPage(criterion.Find("Options"))
-	store := "Mailbox"
 	switch {
 	case err != nil:
 	case addressList != nil:
-		store = "GAL"
 		r.searchAddressList(criterion.Text("Query"), page)
 	default:
 		err = r.searchMail(criterion.Find("Query"), criterion.Find("Options"), page, r.renderFound)
 	}
+	if errors.Is(err, searchUnknownFolder) {
+		err = findUnknownFolder
+	}
+
 	outcome, err := statusOf(err)
-	result := wbxml.New("Response", wbxml.Text("ItemOperations:Store", store), outcome.element())
+	result := wbxml.New("Response", wbxml.Text("ItemOperations:Store", "Mailbox"), outcome.element()) // MS-ASCMD section 2.2.3.178.1
 	return r.root(success.element(), page.addTo(result)), err
 }
 
-// renderFound returns a result of Find (MS-ASCMD section 2.2.3.139.1).
+// renderFound returns a result of Find (MS-ASCMD sections 2.2.3.155.1 and 2.2.3.139.1).
 func (r *request) renderFound(m *access.Message) *wbxml.Node {
 	e := &m.Envelope
 	n := wbxml.New("Properties", wbxml.Text("Email:Subject", e.Subject), wbxml.Text("Email:DateReceived", items.FormatTime(m.Received)))
@@ -98,47 +115,60 @@ func (r *request) renderFound(m *access.Message) *wbxml.Node {
 		wbxml.Text("AirSync:CollectionId", mailFolderID(m.ID.Folder)), n)
 }
 
-// searchTerm matches a word or a quoted phrase, which may be limited to a field.
-var searchTerm = regexp.MustCompile(`(?i)(?:\b(from|to|cc|bcc|subject):)?(?:"([^"]*)"|([^\s"()]+))`)
+// parseQuery returns the criteria in a Query, and the folders to search.
+func (r *request) parseQuery(query *wbxml.Node, isDeep bool) (q access.Query, names []string, err error) {
+	const maxQueryBytes = 2000
+	var texts []string
+	for _, n := range query.All("FreeText") {
+		texts = append(texts, n.Value)
+	}
+	text := strings.Join(texts, " ")
+	if len(query.Elements()) == 0 || query.Has("Or") || len(text) > maxQueryBytes {
+		return q, nil, searchInvalid
+	}
 
-// parseQuery reads the part of the Keyword Query Language that phones use: terms that must all match, and OR between such lists.
-func parseQuery(text string) access.Query {
-	var alternatives []access.Query
-	var q access.Query
-	for _, term := range searchTerm.FindAllStringSubmatch(text, -1) {
-		value := strings.TrimSuffix(term[2]+term[3], "*")
-		switch {
-		case term[0] == "AND":
-		case term[0] == "OR":
-			alternatives = append(alternatives, q)
-			q = access.Query{}
-		case term[1] != "":
-			q.Fields = append(q.Fields, access.Field{Name: term[1], Value: value})
-		default:
-			q.Text = append(q.Text, value)
-		}
+	all, err := r.mail.Folders(r.ctx)
+	if err != nil {
+		return q, nil, err
 	}
-	for _, other := range alternatives {
-		q = access.Query{Or: [][2]access.Query{{other, q}}}
+	q, names, ok := r.d.Webmail.ParseSearch(r.who, r.h.Notify.Language(r.who.Mailbox), r.now, all, translateKQL(text))
+	if !ok {
+		return q, nil, searchInvalid
 	}
-	return q
+
+	q.WithoutFlags = append(q.WithoutFlags, mailstore.Deleted)
+	if since := items.ParseTime(query.Text("GreaterThan", "Value")); since.After(q.Since) {
+		q.Since = since
+	}
+	if before := items.ParseTime(query.Text("LessThan", "Value")); !before.IsZero() {
+		q.Not = append(q.Not, access.Query{Since: before})
+	}
+
+	if names == nil {
+		names, err = r.searchedFolders(query, isDeep)
+	}
+	return q, names, err
 }
 
 func (r *request) searchMail(query, choices *wbxml.Node, page *resultPage, render func(*access.Message) *wbxml.Node) error {
-	const maxQueryBytes = 2000
-	if !query.Has("FreeText") || len(query.Text("FreeText")) > maxQueryBytes {
-		return searchInvalid
-	}
-	names, err := r.searchedFolders(query, choices.Has("DeepTraversal"))
+	q, names, err := r.parseQuery(query, choices.Has("DeepTraversal"))
 	if err != nil {
 		return err
 	}
-	q := parseQuery(query.Text("FreeText"))
-	q.WithoutFlags = undeleted().WithoutFlags
-	q.Since = items.ParseTime(query.Text("GreaterThan", "Value"))
-	q.Before = items.ParseTime(query.Text("LessThan", "Value"))
+
+	var conversation map[string][]access.UIDRange
+	if query.Has("ConversationId") {
+		if conversation, err = r.conversationUIDs(query.Text("ConversationId"), names); err != nil {
+			return err
+		}
+		names = slices.Sorted(maps.Keys(conversation))
+	}
+
 	var found []access.Message
 	for _, name := range names {
+		if conversation != nil {
+			q.UIDs = [][]access.UIDRange{conversation[name]}
+		}
 		matches, err := r.mail.Search(r.ctx, name, q, 0, min(page.to, maxMessages))
 		if errors.Is(err, access.ErrTooManyKeys) {
 			return searchInvalid
@@ -166,6 +196,24 @@ func (r *request) searchMail(query, choices *wbxml.Node, page *resultPage, rende
 	return nil
 }
 
+// conversationUIDs returns the messages that a conversation has in the searched folders, by folder (MS-ASCMD section 2.2.3.35.2).
+// The ID may be in hexadecimal, because the specification calls it a GUID.
+func (r *request) conversationUIDs(id string, names []string) (map[string][]access.UIDRange, error) {
+	if decoded, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err == nil {
+		id = string(decoded)
+	}
+	messages, err := r.findConversation(id)
+	slices.SortFunc(messages, func(a, b access.Message) int { return cmp.Compare(a.ID.UID, b.ID.UID) })
+
+	byFolder := map[string][]access.UIDRange{}
+	for _, m := range messages {
+		if slices.Contains(names, "") || slices.Contains(names, m.Folder) {
+			byFolder[m.Folder] = append(byFolder[m.Folder], access.UIDRange{First: m.ID.UID, Last: m.ID.UID})
+		}
+	}
+	return byFolder, err
+}
+
 // searchedFolders returns the names to pass to access.Mail.Search.
 func (r *request) searchedFolders(query *wbxml.Node, isDeep bool) (names []string, err error) {
 	isMail := func(n *wbxml.Node) bool { return n.Value == mailClass }
@@ -181,7 +229,10 @@ func (r *request) searchedFolders(query *wbxml.Node, isDeep bool) (names []strin
 	}
 	for _, n := range query.All("CollectionId") {
 		top := all.byID(n.Value)
-		if top == nil || top.class != mailClass {
+		if top == nil {
+			return nil, searchUnknownFolder
+		}
+		if top.class != mailClass {
 			return nil, searchInvalid
 		}
 		for _, f := range all.tree(top) {

@@ -40,8 +40,6 @@ type session struct {
 	pingFolders []string
 	pingSeconds int
 	idleSync    *wbxml.Node // the last Sync request, if it got an empty response
-
-	lastMeetingResponse string // a digest of the request
 }
 
 // waiter is a waiting request.

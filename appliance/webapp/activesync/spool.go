@@ -57,18 +57,18 @@ func (r *request) spoolEncoded(m *compose.ClientMessage) (*io.SectionReader, err
 	return r.spool(func(w io.Writer) error { return m.Encode(r.ctx, w, r.mail, r.now, r.h.Company.MaxMessageBytes()) })
 }
 
-func (r *request) spoolCompleted(message io.Reader, messageID string, setsID bool) (*io.SectionReader, error) {
-	return r.spool(func(w io.Writer) error { return r.writeCompleted(w, message, messageID, setsID) })
+func (r *request) spoolCompleted(message io.Reader, fields map[string]string) (*io.SectionReader, error) {
+	return r.spool(func(w io.Writer) error { return r.writeCompleted(w, message, fields) })
 }
 
 // writeCompleted copies a device's message, with CRLF line endings and the changes of completeHeader.
-func (r *request) writeCompleted(w io.Writer, message io.Reader, messageID string, setsID bool) error {
+func (r *request) writeCompleted(w io.Writer, message io.Reader, fields map[string]string) error {
 	in := bufio.NewReader(message)
 	header, err := readHeader(in)
 	if err != nil {
 		return err
 	}
-	if _, err := w.Write(r.completeHeader(header, messageID, setsID)); err != nil {
+	if _, err := w.Write(r.completeHeader(header, fields)); err != nil {
 		return err
 	}
 	return copyWithCRLF(w, in)

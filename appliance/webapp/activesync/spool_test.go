@@ -49,14 +49,14 @@ func newFixture(t *testing.T) *fixture {
 	f.must(j.Start(t.Context()))
 	t.Cleanup(office.Mail.Close)
 
-	anna := portal.User{Address: "anna@company.test", Mailbox: mesh.MailboxID{0: 1}}
+	anna := portal.User{Address: "anna@company.test", Name: "Anna Hill", Mailbox: mesh.MailboxID{0: 1}}
 	f.must(office.Mail.Create(t.Context(), anna.Mailbox, 0))
 	mail, err := access.New(access.Deps{OpenMailbox: office.Mail.Mailbox, NewDraft: j.NewDraft, WaitForSpace: j.Admit}).Mailbox(anna.Mailbox)
 	f.must(err)
 
 	f.outbox = outboxtest.New(t, office.Rows, mail, time.Now)
 	f.request = &request{
-		Server:  New(office.Host(), Deps{Outbox: f.outbox.Outbox}),
+		Server:  New(office.Host(), Deps{Outbox: f.outbox.Outbox, Webmail: ownName{}}),
 		ctx:     t.Context(),
 		who:     anna,
 		now:     time.Now(),
