@@ -44,6 +44,20 @@ func TestPartEventForm(t *testing.T) {
 		}
 	})
 
+	t.Run("a start after the present end is no error", func(t *testing.T) {
+		b := browser.For(t)
+		b.Open(address + "/event?day=2027-01-11&from=09:00")
+		chooseOption(b, "[name=repeats]", "Custom")
+		b.WaitText(".repeat-summary", "Weekly on Monday")
+		browsertest.Eval[bool](b, `!document.querySelector(".repeat-summary").replaceChildren()`) // to see the next response
+
+		b.Fill("[name=from]", "15:00\t")
+		b.Wait(`document.querySelector("[name=to]").value === "16:00"`)
+		b.WaitText(".repeat-summary", "Weekly on Monday")
+		b.Click("[value=save]")
+		b.WaitVisible(".days .did")
+	})
+
 	t.Run("choosing all events refreshes the guests, and the days follow a move", func(t *testing.T) {
 		b := browser.For(t)
 		o.putObject("meeting.ics", calendarOf("meeting", "DTSTART:20270112T120000Z\nDURATION:PT1H\nRRULE:FREQ=WEEKLY;BYDAY=TU,FR\n"+

@@ -71,10 +71,11 @@ function setUp(form, section) {
   });
   form.addEventListener("change", (event) => {
     const changed = /** @type {HTMLInputElement} */ (event.target);
-    if (!inputs.test(changed.name)) return;
-    adjust(changed);
-    refresh();
+    if (inputs.test(changed.name)) adjust(changed);
   }, { capture: true }); // event.js must read the adjusted fields when it checks the rooms
+  form.addEventListener("change", (event) => { // after the field's own listeners, which move the end with the start
+    if (inputs.test(/** @type {HTMLInputElement} */ (event.target).name)) refresh();
+  });
 }
 
 const recurrence = document.querySelector("#recurrence"), eventForm = recurrence?.closest("form");
