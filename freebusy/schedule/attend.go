@@ -124,8 +124,11 @@ func (c *Calendar) leave(object *ical.Component) []Message {
 }
 
 // answerStamp returns the DTSTAMP for a reply. It is later than that of the previous reply, which the attendee's copy records.
-func (c *Calendar) answerStamp(own *ical.Property) string {
-	if last, err := time.Parse("20060102T150405Z", own.Param(replied)); err == nil { // possibly from a clock that was far ahead
+func (c *Calendar) answerStamp(own *ical.Property) string { return c.stampAfter(own.Param(replied)) }
+
+// stampAfter returns the DTSTAMP for a message that follows one with the given DTSTAMP, which may be "".
+func (c *Calendar) stampAfter(previous string) string {
+	if last, err := time.Parse("20060102T150405Z", previous); err == nil { // possibly from a clock that was far ahead
 		return max(c.nextStamp(), ical.UTC(last.Add(time.Second)))
 	}
 	return c.nextStamp()

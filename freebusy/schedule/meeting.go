@@ -13,7 +13,7 @@ import (
 // Meeting is the summary shown above a message about a meeting. It reflects the user's calendar if that has the
 // meeting, and otherwise the message.
 type Meeting struct {
-	// Method is that of the message: REQUEST, CANCEL, REPLY or PUBLISH (RFC 5546 section 1.4).
+	// Method is that of the message: REQUEST, CANCEL, REPLY, DECLINECOUNTER or PUBLISH (RFC 5546 section 1.4).
 	Method       string
 	Title, Place string
 	// Interval is the time of the event, or of the next occurrence of a series. Whole days are in the owner's zone.
@@ -46,6 +46,10 @@ type Meeting struct {
 	// IsUnapplied is set if the calendar has an older version than the message, whose sender could
 	// not be verified.
 	IsUnapplied bool
+	// CanApply is set if the owner's meeting lacks the response in a REPLY, and IsUninvited if applying it adds a guest.
+	CanApply, IsUninvited bool
+	// Comment is the organizer's, in a DECLINECOUNTER.
+	Comment string
 	// CanRemove is set if the message cancels an event that the calendar still has.
 	CanRemove bool
 	// CanAdd and HasCopy concern an event to which the owner is not invited by name; see
@@ -73,8 +77,8 @@ type Guest struct {
 }
 
 // Meeting summarizes the calendar part of a message. stored is the owner's object with that UID, or nil. It returns
-// nil unless msg is an invitation, a cancellation, a reply or a published event, which includes a file without a
-// METHOD.
+// nil unless msg is an invitation, a cancellation, a reply, a declined proposal or a published event, which includes a
+// file without a METHOD.
 func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 	msg = c.aligned(stored, msg)
 	method := methodOf(msg)
@@ -82,7 +86,7 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 	if !hasValidEventCount(msg) || msg.Events()[0].Name != "VEVENT" {
 		return nil
 	}
-	if !slices.Contains([]string{"REQUEST", "CANCEL", "REPLY", "PUBLISH"}, method) {
+	if !slices.Contains([]string{"REQUEST", "CANCEL", "REPLY", "DECLINECOUNTER", "PUBLISH"}, method) {
 		return nil
 	}
 	date := sentDates.keys()[0] // the series, if the message has it
@@ -104,7 +108,7 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 		switch {
 		case own == nil:
 			meeting.Cancelled = date != seriesKey && storedDates.series() != nil
-		case method == "REPLY" || c.Ours(organizer) || !newer(sent, own):
+		case method == "REPLY" || method == "DECLINECOUNTER" || c.Ours(organizer) || !newer(sent, own):
 			meeting.Changed = method == "REQUEST" && !c.sameDates(stored, own, msg, sent)
 			object = stored
 			event = own
@@ -127,8 +131,14 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 	if date == seriesKey {
 		isPast = c.isPast(object)
 	}
-	isInvitation := method == "REQUEST" && meeting.Answer != "" && !c.Mine(organizer)
+	asksForResponse := method == "REQUEST" || method == "DECLINECOUNTER" && object == stored
+	isInvitation := asksForResponse && meeting.Answer != "" && !c.Mine(organizer)
 	meeting.Open = isInvitation && !meeting.Cancelled && !isPast
+
+	if method == "REPLY" && !meeting.Cancelled && !isPast {
+		meeting.CanApply = c.ApplyResponse(stored, msg).Object != nil
+		meeting.IsUninvited = meeting.CanApply && c.attendee(event, meeting.Sender.Address) == nil
+	}
 	return meeting
 }
 
@@ -143,6 +153,9 @@ func (c *Calendar) describeMessage(meeting *Meeting, msg, event *ical.Component)
 			meeting.Was = &Meeting{Interval: earlier, AllDay: wasAllDay}
 		}
 	}
+	if meeting.Method == "DECLINECOUNTER" {
+		meeting.Comment = CommentOf(event)
+	}
 	if meeting.Method != "REPLY" {
 		meeting.SentBy = SentBy(event.Get("ORGANIZER"))
 		return
@@ -150,7 +163,7 @@ func (c *Calendar) describeMessage(meeting *Meeting, msg, event *ical.Component)
 	if respondent := event.Get("ATTENDEE"); respondent != nil {
 		meeting.SentBy = SentBy(respondent)
 		meeting.Sender = c.guest(respondent)
-		meeting.Sender.Comment = CommentOf(event)
+		meeting.Sender.Comment = commentFrom(event, respondent)
 	}
 }
 

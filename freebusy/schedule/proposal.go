@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +23,7 @@ func AllowsProposals(event *ical.Component) bool {
 
 // Propose returns the COUNTER (RFC 5546 section 3.2.7) that asks the organizer to move an event to another time. event
 // is a single event or one occurrence of the owner's object. If it lasts whole days, the dates of to count. Propose
-// returns false if the owner may not propose a time.
+// adds the time to c.Proposals, or returns false if the owner may not propose one.
 func (c *Calendar) Propose(object, event *ical.Component, to freebusy.Interval) (Message, bool) {
 	if c.invited(event) == nil || c.IsOrganizer(object) || !AllowsProposals(event) {
 		return Message{}, false
@@ -33,7 +32,7 @@ func (c *Calendar) Propose(object, event *ical.Component, to freebusy.Interval) 
 	sender := c.invited(counter)
 	counter.Del("ATTENDEE", "DESCRIPTION", "ATTACH", "X-ALT-DESC", "COMMENT", "DURATION", "RRULE", "RDATE", "EXDATE")
 	counter.Add(sender)
-	counter.Set("DTSTAMP", c.nextStamp())
+	counter.Set("DTSTAMP", c.stampAfter(c.recorded(c.date(object, event), c.Address).Stamp))
 	setSequence(counter, sequence(event))
 	c.spellID(object.Series(c.Zone), object, counter)
 	c.comment(counter)
@@ -50,6 +49,11 @@ func (c *Calendar) Propose(object, event *ical.Component, to freebusy.Interval) 
 	setTime(originalEndProperty, current.End.In(c.Zone))
 	setTime("DTSTART", to.Start)
 	setTime("DTEND", to.End)
+
+	var proposed Meeting
+	proposed.Interval, proposed.AllDay = c.Next(object, counter)
+	c.RecordProposal(c.proposedTime(object, event, counter, &proposed))
+
 	return message("COUNTER", organizerOf(event), object, counter), true
 }
 
@@ -60,6 +64,7 @@ type ProposalState string
 const (
 	ProposalOpen     ProposalState = "open"
 	ProposalAccepted ProposalState = "accepted" // the meeting is at the proposed time
+	ProposalDeclined ProposalState = "declined"
 	ProposalPast     ProposalState = "past"
 	// ProposalUninvited means that the sender is not a guest.
 	ProposalUninvited ProposalState = "uninvited"
@@ -74,6 +79,8 @@ type Proposal struct {
 	Proposed Meeting
 	Current  *Meeting
 	Comment  string
+	// Time is what the calendar records of it. Its Guest differs from the sender if the guest's assistant has sent it.
+	Time ProposedTime
 	// IsForSeries is true if it concerns all occurrences.
 	IsForSeries bool
 	// IsOutdated is true if the organizer has changed the meeting since the guest saw it.
@@ -101,7 +108,8 @@ func (c *Calendar) Proposal(stored, msg *ical.Component, sender string) *Proposa
 	if p.Proposed.Start.IsZero() || p.Proposed.End.Before(p.Proposed.Start) {
 		return nil
 	}
-	p.Comment = cmp.Or(CommentOf(sent), Comment(c.attendee(sent, sender).Param("X-RESPONSE-COMMENT"))) // the latter is Google's
+	guest := c.proposer(sent, sender)
+	p.Comment = commentFrom(sent, c.attendee(sent, guest))
 	if stored == nil || !c.IsOrganizer(stored) {
 		return p
 	}
@@ -117,17 +125,37 @@ func (c *Calendar) Proposal(stored, msg *ical.Component, sender string) *Proposa
 	if strings.EqualFold(sent.Value("X-MICROSOFT-CDO-ALLDAYEVENT"), "TRUE") && !p.Proposed.AllDay {
 		c.makeAllDay(&p.Proposed, msg, sent)
 	}
+	p.Time = c.proposedTime(stored, own, sent, &p.Proposed)
+	p.Time.Guest = guest
+	p.Time.Comment = p.Comment
+	recorded := c.recorded(p.Time.Date, guest)
+
 	switch {
 	case p.Current.Start.Equal(p.Proposed.Start) && p.Current.End.Equal(p.Proposed.End):
 		p.State = ProposalAccepted
-	case sender == "" || c.attendee(own, sender) == nil:
+	case sender == "" || c.attendee(own, guest) == nil:
 		p.State = ProposalUninvited
+	case recorded.IsDeclined && !p.Time.supersedes(recorded):
+		p.State = ProposalDeclined
 	case !p.Proposed.End.After(c.Now):
 		p.State = ProposalPast
 	default:
 		p.State = ProposalOpen
 	}
 	return p
+}
+
+// proposer returns the external guest for whom sender claims to act, or else sender.
+func (c *Calendar) proposer(counter *ical.Component, sender string) string {
+	if sender == "" || c.attendee(counter, sender) != nil {
+		return sender
+	}
+	for _, guest := range counter.All("ATTENDEE") {
+		if SentBy(guest) == sender && !c.Ours(ical.Address(guest)) {
+			return ical.Address(guest)
+		}
+	}
+	return sender
 }
 
 // makeAllDay converts whole days that Outlook has written from midnight to midnight in the sender's zone.

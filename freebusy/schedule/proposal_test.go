@@ -69,6 +69,24 @@ func TestProposeWritesWhatOutlookExpects(t *testing.T) {
 	}
 }
 
+func TestApplyResponseCannotBookARoom(t *testing.T) {
+	c := proposalCalendar("eva@x")
+	c.IsResource = func(address string) bool { return address == "ida@x" }
+	stored, _ := ical.Parse([]byte(proposalSeries))
+
+	for guest, want := range map[string]bool{"jan@x": true, "ida@x": false} {
+		reply, _ := ical.Parse([]byte("BEGIN:VCALENDAR\nMETHOD:REPLY\nBEGIN:VEVENT\nUID:u\nSEQUENCE:1\n" + secondDate +
+			"ATTENDEE;PARTSTAT=ACCEPTED;X-RESPONSE-COMMENT=\"R&amp\\;D\":mailto:" + guest + "\nEND:VEVENT\nEND:VCALENDAR\n"))
+		object := c.ApplyResponse(stored, reply).Object
+		if (object != nil) != want {
+			t.Fatalf("%s: applied is %t", guest, !want)
+		}
+		if want && schedule.CommentBy(object.Events()[1].Get("ATTENDEE")) != "R&D" {
+			t.Errorf("Google's comment is not recorded:\n%s", object.Bytes())
+		}
+	}
+}
+
 func FuzzProposal(f *testing.F) {
 	for lines := range counterStates {
 		f.Add(counterText(lines))

@@ -279,7 +279,7 @@ func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) 
 		if c.isOutdatedReply(msg, reply, newObject, event, guest) {
 			continue
 		}
-		comment := CommentOf(reply)
+		comment := commentFrom(reply, sender)
 		if comment == CommentOf(event) { // the attendee's app has echoed the organizer's comment
 			comment = ""
 		}

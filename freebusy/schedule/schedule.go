@@ -17,6 +17,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"html"
 	"maps"
 	"slices"
 	"strconv"
@@ -29,7 +30,7 @@ import (
 // Message notifies one participant of a change.
 type Message struct {
 	To     string // mail address, in lower case
-	Method string // REQUEST, REPLY, CANCEL or COUNTER (RFC 5546 section 1.4)
+	Method string // REQUEST, REPLY, CANCEL, COUNTER or DECLINECOUNTER (RFC 5546 section 1.4)
 	// Data is shared by identical messages and must not be modified.
 	Data *ical.Component
 	// Quiet messages update a colleague's copy without a notification.
@@ -95,6 +96,8 @@ type Calendar struct {
 	CommentOn string
 	// Renamed is true if the previous object had another UID, so that no attendee knows the new one.
 	Renamed bool
+	// Proposals has the proposed times that the caller stores for the object. Only the methods for proposals use or change it.
+	Proposals []ProposedTime
 }
 
 // IsOrganizer reports whether the owner is the organizer of an object.
@@ -131,6 +134,14 @@ const maxComment = 200
 
 // CommentOf returns the comment of a reply or cancellation, as one line.
 func CommentOf(event *ical.Component) string { return Comment(event.Text("COMMENT")) }
+
+// commentFrom is like CommentOf for a message from an attendee, who may be nil. Google writes the comment into a parameter,
+// escaped both as HTML and as text.
+func commentFrom(event *ical.Component, attendee *ical.Property) string {
+	escaped := ical.Property{Value: attendee.Param("X-RESPONSE-COMMENT")}
+	text := ical.Clean([]byte(html.UnescapeString(escaped.Text())))
+	return cmp.Or(CommentOf(event), Comment(string(text)))
+}
 
 // CommentBy returns the comment of an attendee's reply, as recorded in the organizer's event.
 func CommentBy(attendee *ical.Property) string { return attendee.Param(commented) }

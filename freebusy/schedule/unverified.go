@@ -56,3 +56,56 @@ func (c *Calendar) AsReceived(oldObject, newObject *ical.Component, version, res
 	ScheduleOnServer(received)
 	return received
 }
+
+// ApplyResponse applies, at the organizer's request, a REPLY that Receive has ignored: it came from another address than the
+// guest's, from a person who was not invited, or with a wrong SEQUENCE for the right time. Nobody can respond for a room.
+func (c *Calendar) ApplyResponse(oldObject, msg *ical.Component) Received {
+	isReply := methodOf(msg) == "REPLY" && isAboutOneMeeting(msg)
+	if !isReply || oldObject == nil || !c.IsOrganizer(oldObject) {
+		return Received{}
+	}
+
+	msg = c.aligned(oldObject, msg).Clone()
+	replies := c.dates(msg)
+	address := ical.Address(replies.events()[0].Get("ATTENDEE"))
+	if address == "" || c.Mine(address) || c.isBookable(address) {
+		return Received{}
+	}
+
+	object := oldObject.Clone()
+	all := c.dates(object)
+	isNews := false
+	for _, date := range slices.Backward(replies.keys()) { // as in applyReply
+		reply := replies[date]
+		respondent := attendee(reply, address)
+		event := c.eventOn(object, all, msg, reply, date)
+		if event == nil || !slices.Contains([]string{"ACCEPTED", "TENTATIVE", "DECLINED"}, partstat(respondent)) {
+			continue
+		}
+
+		guest := c.attendee(event, address)
+		isNews = isNews || partstat(guest) != partstat(respondent)
+		if guest == nil {
+			guest = &ical.Property{Name: "ATTENDEE", Value: "mailto:" + address}
+			guest.SetParam("CN", respondent.Param("CN"))
+			event.Add(guest)
+			if all[date] == nil {
+				object.Sub = append(object.Sub, event)
+			}
+		}
+
+		answered, _ := c.Next(msg, reply)
+		if !isRecurring(event) && c.isAt(object, event, answered) {
+			setSequence(reply, sequence(event))
+		}
+		if stamped(reply) == "" || stamped(reply) > c.nextStamp() { // it must not outrank the guest's later replies
+			reply.Set("DTSTAMP", c.nextStamp())
+		}
+	}
+	if !isNews {
+		return Received{}
+	}
+
+	RemoveSentBy(msg, c.Ours)
+	return c.applyReply(object, msg, func(other string) bool { return other == address })
+}

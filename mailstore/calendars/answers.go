@@ -223,7 +223,7 @@ func (s *Store) writeEvent(ctx context.Context, e event, notes []note, to []stri
 				continue
 			}
 			if in := x.d.Words(x.p.Address); n.status == NoSuchPerson || n.status == Undelivered {
-				x.mail(x.p.Address, "lost "+n.id.String(), text(in.T("Invitation not delivered: %s", to[i]),
+				x.mail(x.p.Address, o.UID, "lost "+n.id.String(), text(in.T("Invitation not delivered: %s", to[i]),
 					undeliveredText(in, to[i], n.status)+"\r\n\r\n"+x.describe(data, data.Events()[0], in)))
 			}
 		}

@@ -25,6 +25,9 @@ func (s *Store) Arrived(
 	if isAttachment {
 		part = findPart(st.Root, 0, isCalendarFile)
 	}
+	if part == nil && from.IsGenerated {
+		return false, s.copyNotice(ctx, m, st, body)
+	}
 	data, h, err := read(part, body)
 	if err != nil || data == nil {
 		return false, err
@@ -35,11 +38,18 @@ func (s *Store) Arrived(
 	if !from.IsCalendar { // only a calendar server knows that one colleague has acted for another
 		schedule.RemoveSentBy(data, s.d.Ours)
 	}
-	if err := s.copyToDelegates(ctx, m, data, h, from, known); err != nil { // first: a cancellation may remove a private event
+	a := s.newArrival(data, st, h, from, known)
+	if err := s.copyToDelegates(ctx, m, a); err != nil { // first: a cancellation may remove a private event
 		return false, err
 	}
 	if isAttachment { // not a scheduling message (RFC 6047 section 2.4), but the user may open it in an app
 		return false, s.recordInvitation(ctx, m, data)
+	}
+	if method(data) == "COUNTER" || method(data) == "DECLINECOUNTER" {
+		isForwarded, err := s.receiveProposal(ctx, m, a)
+		if err != nil || isForwarded || method(data) == "DECLINECOUNTER" {
+			return isForwarded && err == nil, err
+		}
 	}
 	impliedReply := schedule.ReplyInProposal(data)
 	if impliedReply != nil && from.IsCalendar { // our own proposals change no response
@@ -51,24 +61,47 @@ func (s *Store) Arrived(
 		}
 		return false, s.recordInvitation(ctx, m, data)
 	}
-	// An external reply often has an automated return address, and the attendee's address in From.
-	if people := st.Envelope.From; !known && len(people) == 1 {
-		returned := from.Is
-		from.Is = func(a string) bool { return returned(a) || strings.EqualFold(a, people[0].Mailbox+"@"+people[0].Host) }
-	}
 	if impliedReply != nil { // the organizer decides on the time by reading the message
-		_, err := s.Invite(ctx, m, impliedReply, from, known, false)
+		_, err := s.Invite(ctx, m, impliedReply, a.from, known, false)
 		return false, err
 	}
-	quiet := known && isQuiet(h, from)
-	applied, err := s.Invite(ctx, m, data, from, known, quiet)
+	applied, err := s.Invite(ctx, m, data, a.from, known, a.isQuiet)
 	if !applied && err == nil { // such as an invitation that a colleague has forwarded
 		err = s.recordInvitation(ctx, m, data)
 	}
 	if !applied || !from.IsGenerated {
 		return false, err
 	}
-	return quiet || !s.isDeliveredAsMail(m, data), err
+	return a.isQuiet || !s.isDeliveredAsMail(m, data), err
+}
+
+// arrival is a message with calendar data that is being delivered.
+type arrival struct {
+	data    *ical.Component
+	header  []byte
+	from    Sender
+	author  string // the address in From; "" if there is not exactly one, or if an external sender claims one of ours
+	isKnown bool   // the sender was authenticated
+	isQuiet bool
+}
+
+func (s *Store) newArrival(data *ical.Component, st *mime.Structure, header []byte, from Sender, known bool) *arrival {
+	a := &arrival{data: data, header: header, from: from, isKnown: known, isQuiet: known && isQuiet(header, from)}
+	if len(st.Envelope.From) != 1 {
+		return a
+	}
+
+	author := strings.ToLower(st.Envelope.From[0].Mailbox + "@" + st.Envelope.From[0].Host)
+	if !known { // an external reply often has an automated return address, and the attendee's address in From
+		a.from.Is = func(address string) bool { return from.Is(address) || strings.EqualFold(address, author) }
+	}
+	switch {
+	case from.IsCalendar: // the address may have changed in transit
+		a.author = from.Address
+	case known || !s.d.Ours(author):
+		a.author = author
+	}
+	return a
 }
 
 // isQuiet reports whether a calendar has marked its message as an update that notifies nobody.

@@ -122,6 +122,7 @@ func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, er
 			t.Delete(in(m).uid("w", o.UID))
 			t.Delete(in(m).uid("r", o.UID))
 			t.Delete(in(m).uid("t", o.UID))
+			t.Delete(in(m).proposals(o.UID))
 			namesRoom = namesRoom || slices.ContainsFunc(ical.ParticipantAddresses(o.Data), s.d.IsResource)
 		}
 		put(t, in(m).gone(id, name), c.Rev)

@@ -52,6 +52,10 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 		return nil, nil
 	case x.Method == "REPLY" || p.Room != nil || who.IsOrganizer(part) && (x.Kept || x.Method == "REQUEST"):
 		return x, nil
+	case x.Method == "DECLINECOUNTER":
+		x.Collection = at.Collection
+		x.Name = at.Name
+		return x, nil
 	case x.Kept:
 		x.Collection = at.Collection
 		x.Name = at.Name
@@ -126,39 +130,18 @@ func (s *Store) ReplyAs(ctx context.Context, m mesh.MailboxID, by Delegate, data
 	uid, sends := part.Events()[0].Value("UID"), false
 	err = s.update(ctx, m, func(t *rows.Tx) error {
 		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: comment, sender: by.Member}
-		if !by.Mailbox.IsZero() {
-			if err := s.checkDelegated(t, m, by.Mailbox, part); err != nil {
-				return err
-			}
+		if err := s.checkDelegated(t, m, by.Mailbox, part); err != nil {
+			return err
 		}
+		who, previous, err := x.admit(part)
+		if err != nil {
+			return err
+		}
+		before = previous
+
 		at, o, old, err := existing(t, m, uid)
 		if err != nil {
 			return err
-		}
-		who, err := x.who(uid)
-		if err != nil {
-			return err
-		}
-		now := who.Meeting(old, part)
-		if now == nil || !now.Open {
-			return ErrNothingToAnswer
-		}
-		before = now.Answer
-		if r := who.Admit(old, part); r.Object != nil {
-			if o == nil {
-				at = place{Collection: DefaultCalendar, Name: arrivedAs(uid)}
-				if r.Object, err = x.withMailedReply(who, r.Object, part); err != nil {
-					return err
-				}
-			}
-			if err := x.received(at, uid, o, r, false); errors.Is(err, errNothing) {
-				return ErrTooMany
-			} else if err != nil {
-				return err
-			}
-			if at, o, old, err = existing(t, m, uid); err != nil {
-				return err
-			}
 		}
 		said := who.WithResponse(old, part, answer)
 		if said == nil {
@@ -180,4 +163,35 @@ func (s *Store) ReplyAs(ctx context.Context, m mesh.MailboxID, by Delegate, data
 		}
 	}
 	return before, err
+}
+
+// admit stores an open invitation if the calendar lacks it or has an older version. It returns the owner's current response, or
+// ErrNothingToAnswer.
+func (x *change) admit(invitation *ical.Component) (who *schedule.Calendar, response string, err error) {
+	uid := uidOf(invitation)
+	at, stored, old, err := existing(x.t, x.p.Mailbox, uid)
+	if err != nil {
+		return nil, "", err
+	}
+	who, err = x.who(uid)
+	if err != nil {
+		return nil, "", err
+	}
+	meeting := who.Meeting(old, invitation)
+	if meeting == nil || !meeting.Open {
+		return nil, "", ErrNothingToAnswer
+	}
+
+	admitted := who.Admit(old, invitation).Object
+	if admitted == nil {
+		return who, meeting.Answer, nil
+	}
+	if stored == nil {
+		at = place{Collection: DefaultCalendar, Name: arrivedAs(uid)}
+		admitted, err = x.withMailedReply(who, admitted, invitation)
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	return who, meeting.Answer, x.replace(at, uid, stored, admitted)
 }

@@ -92,7 +92,7 @@ func (x *change) tell(ms []schedule.Message, uid string) {
 		}
 		if why := x.d.Waits(x.p.Address, m.To); why != "" && m.Method == "REQUEST" && !m.Quiet {
 			e, in := m.Data.Events()[0], x.d.Words(x.p.Address)
-			x.mail(x.p.Address, "waits "+m.Key(), text(in.T("Awaiting response: %s", title(in, e)),
+			x.mail(x.p.Address, uid, "waits "+m.Key(), text(in.T("Awaiting response: %s", title(in, e)),
 				why+"\r\n\r\n"+x.describe(m.Data, e, in)+"\r\n\r\n"+in.T("The response will appear in your calendar automatically.")))
 		}
 	}
@@ -109,8 +109,12 @@ func (x *change) id(to, key string, isCopy bool) (id transport.MessageID) {
 	return id
 }
 
-// mail queues a text for one recipient. key identifies it; see id.
-func (x *change) mail(to, key string, text []byte) {
+// meetingField is the header field of a notice that has the hash of its meeting's UID; see copyNotice.
+const meetingField = "X-Posthouse-Meeting"
+
+// mail queues a notice about the meeting with a UID for one recipient. key identifies it; see id.
+func (x *change) mail(to, uid, key string, text []byte) {
+	text = append([]byte(meetingField+": "+hash(uid)+"\r\n"), text...)
 	x.post(x.id(to, key, false), to, x.signed(text, to == x.p.Address), x.now)
 }
 

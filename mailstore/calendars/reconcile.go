@@ -236,7 +236,7 @@ func (x *change) explainRelease(booking *ical.Component) {
 	}
 	in := x.d.Words(organizer)
 	key := "released " + e.Value("UID") + " " + schedule.Version(booking)
-	x.mail(organizer, key, text(in.T("%s is no longer booked: %s", x.p.Name, title(in, e)),
+	x.mail(organizer, e.Value("UID"), key, text(in.T("%s is no longer booked: %s", x.p.Name, title(in, e)),
 		in.T("%s was released because your calendar no longer has this booking. "+
 			"This can happen after a calendar is deleted, or an office is restored or fails over. "+
 			"If you still need it, book it again.", x.p.Name)+"\r\n\r\n"+x.describe(booking, e, in)))

@@ -58,7 +58,7 @@ func (x *change) explainRefusal(r *schedule.Refusal) {
 	for _, c := range r.Dates {
 		key += fmt.Sprint(" ", c.Start.Unix(), " ", c.End.Unix())
 	}
-	x.mail(organizer, key, text(subject, strings.Join(lines, "\r\n")))
+	x.mail(organizer, e.Value("UID"), key, text(subject, strings.Join(lines, "\r\n")))
 }
 
 // refusalReason returns the subject and the first paragraph of a refusal.

@@ -91,16 +91,35 @@ func (x *change) actAsSecretary(uid string) error {
 	return nil
 }
 
-// forwardReply returns the message that forwards a reply to the colleague whose calendar holds the meeting. It returns
-// nil for other messages.
+// forwardReply returns the message that forwards a reply or proposal to the colleague whose calendar holds the meeting.
+// It returns nil for other messages.
 func (x *change) forwardReply(uid string, data *ical.Component, from Sender) ([]schedule.Message, error) {
 	at, ok, err := get[meetingAt](x.t, x.space().uid("m", uid))
-	if err != nil || !ok || method(data) != "REPLY" {
+	if err != nil || !ok || !isFromGuest(data) {
 		return nil, err
 	}
 	answer := schedule.AnswerOf(data, from.Is)
 	if answer == nil {
 		return nil, nil
 	}
-	return []schedule.Message{{To: at.Owner, Method: "REPLY", Data: answer, Quiet: true}}, nil
+	return []schedule.Message{{To: at.Owner, Method: method(data), Data: answer, Quiet: true}}, nil
+}
+
+// isFromGuest reports whether a message is one that a guest sends to the organizer.
+func isFromGuest(message *ical.Component) bool {
+	return method(message) == "REPLY" || method(message) == "COUNTER"
+}
+
+// Holder returns the address of the colleague whose calendar holds the meeting, if data is a guest's message to its secretary.
+// Otherwise it returns "".
+func (s *Store) Holder(m mesh.MailboxID, data []byte) (string, error) {
+	part := s.parseMessage(data)
+	if part == nil || !isFromGuest(part) {
+		return "", nil
+	}
+	if own, err := s.d.Rows.Get(in(m).uid("u", uidOf(part))); err != nil || own != nil {
+		return "", err
+	}
+	at, _, err := get[meetingAt](s.d.Rows, in(m).uid("m", uidOf(part)))
+	return at.Owner, err
 }

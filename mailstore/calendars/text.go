@@ -67,29 +67,46 @@ func (x *change) summarize(m schedule.Message, in Words) (subject, text string) 
 			in.T("This meeting was transferred to you from %s. You can now change or cancel it.", x.p.Name)
 	case m.Method == "CANCEL":
 		return in.T("Canceled: %s", what), in.T("This event has been canceled.")
-	case m.Method == "REPLY":
-		return x.answer(e, what, in)
-	case m.Method == "COUNTER":
-		return in.T("New time proposed: %s", what), in.T("%s has proposed a new time for this event.", x.p.Name)
+	case m.Method == "COUNTER" && m.Quiet: // a secretary forwards it
+		return summarizeResponse(m, formatParticipant(e.Get("ATTENDEE")), in)
+	case m.Method != "REQUEST":
+		return summarizeResponse(m, x.p.Name, in)
 	case m.Change:
 		return in.T("Updated: %s", what), x.changed(m, in)
 	}
 	return in.T("Invitation: %s", what), in.T("%s has invited you to this event.", x.p.Name)
 }
 
-// answer is like says for the reply to an invitation.
-func (x *change) answer(e *ical.Component, what string, in Words) (subject, text string) {
+// formatParticipant returns the name and address of an organizer or attendee.
+func formatParticipant(p *ical.Property) string {
+	if name := p.Param("CN"); name != "" {
+		return oneLine(name) + " <" + ical.Address(p) + ">"
+	}
+	return ical.Address(p)
+}
+
+// summarizeResponse is like summarize for a REPLY, COUNTER or DECLINECOUNTER from the user with a name.
+func summarizeResponse(m schedule.Message, name string, in Words) (subject, text string) {
+	e := m.Data.Events()[0]
+	what := title(in, e)
+	switch m.Method {
+	case "COUNTER":
+		return in.T("New time proposed: %s", what), in.T("%s has proposed a new time for this event.", name)
+	case "DECLINECOUNTER":
+		return in.T("Proposal declined: %s", what), in.T("%s has declined the proposed time. The event keeps its current time.", name)
+	}
+
 	for _, a := range e.All("ATTENDEE") {
 		switch strings.ToUpper(a.Param("PARTSTAT")) {
 		case "ACCEPTED":
-			return in.T("Accepted: %s", what), in.T("%s has accepted this invitation.", x.p.Name)
+			return in.T("Accepted: %s", what), in.T("%s has accepted this invitation.", name)
 		case "DECLINED":
-			return in.T("Declined: %s", what), in.T("%s has declined this invitation.", x.p.Name)
+			return in.T("Declined: %s", what), in.T("%s has declined this invitation.", name)
 		case "TENTATIVE":
-			return in.T("Tentative: %s", what), in.T("%s has tentatively accepted this invitation.", x.p.Name)
+			return in.T("Tentative: %s", what), in.T("%s has tentatively accepted this invitation.", name)
 		}
 	}
-	return in.T("Response: %s", what), in.T("%s has responded to this invitation.", x.p.Name)
+	return in.T("Response: %s", what), in.T("%s has responded to this invitation.", name)
 }
 
 // undeliveredText explains why an invitation was not delivered.

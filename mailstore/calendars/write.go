@@ -415,6 +415,7 @@ func (x *change) drop(c *Collection, o *Object) error {
 	if ok && at.Collection == c.ID && at.Name == o.Name {
 		x.t.Delete(x.space().uid("u", o.UID))
 		x.t.Delete(x.space().uid("b", o.UID))
+		return x.deleteIfPresent(x.space().proposals(o.UID))
 	}
 	return err
 }

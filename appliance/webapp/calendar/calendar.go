@@ -28,6 +28,7 @@ import (
 	"posthouse/appliance/webapp/undo"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/mesh"
 )
 
 //go:embed pages
@@ -46,6 +47,8 @@ type Calendar struct {
 	Owner Somebody
 	Mine  bool // the user is the owner
 	Write bool
+	// Mailbox is the owner's.
+	Mailbox mesh.MailboxID
 	// IsMember is true for a calendar of a shared mailbox in which the user has full access.
 	IsMember bool
 	// Internet reports whether the calendar is a subscription.
@@ -125,8 +128,8 @@ type Deps struct {
 	// room, the most similar first.
 	Booking func(room, who string) Booking
 	Alike   func(room string) []Somebody
-	// Propose asks the organizer to move an event in the user's own calendar; see calendars.Store.Propose.
-	Propose func(ctx context.Context, who portal.User, event *ical.Component, to freebusy.Interval, comment string) error
+	// Meetings handles proposed times, which CalDAV lacks.
+	Meetings Meetings
 	// Share sets a colleague's access to one of the user's calendars. Its error may be ErrNobody.
 	Share func(ctx context.Context, who portal.User, calendar, address string, may Access) error
 	// SetDelegate starts or stops the copies of the user's invitations to a colleague. Its error may be ErrNobody.

@@ -100,13 +100,14 @@ func newOffice(t testing.TB) *office {
 			if err != nil {
 				return nil, err
 			}
-			out := []Calendar{{ID: "calendar", Name: "Calendar", Owner: me, Mine: true, Write: true, Links: o.links}}
+			out := []Calendar{{ID: "calendar", Name: "Calendar", Owner: me, Mailbox: who.Mailbox, Mine: true, Write: true, Links: o.links}}
 			if write, ok := mine.Shares[jan.Mailbox.String()]; ok {
 				out[0].Readers = []Reader{{Somebody: Somebody{Name: jan.Name, Address: jan.Address}, Write: write}}
 			}
 			its, err := o.store.Collection(eva.Mailbox, "calendar")
 			if write, ok := its.Shares[who.Mailbox.String()]; ok {
-				out = append(out, Calendar{ID: evas, Name: "Calendar", Owner: Somebody{Name: eva.Name, Address: eva.Address}, Write: write})
+				out = append(out, Calendar{ID: evas, Name: "Calendar", Owner: Somebody{Name: eva.Name, Address: eva.Address}, Write: write,
+					Mailbox: eva.Mailbox})
 			}
 			return append(out, o.more...), err
 		},
@@ -124,7 +125,8 @@ func newOffice(t testing.TB) *office {
 			return []Somebody{{Name: eva.Name, Address: eva.Address}, {Name: jan.Name, Address: jan.Address},
 				{Name: "Big room", Address: "big@x", Room: true}}
 		},
-		Same: strings.EqualFold, Groups: groups.New(groups.Deps{Store: func() *calendars.Store { return o.store }}),
+		Meetings: storeMeetings{o.store},
+		Same:     strings.EqualFold, Groups: groups.New(groups.Deps{Store: func() *calendars.Store { return o.store }}),
 		Share: func(ctx context.Context, who portal.User, id, address string, may Access) error {
 			if address != jan.Address {
 				return ErrNobody

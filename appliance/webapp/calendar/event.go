@@ -58,6 +58,7 @@ type eventPage struct {
 	Lost        string // the message about an unknown guest
 	Ask         bool   // the page asks for confirmation before notifying guests of a cancellation
 	IsProposing bool   // the page is the form for proposing another time
+	Proposals   []shownProposal
 	Back        string
 	Comment     string              // for the organizer, as the user has entered it
 	Unbooked    map[string][]string // by address, the dates that a room has declined although it has accepted the series
@@ -333,6 +334,9 @@ func (s *Pages) event(v *visit) error {
 	}
 	if p.Name != "" && p.May {
 		s.chosen(v, p) // also lists the rooms that can be added
+	}
+	if !p.Moved {
+		p.Proposals = s.shownProposals(v, p)
 	}
 	return s.form(v, http.StatusOK, p)
 }

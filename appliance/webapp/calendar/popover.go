@@ -30,6 +30,7 @@ type popover struct {
 	Organizer                 Somebody // zero for an event without guests
 	Sender                    string   // who has sent the invitation on behalf of the organizer, or ""
 	Guests, MoreGuests        []popoverGuest
+	Proposals                 []shownProposal
 	Rooms                     []invited
 	Copies                    []meetingCopy // nil unless the meeting is in several calendars
 	GuestCount, AcceptedCount int
@@ -106,6 +107,7 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 			out.Sender = s.participant(v, p, sender).Name
 		}
 	}
+	out.Proposals = s.shownProposals(v, p)
 	out.addParticipants(p.Invited, event)
 	out.Unbooked, out.OnBehalfOf, out.Scope = p.Unbooked, p.OnBehalfOf(), p.Scope
 	out.CanRemind = p.CanRemind && p.Calendar.Mine && !out.IsCanceled

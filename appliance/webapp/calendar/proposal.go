@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -8,19 +9,33 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/users/portal"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/calendars"
+	"posthouse/mesh"
 )
+
+// Meetings reads and changes the proposed times in the calendar of owner; see calendarserver.Service.
+type Meetings interface {
+	Act(ctx context.Context, who portal.User, owner mesh.MailboxID, action calendars.Action) error
+	ProposedTimes(ctx context.Context, who portal.User, owner mesh.MailboxID, data []byte) ([]schedule.ProposedTime, error)
+}
 
 const (
 	// proposeParam opens the form for proposing a time. It is a parameter because an older front office forwards no new paths.
 	proposeParam = "propose"
-	// acceptAction is the value of "do" with which an organizer accepts a proposed time.
+	// acceptAction is the value of "do" with which an organizer accepts a proposed time, and keepAction declines it.
 	acceptAction = "accept-time"
+	keepAction   = "keep-time"
 )
 
 var errCannotPropose = &refusal{http.StatusConflict, i18n.Text("You cannot propose a new time for this event.")}
+
+func sameDateIn(t time.Time, zone *time.Location) time.Time {
+	return time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, zone)
+}
 
 // eventFields returns the parameters that name an event or, unless date is zero, the occurrence with that recurrence ID.
 // The pages read the date of an all-day event in the browser's zone.
@@ -30,7 +45,7 @@ func eventFields(calendar, name string, date time.Time, isAllDay bool, zone *tim
 		return fields
 	}
 	if isAllDay {
-		date = time.Date(date.Year(), date.Month(), date.Day(), 0, 0, 0, 0, zone)
+		date = sameDateIn(date, zone)
 	}
 	fields.Set("date", ical.UTC(date))
 	return fields
@@ -38,7 +53,8 @@ func eventFields(calendar, name string, date time.Time, isAllDay bool, zone *tim
 
 // ProposalURL returns the URL of the form for proposing another time for an invitation, or "" if the user cannot.
 func ProposalURL(m *schedule.Meeting, zone *time.Location) string {
-	if !m.Open || m.Name == "" || !schedule.AllowsProposals(m.Event) {
+	isStored := m.Kept && m.Name != "" && !m.IsUnapplied
+	if !m.Open || !isStored || !schedule.AllowsProposals(m.Event) {
 		return ""
 	}
 	return Path + "/event?" + eventFields(m.Collection, m.Name, m.Date, m.AllDay, zone).Encode() + "&" + proposeParam
@@ -46,7 +62,7 @@ func ProposalURL(m *schedule.Meeting, zone *time.Location) string {
 
 // ProposalURL returns the URL of the form for proposing another time, or "" if the user cannot.
 func (p *eventPage) ProposalURL() string {
-	isGuest := p.Calendar.Mine && !p.May && p.Answer != ""
+	isGuest := !p.May && p.Answer != ""
 	if !isGuest || !schedule.AllowsProposals(p.event) {
 		return ""
 	}
@@ -61,7 +77,7 @@ func (s *Pages) showProposalForm(v *visit, code int, p *eventPage) error {
 	p.IsProposing = true
 	p.Scope = one
 	organizer := invited{Somebody: s.participant(v, p, p.event.Get("ORGANIZER")), On: true}
-	others := slices.DeleteFunc(p.Invited, func(x invited) bool { return s.d.Same(x.Address, v.Who.Address) })
+	others := slices.DeleteFunc(p.Invited, func(x invited) bool { return s.d.Same(x.Address, p.Calendar.Owner.Address) })
 	p.Invited = slices.Insert(others, 0, organizer)
 	s.showAvailability(v, p)
 	return s.form(v, code, p)
@@ -86,14 +102,8 @@ func (s *Pages) submitProposal(v *visit, p *eventPage, action string) error {
 	if p.Error != "" {
 		return s.showProposalForm(v, http.StatusUnprocessableEntity, p)
 	}
-	event := p.event
-	if p.Series {
-		event = single(p.object.Component, v.zone(), p.at)
-	}
-	err := s.d.Propose(v.Context(), v.Who, event, p.Interval, p.Comment)
-	if errors.Is(err, calendars.ErrNothingToAnswer) {
-		return errCannotPropose
-	} else if err != nil {
+	err := s.act(v, p, calendars.Action{Kind: calendars.ProposeTime, To: p.Interval, Comment: p.Comment})
+	if err != nil {
 		return err
 	}
 	s.did(v, &done{Text: i18n.Text("Proposal sent. The event moves if the organizer accepts it."), IsFinal: true}, p.was.Start)
@@ -119,19 +129,125 @@ func AcceptanceFields(proposal *calendars.Proposal, zone *time.Location) url.Val
 	current := proposal.Current
 	fields := eventFields(proposal.Collection, proposal.Name, current.Date, current.AllDay, zone)
 	fields.Set("do", acceptAction)
-	fields.Set("sequence", current.Event.Value("SEQUENCE"))
-	if proposal.IsForSeries {
+	addProposalFields(fields, proposal.Time, current.Event, proposal.IsForSeries, zone)
+	return fields
+}
+
+// addProposalFields adds the fields with which the organizer accepts or declines a proposal for an event.
+func addProposalFields(fields url.Values, proposal schedule.ProposedTime, event *ical.Component, isForSeries bool, zone *time.Location) {
+	fields.Set("proposal", proposalID(proposal))
+	fields.Set("sequence", event.Value("SEQUENCE"))
+	if isForSeries {
 		fields.Set("scope", string(all))
 	}
-	page := eventPage{details: details{Interval: proposal.Proposed.Interval, AllDay: proposal.Proposed.AllDay}}
-	if page.AllDay {
+	if proposal.IsAllDay {
 		fields.Set("allday", "yes")
-	} else {
-		page.Start = page.Start.In(zone)
-		page.End = page.End.In(zone)
 	}
+
+	page := eventPage{details: *proposedDetails(proposal, zone)}
 	page.setTimeFields(fields)
-	return fields
+}
+
+func proposalID(p schedule.ProposedTime) string { return p.Guest + " " + p.Date + " " + p.Stamp }
+
+// proposedDetails returns a proposed time in the user's zone.
+func proposedDetails(proposal schedule.ProposedTime, zone *time.Location) *details {
+	d := &details{AllDay: proposal.IsAllDay}
+	if d.AllDay {
+		const slack = time.Hour // a day is an hour longer when clocks are set back
+		d.Start = sameDateIn(proposal.To.Start, zone)
+		d.End = sameDateIn(proposal.To.End.Add(slack), zone)
+	} else {
+		d.Start = proposal.To.Start.In(zone)
+		d.End = proposal.To.End.In(zone)
+	}
+	return d
+}
+
+// occurrenceData returns an object that identifies the opened event or occurrence.
+func (p *eventPage) occurrenceData() []byte {
+	event := p.event
+	if p.Series && event.Get("RECURRENCE-ID") == nil {
+		event = newOverride(p.object.Component, p.home, p.at)
+	}
+	return ical.New("", event).Bytes()
+}
+
+// ExplainActionError returns the status and the untranslated text for an error of Meetings.Act. The text is "" for an internal error.
+func ExplainActionError(err error) (status int, text string) {
+	switch {
+	case errors.Is(err, calendars.ErrNothingToAnswer), errors.Is(err, calendars.ErrNotDelegated):
+		return http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")
+	case errors.Is(err, peer.ErrOlder):
+		return http.StatusConflict, i18n.Text("The office that hosts this calendar must be updated first.")
+	case errors.Is(err, peer.ErrOffline):
+		return http.StatusServiceUnavailable, i18n.Text("The office that hosts this calendar is unreachable. Try again later.")
+	}
+	return http.StatusInternalServerError, ""
+}
+
+// act performs an action for the opened event or occurrence.
+func (s *Pages) act(v *visit, p *eventPage, action calendars.Action) error {
+	action.Data = p.occurrenceData()
+	err := s.d.Meetings.Act(v.Context(), v.Who, p.Calendar.Mailbox, action)
+	if status, text := ExplainActionError(err); text != "" {
+		return &refusal{status, text}
+	}
+	return err
+}
+
+// proposedTimes returns the proposals for the opened event or occurrence, if the user may change it.
+func (s *Pages) proposedTimes(v *visit, p *eventPage) []schedule.ProposedTime {
+	if p.Name == "" || len(p.Guests) == 0 || !p.Calendar.canChange(p.object.Component) {
+		return nil
+	}
+	proposals, err := s.d.Meetings.ProposedTimes(v.Context(), v.Who, p.Calendar.Mailbox, p.occurrenceData())
+	if err != nil && !errors.Is(err, peer.ErrOlder) { // the event is still usable
+		s.d.Log.Warn("cannot read proposed times", "user", v.Who.Address, "err", err)
+	}
+	return proposals
+}
+
+// shownProposal is a proposed time on an event's page or popover.
+type shownProposal struct {
+	schedule.ProposedTime
+	Heading, When string
+	Fields        url.Values // of the organizer's form; nil for a guest
+}
+
+func (s *Pages) shownProposals(v *visit, p *eventPage) (shown []shownProposal) {
+	for _, proposal := range s.proposedTimes(v, p) {
+		x := shownProposal{ProposedTime: proposal, When: when(v, proposedDetails(proposal, v.zone()))}
+		switch {
+		case proposal.IsDeclined && p.May:
+			continue
+		case proposal.IsDeclined:
+			x.Heading = v.Lang.T("Proposal declined")
+		case p.May:
+			x.Heading = v.Lang.T("New time proposed by %s", s.somebody(p, proposal.Guest, "").Name)
+			x.Fields = url.Values{"in": {p.Calendar.ID}, "name": {p.Name}, "date": {p.Date}, "back": {v.Form.Get("back")}}
+			addProposalFields(x.Fields, proposal, p.event, p.Series && proposal.Date == "", v.zone())
+		default:
+			x.Heading = v.Lang.T("New time proposed")
+		}
+		shown = append(shown, x)
+	}
+	return shown
+}
+
+// declineProposal notifies a guest that the meeting keeps its time.
+func (s *Pages) declineProposal(v *visit, p *eventPage) error {
+	proposals := s.proposedTimes(v, p)
+	i := slices.IndexFunc(proposals, func(x schedule.ProposedTime) bool { return proposalID(x) == v.Form.Get("proposal") })
+	if i < 0 {
+		return &refusal{http.StatusConflict, i18n.Text("This event has changed since you opened it. Open it again.")}
+	}
+
+	err := s.act(v, p, calendars.Action{Kind: calendars.KeepTime, Proposal: proposals[i]})
+	if err == nil {
+		s.did(v, &done{Text: i18n.Text("Proposal declined"), IsFinal: true}, p.Start)
+	}
+	return err
 }
 
 // acceptProposal moves a meeting to the proposed time. It asks first if that moves a whole series or loses a room.

@@ -29,6 +29,8 @@ func (s *Pages) save(v *visit) error {
 	switch suit(v, action, value); {
 	case v.Form.Has(proposeParam):
 		return s.submitProposal(v, p, action)
+	case action == keepAction:
+		return s.declineProposal(v, p)
 	case action == acceptAction:
 		return s.acceptProposal(v, p)
 	case p.Name != "" && v.Form.Get("tag") != p.Tag && !isPersonal:

@@ -30,7 +30,7 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.h.Company.TimeZone, Now: p.h.Now, Log: p.d.CalendarLog, SetDelegate: p.setDelegate, StoredEvents: p.storedEvents,
-		Propose: p.propose})
+		Meetings: p})
 }
 
 // readableCalendars implements calendar.Deps.Calendars, and taskLists Deps.Lists.
@@ -63,6 +63,7 @@ func (p *Service) calendarsOfKind(kind string, who portal.User) (out []calendar.
 		x := p.principal(u)
 		one := calendar.Calendar{ID: id, Name: c.Name, Owner: calendar.Somebody{Name: x.Name, Address: x.Address, IsTeam: isTeam(u)},
 			Mine: owner == who.Mailbox, Write: write && c.Feed == nil, Readers: p.readers(c, delegates), Ink: c.Props[calendar.ColourProperty]}
+		one.Mailbox = owner
 		one.IsMember = !one.Mine && p.isSharedMailboxMember(owner, who.Mailbox)
 		if c.Feed != nil {
 			one.Internet = true
@@ -141,11 +142,6 @@ func (p *Service) storedEvents(who portal.User, collection string, within freebu
 		return true
 	})
 	return events, err
-}
-
-// propose implements calendar.Deps.Propose.
-func (p *Service) propose(ctx context.Context, who portal.User, event *ical.Component, to freebusy.Interval, comment string) error {
-	return p.calendars.Propose(ctx, who.Mailbox, event, to, comment)
 }
 
 // isSameUser implements calendar.Deps.Same.

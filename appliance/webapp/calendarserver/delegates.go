@@ -14,10 +14,9 @@ import (
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/roombookings"
-	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
-	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/calendars"
+	"posthouse/mailstore/davd"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -103,17 +102,25 @@ func (p *Service) notifyColleague(ctx context.Context, u *domain.User, subject, 
 	}
 }
 
-// CopiedInvitation describes the calendar data of a copy that a delegate has received for the user with the mailbox owner. It
-// returns that user's name and busy times too. If the owner's calendar cannot be read, the meeting is as in the data, and comes with
-// an error such as calendars.ErrNotDelegated. The meeting is nil if the data is invalid or the owner was deleted.
-func (p *Service) CopiedInvitation(ctx context.Context, who portal.User, owner mesh.MailboxID, data []byte) (
-	meeting *schedule.Meeting, name string, busy []freebusy.Busy, err error) {
+// ReadCopy describes calendar data from the address sender that concerns the calendar of owner, for a user who manages it. If that
+// calendar cannot be read, the result is as in the data, and comes with an error such as calendars.ErrNotDelegated. It is
+// empty if the data is invalid or the owner was deleted.
+func (p *Service) ReadCopy(ctx context.Context, who portal.User, owner mesh.MailboxID, data []byte, sender string) (
+	calendars.Copied, error) {
 	u, ok := p.state.UserByMailbox(owner)
 	if !ok || u.Deleted != 0 {
-		return nil, "", nil, nil
+		return calendars.Copied{}, nil
 	}
+
 	state, err := copyStateCall.As(who.Address).Local(p.serveCopyState).Do(ctx, p.h.Offices, u.Home, copyRequest{Owner: owner, Data: data})
-	return p.calendars.CopiedMeeting(p.personOf(u), state, data), accounts.DisplayName(u), state.Busy, err
+	state.Collection = davd.SharedID(davd.Shared{Owner: owner, ID: state.Collection})
+
+	return calendars.Copied{
+		OwnerName: accounts.DisplayName(u),
+		Meeting:   p.calendars.CopiedMeeting(p.personOf(u), state, data),
+		Proposal:  p.calendars.CopiedProposal(p.personOf(u), state, data, sender),
+		Busy:      state.Busy,
+	}, err
 }
 
 // ReplyToCopy responds to the invitation in a copy for its owner; see calendars.Store.ReplyAs.

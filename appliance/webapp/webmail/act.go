@@ -113,6 +113,10 @@ func (s *Webmail) act(v *request) error {
 		if err := s.apply(v, result, action, sel); err != nil {
 			return err
 		}
+		if result.nextPage != "" {
+			http.Redirect(v.ResponseWriter, v.Request, result.nextPage, http.StatusSeeOther)
+			return nil
+		}
 		if len(notes) > 0 {
 			summary := cmp.Or(result.Message, v.Lang.Count(result.N, result.Text))
 			notes = append([]string{strings.TrimSuffix(summary, ".") + "."}, notes...)

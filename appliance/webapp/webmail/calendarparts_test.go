@@ -35,6 +35,7 @@ func newCardClient(t *testing.T) cardClient {
 				const address = "anna@company.test"
 				return calendars.Person{Mailbox: m, Address: address, Zone: time.UTC, Mine: func(a string) bool { return a == address }}, true
 			}})
+		d.CalendarStore = c.calendar
 		d.Meeting = func(u portal.User, part []byte) (*schedule.Meeting, error) {
 			return c.calendar.Meeting(u.Mailbox, part)
 		}
@@ -97,7 +98,7 @@ func TestCardsAddAndRemoveEventsOfRealMessages(t *testing.T) {
 
 	t.Run("an invitation is accepted and canceled", func(t *testing.T) {
 		c := newCardClient(t)
-		card := c.press(read("invitation"), respond+" addevent", "yes", "6 Review")
+		card := c.press(read("invitation"), respond+" proposetime addevent", "yes", "6 Review")
 		text := card.text()
 		if !strings.Contains(text, "Join video call") || !strings.Contains(text, "Prices") || strings.Contains(text, "<li>") {
 			t.Errorf("card: %s", text)
@@ -106,13 +107,13 @@ func TestCardsAddAndRemoveEventsOfRealMessages(t *testing.T) {
 	})
 	t.Run("an invitation is added without a response", func(t *testing.T) {
 		c, invitation := newCardClient(t), read("invitation", "METHOD:REQUEST\n", "")
-		c.press(invitation, respond+" addevent", "addevent", "6 Review")
+		c.press(invitation, respond+" proposetime addevent", "addevent", "6 Review")
 		c.press(invitation, respond+" removeevent", "yes", "6 Review")
 		c.press(invitation, respond, "no")
 		c.press(invitation, respond+" removeevent", "removeevent")
-		c.press(invitation, respond+" addevent", "maybe", "6 Review")
+		c.press(invitation, respond+" proposetime addevent", "maybe", "6 Review")
 	})
-	for name, buttons := range map[string]string{"anna@company.test": respond + " addevent", "partners@example.net": "addevent"} {
+	for name, buttons := range map[string]string{"anna@company.test": respond + " proposetime addevent", "partners@example.net": "addevent"} {
 		t.Run("one date is canceled for "+name, func(t *testing.T) {
 			c, attendee := newCardClient(t), []string{"mailto:anna@company.test", "mailto:" + name}
 			c.press(read("invitation", append(attendee, "SUMMARY", "RRULE:FREQ=WEEKLY;COUNT=3\nSUMMARY")...), buttons, "addevent",

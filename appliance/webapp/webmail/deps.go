@@ -125,6 +125,8 @@ type Calendars interface {
 	DeleteMessageEvents(ctx context.Context, who portal.User, part []byte) (events int, undo func(context.Context) error, err error)
 	// Busy returns when a user is busy, with titles except for private events.
 	Busy(who portal.User, within freebusy.Interval) ([]freebusy.Busy, error)
+	// Act performs an action in the calendar of owner, which may be the user's own.
+	Act(ctx context.Context, who portal.User, owner mesh.MailboxID, action calendars.Action) error
 	Delegation
 }
 

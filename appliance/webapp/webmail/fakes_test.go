@@ -63,6 +63,7 @@ type fakes struct {
 	Reply              func(context.Context, portal.User, []byte, string, string) (string, error)
 	ApplyToCalendar    func(context.Context, portal.User, []byte) (int, func(context.Context) error, error)
 	DeleteFromCalendar func(context.Context, portal.User, []byte) (int, func(context.Context) error, error)
+	CalendarStore      *calendars.Store // of anna@company.test, for proposals and actions
 	Busy               func(portal.User, freebusy.Interval) ([]freebusy.Busy, error)
 	SharedFolders      func(context.Context, string) ([]apitypes.SharedFolder, error)
 	ShareFolder        func(context.Context, apitypes.FolderShare) (apitypes.SharedFolder, error)
@@ -125,12 +126,14 @@ func (fakeServices) Owners() []compose.Owner                         { return ni
 func (fakeServices) RetentionDays(string) (int, int)                 { return 0, 0 }
 func (fakeServices) AddWebStream(mesh.ID, netip.Addr, func()) func() { return func() {} }
 
-func (s fakeServices) HomeOutage(who portal.User) (string, time.Time)   { return s.f.Away(who) }
-func (s fakeServices) Colleagues(who portal.User) []Person              { return s.f.Colleagues(who) }
-func (s fakeServices) Colleague(address string) (string, string, bool)  { return s.f.Colleague(address) }
-func (s fakeServices) HasUserNamed(name string) bool                    { return s.f.Named(name) }
-func (s fakeServices) IsOfficeHost(host string) bool                    { return s.f.OurHost(host) }
-func (s fakeServices) IsOwnAddress(address string) bool                 { return s.f.OurAddress(address) }
+func (s fakeServices) HomeOutage(who portal.User) (string, time.Time)  { return s.f.Away(who) }
+func (s fakeServices) Colleagues(who portal.User) []Person             { return s.f.Colleagues(who) }
+func (s fakeServices) Colleague(address string) (string, string, bool) { return s.f.Colleague(address) }
+func (s fakeServices) HasUserNamed(name string) bool                   { return s.f.Named(name) }
+func (s fakeServices) IsOfficeHost(host string) bool                   { return s.f.OurHost != nil && s.f.OurHost(host) }
+func (s fakeServices) IsOwnAddress(address string) bool {
+	return s.f.OurAddress != nil && s.f.OurAddress(address)
+}
 func (s fakeServices) Senders(who portal.User) []string                 { return s.f.Senders(who) }
 func (s fakeServices) DefaultSignature(who portal.User) (string, error) { return s.f.Signature(who) }
 func (s fakeServices) Rules() *rules.Store                              { return s.f.Rules() }
@@ -230,8 +233,4 @@ func (s fakeServices) SentStatus(ctx context.Context, q apitypes.DeliveryReportR
 		return apitypes.DeliveryReport{}, nil
 	}
 	return s.f.Sent(ctx, q)
-}
-
-func (fakeServices) Proposal(portal.User, []byte, string) (*calendars.Proposal, error) {
-	return nil, nil
 }

@@ -17,6 +17,7 @@ import (
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/calendars"
 )
 
 // invitation is the card above a message that has a calendar part.
@@ -48,6 +49,12 @@ func (i *invitation) LinkedPlace() template.HTML {
 	return template.HTML(b.String())
 }
 
+// CanAddAndPropose reports whether the user can propose a time once the calendar has this version of the invitation.
+func (i *invitation) CanAddAndPropose() bool {
+	isMissing := i.CanAdd || i.IsUnapplied && i.Name != ""
+	return i.Open && isMissing && i.Event != nil && schedule.AllowsProposals(i.Event)
+}
+
 // answers maps the card's buttons to a PARTSTAT or another action, and to the notice that follows.
 var answers = map[string]struct{ says, text string }{
 	"yes":   {"ACCEPTED", i18n.Text("%d invitation accepted|%d invitations accepted")},
@@ -56,58 +63,75 @@ var answers = map[string]struct{ says, text string }{
 
 	"addevent":    {addEvent, i18n.Text("%d event added to your calendar|%d events added to your calendar")},
 	"removeevent": {removeEvent, i18n.Text("%d event removed from your calendar|%d events removed from your calendar")},
+
+	"applyresponse": {says: applyResponse},
+	"keeptime":      {says: keepTime},
+	"proposetime":   {says: proposeTime},
 }
 
-// These actions change the user's calendar and send no response.
+// These actions send no response to an invitation.
 const (
-	addEvent    = "add"
-	removeEvent = "remove"
+	addEvent      = "add"
+	removeEvent   = "remove"
+	applyResponse = "apply"
+	keepTime      = "keep"
+	proposeTime   = "propose"
 )
 
 // maxGuestsShown is how many guests a card lists.
 const maxGuestsShown = 12
 
-// meeting returns the event in a message and the text of its calendar part, or nil. m must have its
-// Header and Body.
-func (s *Webmail) meeting(v *request, m *access.Message) (*schedule.Meeting, []byte) {
-	text, err := readCalendar(v, m)
-	var x *schedule.Meeting
-	if err == nil && text != nil {
-		x, err = s.d.Calendars.Meeting(v.User, text)
-	}
+// meeting describes a part in relation to the user's own calendar, or returns nil.
+func (s *Webmail) meeting(v *request, part *calendarPart) *schedule.Meeting {
+	x, err := s.d.Calendars.Meeting(v.User, part.data)
 	if err != nil { // the message is still readable
 		s.h.Log.Warn("cannot read invitation", "user", v.User.Address, "err", err)
 	}
-	if x == nil {
-		return nil, nil
+	return s.distrust(x, part)
+}
+
+// distrust removes what an external sender cannot do in a colleague's name from x, which may be nil.
+func (s *Webmail) distrust(x *schedule.Meeting, part *calendarPart) *schedule.Meeting {
+	if x == nil || !part.isExternal {
+		return x
 	}
-	if _, _, ours := s.d.Directory.Colleague(x.Organiser.Address); ours && !x.Kept && s.sender(m).IsExternal {
-		x.Open, x.CanAdd = false, x.CanAdd && x.Answer == "" // an external sender cannot invite in a colleague's name
+	x.CanApply = x.CanApply && !s.d.Directory.IsOwnAddress(x.Sender.Address)
+
+	_, _, isColleagues := s.d.Directory.Colleague(x.Organiser.Address)
+	if isColleagues && x.Method == "DECLINECOUNTER" {
+		return nil
 	}
-	return x, text
+	if isColleagues && !x.Kept {
+		x.Open = false
+		x.CanAdd = x.CanAdd && x.Answer == ""
+	}
+	return x
 }
 
 // invitation returns the card for a message, or nil.
 func (s *Webmail) invitation(v *request, m *access.Message, x *message) (card *invitation) {
-	if part, owner := findCopy(m); part != nil {
-		card = s.copiedInvitation(v, m, part, owner)
-	} else {
-		card = s.ownInvitation(v, m)
+	part := s.calendarPart(v, m)
+	switch {
+	case part == nil || part.isProposal():
+	case part.owner != v.User.Mailbox:
+		card = s.copiedInvitation(v, m, part)
+	default:
+		card = s.ownInvitation(v, m, part)
 	}
 	if card != nil {
 		card.Back = x.Link
 		card.LockReason = x.LockReason
+		card.ProposalURL = calendar.ProposalURL(&card.Meeting, v.Now.Location())
 	}
 	return card
 }
 
-func (s *Webmail) ownInvitation(v *request, m *access.Message) *invitation {
-	event, _ := s.meeting(v, m)
+func (s *Webmail) ownInvitation(v *request, m *access.Message, part *calendarPart) *invitation {
+	event := s.meeting(v, part)
 	if event == nil {
 		return nil
 	}
 	card := s.newCard(v, m, event, "")
-	card.ProposalURL = calendar.ProposalURL(event, v.Now.Location())
 	if event.Open || event.CanAdd {
 		s.addOwnDay(v, card)
 	}
@@ -137,7 +161,7 @@ func (s *Webmail) newCard(v *request, m *access.Message, event *schedule.Meeting
 	if event.Event != nil && event.Method != "REPLY" && !event.Cancelled {
 		out.Call, out.Description = eventtext.FindCall(event.Event), eventtext.Description(event.Event).HTML(v.Lang)
 	}
-	if out.OnBehalf = s.formatOnBehalf(v, m, event); owner != "" {
+	if out.OnBehalf = s.formatOnBehalf(v, m, event); owner != "" && event.Method != "REPLY" {
 		out.OrganizerName = s.identifyGuest(event.Organiser)
 	}
 	var people, guests, rooms []string
@@ -214,7 +238,11 @@ func (i *invitation) addDay(v *request, busy []freebusy.Busy) {
 
 // short summarizes an invitation for the message list, or returns "".
 func (s *Webmail) short(v *request, m *access.Message) string {
-	x, _ := s.meeting(v, m)
+	data, err := readCalendar(v, m)
+	if err != nil || data == nil { // the error is logged when the message is opened
+		return ""
+	}
+	x := s.meeting(v, &calendarPart{data: data})
 	if x == nil || x.Method == "PUBLISH" { // a ticket or a newsletter is summarized by its text
 		return ""
 	}
@@ -224,6 +252,8 @@ func (s *Webmail) short(v *request, m *access.Message) string {
 		what = s.formatResponse(v, x.Sender)
 	case x.Cancelled:
 		what = v.Lang.T("Canceled")
+	case x.Method == "DECLINECOUNTER":
+		what = v.Lang.T("Proposal declined")
 	case x.Update:
 		what = v.Lang.T("Updated")
 	}
@@ -384,10 +414,31 @@ func (s *Webmail) attend(v *request, d *actionResult, id access.ID, says string)
 	if err != nil {
 		return err
 	}
-	if part, owner := findCopy(m); part != nil {
-		return s.answerCopy(v, d, m, part, owner, says)
+	part := s.calendarPart(v, m)
+	if part == nil {
+		return errOutdatedCard
 	}
-	x, data := s.meeting(v, m)
+
+	isOwn := part.owner == v.User.Mailbox
+	switch {
+	case says == keepTime:
+		return s.declineProposal(v, d, part)
+	case says == proposeTime:
+		return s.startProposal(v, d, part)
+	case says == applyResponse:
+		return s.applyResponse(v, d, part)
+	case !isOwn && says == addEvent:
+		d.Message = v.Lang.T("Saved.")
+		return s.actOnMeeting(v, part, calendars.Action{Kind: calendars.AdmitInvitation})
+	case !isOwn && says == removeEvent:
+		d.Message = v.Lang.T("Deleted.")
+		return s.actOnMeeting(v, part, calendars.Action{Kind: calendars.RemoveEvent})
+	case !isOwn:
+		return s.answerCopy(v, d, part, says)
+	}
+
+	x := s.meeting(v, part)
+	data := part.data
 	if says == addEvent || says == removeEvent {
 		return s.changeCalendar(v, d, x, data, says)
 	}
@@ -406,7 +457,7 @@ func (s *Webmail) attend(v *request, d *actionResult, id access.ID, says string)
 // changeCalendar adds the events of a message to the user's calendar, or removes them.
 func (s *Webmail) changeCalendar(v *request, d *actionResult, meeting *schedule.Meeting, data []byte, action string) error {
 	if meeting == nil || action == addEvent && !meeting.CanAdd || action == removeEvent && !meeting.CanRemove && !meeting.CanDelete {
-		return &userError{http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")}
+		return errOutdatedCard
 	}
 	change := s.d.Calendars.ApplyMessage
 	if action == removeEvent && meeting.CanDelete {
@@ -415,4 +466,48 @@ func (s *Webmail) changeCalendar(v *request, d *actionResult, meeting *schedule.
 	events, undo, err := change(v.Context(), v.User, data)
 	d.N, d.undo = events, func(ctx context.Context, _ access.Mail) error { return undo(ctx) }
 	return err
+}
+
+var errOutdatedCard = &userError{http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")}
+
+// actOnMeeting performs an action in the calendar that a part concerns.
+func (s *Webmail) actOnMeeting(v *request, part *calendarPart, action calendars.Action) error {
+	action.Data = part.data
+	err := s.d.Calendars.Act(v.Context(), v.User, part.owner, action)
+	if status, text := calendar.ExplainActionError(err); text != "" {
+		return &userError{status, text}
+	}
+	return err
+}
+
+// requireMeeting describes a part in relation to the calendar that it concerns, or returns an error for the user.
+func (s *Webmail) requireMeeting(v *request, part *calendarPart) (meeting *schedule.Meeting, _ error) {
+	if part.owner == v.User.Mailbox {
+		meeting = s.meeting(v, part)
+	} else {
+		copied, err := s.readCopy(v, part)
+		if err != nil {
+			return nil, explainCopyError(err)
+		}
+		meeting = copied.Meeting
+	}
+	if meeting == nil {
+		return nil, errOutdatedCard
+	}
+	return meeting, nil
+}
+
+// applyResponse records a guest's response that the calendar has not applied by itself.
+func (s *Webmail) applyResponse(v *request, d *actionResult, part *calendarPart) error {
+	meeting, err := s.requireMeeting(v, part)
+	if err != nil {
+		return err
+	}
+
+	if !meeting.CanApply {
+		return errOutdatedCard
+	}
+
+	d.Message = v.Lang.T("Response saved.")
+	return s.actOnMeeting(v, part, calendars.Action{Kind: calendars.ApplyResponse})
 }

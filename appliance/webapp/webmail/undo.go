@@ -23,6 +23,7 @@ type actionResult struct {
 
 	mailbox   mesh.MailboxID
 	undo      func(context.Context, access.Mail) error // undoes the action; nil if it is final
+	nextPage  string                                   // the URL at which the action continues, instead of a notice
 	afterUndo string                                   // the URL to show after undo; "" for the current page
 	deadline  time.Time                                // the deadline for undo; zero for none
 }
