@@ -51,7 +51,7 @@ func TestOnlyNewImagesIdentifyThemselvesByMACAddress(t *testing.T) {
 
 	for settings, want := range map[string]bool{current: true, released: false} {
 		for _, file := range []string{"etc/systemd/network/05-posthouse-ens3.network", "run/systemd/network/10-netplan-ens3.network"} {
-			r := newScriptRoot(t, map[string]string{imageMarker: "", dhcpFile: settings, file: "", "bin/udevadm": "#!/bin/sh\n"})
+			r := newScriptRoot(t, map[string]string{imageMarker: "", dhcpFile: settings, file: ""})
 			r.run("", nil, "debian/configure-network", r.dir)
 
 			dropIn := r.read("run/systemd/network/" + filepath.Base(file) + ".d/posthouse.conf")
@@ -84,12 +84,13 @@ func TestFixedAddressFollowsAReplacedCard(t *testing.T) {
 		{"configured by the owner", []string{newCard, "etc/systemd/network/20-lan.network"}, "ens18"},
 	} {
 		r := newScriptRoot(t, map[string]string{imageMarker: "", dhcpFile: "", "bin/udevadm": "#!/bin/sh\n"})
+		r.write("bin/networkctl", "#!/bin/sh\n")
 		r.write(fileOf("ens18"), settingsOf("ens18"))
 		for _, file := range tc.files {
 			r.write(file, "")
 		}
 
-		r.run("", nil, "debian/configure-network", r.dir)
+		r.run("", nil, "debian/follow-card", r.dir)
 		if got := r.read(fileOf(tc.want)); got != settingsOf(tc.want) {
 			t.Errorf("%s: %s has the settings %q", tc.name, tc.want, got)
 		}
