@@ -30,5 +30,5 @@ func (l *lifecycle) checkActiveSync() {
 	for _, p := range list.Phones {
 		states = append(states, p.ID+" "+p.Name+" "+string(p.State))
 	}
-	l.compare("Eva's phones", states, []string{"kept Model phone active", "lost Model phone wipe-requested"})
+	l.compare("Eva's phones", states, []string{"kept Model active", "lost Model phone wipe-requested"})
 }

@@ -16,9 +16,11 @@ const (
 	PhoneBlocked PhoneState = "blocked"
 	// PhoneWipeRequested means that the device has not received the order yet.
 	PhoneWipeRequested PhoneState = "wipe-requested"
-	// PhoneWipeSent means that the device has fetched the order, but has not confirmed it with its last policy key.
+	// PhoneWipeSent means that the device has fetched the order, but has not acknowledged it.
 	PhoneWipeSent PhoneState = "wipe-sent"
-	// PhoneWipeConfirmed means that the device has confirmed the order with its last policy key.
+	// PhoneWipeUnverified means that the order was acknowledged, but without proof that the device did so.
+	PhoneWipeUnverified PhoneState = "wipe-unverified"
+	// PhoneWipeConfirmed means that the device has acknowledged the order with a valid password or its last policy key.
 	PhoneWipeConfirmed PhoneState = "wipe-confirmed"
 	// PhoneWipeUnsupported means that the device's protocol version has no account wipe. It is blocked and gets no folders.
 	PhoneWipeUnsupported PhoneState = "wipe-unsupported"
@@ -29,6 +31,7 @@ func (s PhoneState) Label() string {
 	return map[PhoneState]string{
 		PhoneActive: "Sync allowed", PhoneBlocked: "Sync blocked", PhoneWipeRequested: "Wipe requested",
 		PhoneWipeSent: "Wipe sent, not confirmed", PhoneWipeConfirmed: "Wipe confirmed", PhoneWipeUnsupported: "Blocked, too old for a wipe",
+		PhoneWipeUnverified: "Wipe acknowledged, not verified",
 	}[s]
 }
 

@@ -32,7 +32,7 @@ var (
 // X-Posthouse-… fields.
 var responseFields = []string{"Accept-Ranges", "Allow", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language",
 	"Content-Length", "Content-Range", "Content-Type", "Dav", "Etag", "Hx-Redirect", "Hx-Refresh", "Last-Modified", "Location",
-	"Ms-Asprotocolcommands", "Ms-Asprotocolversions", "Ms-Server-Activesync",
+	"Ms-Asprotocolcommands", "Ms-Asprotocolversions", "Ms-Server-Activesync", "X-Aspnet-Version",
 	"Retry-After", "Schedule-Tag", "Vary", "Www-Authenticate", "X-Robots-Tag"}
 
 // isPageCookie reports whether a cookie belongs to the user pages. It is false for the session cookie.

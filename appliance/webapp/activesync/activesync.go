@@ -160,6 +160,7 @@ func (r *request) serveAtHome(w http.ResponseWriter, authenticated *http.Request
 	if r.http.Method == http.MethodOptions {
 		w.Header().Set("MS-ASProtocolVersions", strings.Join(slices.Sorted(maps.Keys(versions)), ","))
 		w.Header().Set("MS-ASProtocolCommands", strings.Join(slices.Sorted(maps.Keys(commands)), ","))
+		w.Header().Set("X-AspNet-Version", "4.0.30319") // Nine is reported to stay at 14.1 without it
 		return
 	}
 	defer r.release()

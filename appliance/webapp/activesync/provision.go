@@ -8,7 +8,6 @@ import (
 	"time"
 	"unicode"
 
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/activesync/items"
 	"posthouse/appliance/webapp/activesync/wbxml"
@@ -29,8 +28,8 @@ const (
 	wrongTemporaryKey status = 5
 )
 
-// checkDevice refuses a device that has not acknowledged the current policy. Every device needs a policy key, because only that
-// can confirm a wipe.
+// checkDevice lists a new device, and refuses one that has not acknowledged the current policy. Without a policy no device needs a key,
+// because Android demands the rights of a device administrator for any policy.
 func (r *request) checkDevice() error {
 	needsLock := devices.NeedsScreenLock.Get(r.state)
 	if r.command == "Provision" {
@@ -44,25 +43,41 @@ func (r *request) checkDevice() error {
 		return nil
 	}
 	d, err := r.d.Devices.Get(r.who.Mailbox, r.deviceID)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case r.command == "Ping": // it carries no policy key
-		if d.Policy.Key == "" {
+	}
+	if err := r.checkPolicy(d, needsLock); err != nil {
+		return err
+	}
+
+	isOutdated := r.h.Now().Sub(d.LastSync).Abs() >= lastSyncPrecision || d.CanWipe != (r.version >= items.V161)
+	if isOutdated {
+		err = r.updateDevice(func(*devices.Device) {})
+	}
+	if err != nil && d.ID == "" { // an unlisted device could not be wiped
+		return err
+	}
+	if err != nil { // mail stays readable on a full disk
+		r.h.Log.Info("cannot record a phone's last sync", "user", r.who.Address, "err", err)
+	}
+
+	r.session = r.sessions.get(r.who.Mailbox, r.deviceID)
+	return nil
+}
+
+func (r *request) checkPolicy(d devices.Device, needsLock bool) error {
+	switch {
+	case r.command == "Ping": // it carries no policy key, so the device is led to a command that does
+		if d.ID == "" || d.Policy.HasScreenLock != needsLock {
 			return pingFoldersChanged
 		}
+	case !needsLock && !d.Policy.HasScreenLock:
 	case d.Policy.Key == "" || r.policyKey == "":
 		return notProvisioned
 	case d.Policy.Key != r.policyKey:
 		return wrongPolicyKey
 	case d.Policy.HasScreenLock != needsLock:
 		return policyChanged
-	}
-	r.session = r.sessions.get(r.who.Mailbox, r.deviceID)
-	if r.h.Now().Sub(d.LastSync).Abs() >= lastSyncPrecision {
-		if err := r.updateDevice(func(*devices.Device) {}); err != nil { // mail stays readable on a full disk
-			r.h.Log.Info("cannot record a phone's last sync", "user", r.who.Address, "err", err)
-		}
 	}
 	return nil
 }
@@ -154,53 +169,4 @@ func (r *request) acknowledgePolicy(policy *wbxml.Node) (key string, err error) 
 		return "", notProvisionable
 	}
 	return d.Offered.Key, r.updateDevice(func(stored *devices.Device) { stored.Policy = d.Offered })
-}
-
-func (r *request) order() (devices.Order, error) {
-	if r.deviceID == "" || r.login == "" {
-		return devices.Order{}, nil
-	}
-	return r.d.Devices.OrderFor(r.login, r.deviceID)
-}
-
-// enforce answers a device that is blocked or to be wiped. No password has been checked, so it reveals nothing else.
-func (r *request) enforce(order devices.Order) (*wbxml.Node, error) {
-	switch {
-	case order.Action != apitypes.WipePhone:
-		return nil, deviceBlocked
-	case r.command == "Ping": // it has no status for a wipe
-		return nil, pingFoldersChanged
-	case r.version < items.V161:
-		return r.hideFolders()
-	case r.command != "Provision":
-		return nil, wipeRequested
-	}
-	if err := r.readBody(); err != nil {
-		return nil, err
-	}
-	if r.body.Text("AccountOnlyRemoteWipe", "Status") == "1" {
-		return r.root(success.element()), r.d.Devices.RecordWipe(r.ctx, order, r.policyKey)
-	}
-	if err := r.d.Devices.RecordWipe(r.ctx, order, ""); err != nil { // the order matters more than its receipt
-		r.h.Log.Warn("cannot record that a wipe was sent", "err", err)
-	}
-	return r.root(success.element(), wbxml.New("AccountOnlyRemoteWipe")), nil
-}
-
-// hideFolders leads a device that knows no account wipe to an empty folder list.
-func (r *request) hideFolders() (*wbxml.Node, error) {
-	const emptyKey = "1"
-	if r.command == "Sync" {
-		return nil, syncFoldersChanged
-	}
-	if r.command != "FolderSync" {
-		return nil, deviceBlocked
-	}
-	if err := r.readBody(); err != nil {
-		return nil, err
-	}
-	if key := r.body.Text("SyncKey"); key != initialKey && key != emptyKey {
-		return nil, folderBadKey
-	}
-	return r.folderChanges(emptyKey, nil), nil
 }

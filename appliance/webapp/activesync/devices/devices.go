@@ -75,6 +75,8 @@ type Device struct {
 	TemporaryKey string `json:"temporary_key,omitempty"`
 	// Order repeats the published one, so that it also returns with the mailbox from a backup.
 	Order Order `json:"order,omitzero"`
+	// ConfirmedWipe is the At of the order that the device has acknowledged with the user's password.
+	ConfirmedWipe time.Time `json:"confirmed_wipe,omitzero"`
 }
 
 // Policy is a set of security settings with the key that proves its acknowledgment (MS-ASPROV).

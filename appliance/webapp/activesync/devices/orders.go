@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -249,8 +250,8 @@ func (g *Registry) place(ctx context.Context, u *domain.User, d Device, action a
 	return nil
 }
 
-// receipt records that an office has sent a wipe to a device. The request was not authenticated, so only a policy key
-// proves anything, and only the home knows the right one.
+// receipt records that an office has sent a wipe to a device. The request was not authenticated, and the office may not be
+// trusted, so only a policy key proves anything here. Only the home knows the right one.
 type receipt struct {
 	OrderedAt time.Time `json:"ordered_at"`
 	Keys      []string  `json:"keys,omitempty"` // with which the wipe was acknowledged
@@ -278,7 +279,20 @@ func (g *Registry) RecordWipe(ctx context.Context, o Order, policyKey string) er
 	})
 }
 
+// ConfirmWipe notes that a local user's device has acknowledged a wipe with the user's password.
+func (g *Registry) ConfirmWipe(ctx context.Context, m mesh.MailboxID, o Order) error {
+	return g.Update(ctx, m, o.Device, func(d *Device) {
+		d.Name = cmp.Or(d.Name, d.ID) // a restore may have lost the row
+		d.CanWipe = true
+		d.ConfirmedWipe = o.At
+	})
+}
+
 func (g *Registry) wipeState(o Order, d Device) apitypes.PhoneState {
+	if !d.ConfirmedWipe.IsZero() && d.ConfirmedWipe.Equal(o.At) {
+		return apitypes.PhoneWipeConfirmed
+	}
+
 	state := apitypes.PhoneWipeRequested
 	if !d.CanWipe {
 		state = apitypes.PhoneWipeUnsupported
@@ -291,7 +305,11 @@ func (g *Registry) wipeState(o Order, d Device) apitypes.PhoneState {
 		if d.Policy.Key != "" && slices.Contains(r.Keys, d.Policy.Key) {
 			return apitypes.PhoneWipeConfirmed
 		}
-		state = apitypes.PhoneWipeSent
+		if len(r.Keys) > 0 {
+			state = apitypes.PhoneWipeUnverified
+		} else if state != apitypes.PhoneWipeUnverified {
+			state = apitypes.PhoneWipeSent
+		}
 	}
 	return state
 }

@@ -26,7 +26,7 @@ func (g *Registry) Rows(r *http.Request, who portal.User) (all []layout.Device, 
 			at := p.LastSync.In(layout.TimeZone(r, g.h.Company.TimeZone()))
 			row.Details = append(row.Details, l.T("Last sync: %s", l.Date(at, "2 January 2006")+", "+l.Time(at)))
 		}
-		if p.State == apitypes.PhoneWipeRequested || p.State == apitypes.PhoneWipeSent {
+		if p.State == apitypes.PhoneWipeRequested || p.State == apitypes.PhoneWipeSent || p.State == apitypes.PhoneWipeUnverified {
 			row.Details = append(row.Details, l.Translate(apitypes.WipeCaveat))
 		}
 		for _, action := range p.Actions {
