@@ -94,3 +94,62 @@ func (r *request) conversationCandidates(id []byte) ([]access.Entry, error) {
 	}
 	return nil, nil
 }
+
+// moveConversation moves a conversation's messages, except sent ones and drafts (MS-ASCON section 3.2.5.3). The device must ask for
+// future messages too, but those stay where they arrive: users could neither see nor remove such a rule.
+func (r *request) moveConversation(all folders, move *wbxml.Node) error {
+	to := all.byID(move.Text("DstFldId"))
+	switch {
+	case !move.Has("Options", "MoveAlways"):
+		return missingMoveAlways
+	case to == nil:
+		return fetchNotFound
+	case to.class != mailClass || to.kind == draftsType:
+		return actionNotSupported
+	}
+
+	found, err := r.findConversation(move.Text("ConversationId"))
+	if err != nil {
+		return err
+	}
+	if len(found) == 0 {
+		return fetchNotFound
+	}
+
+	var ids []access.ID
+	for _, m := range found {
+		from := all.byID(mailFolderID(m.ID.Folder))
+		staysPut := from == nil || from == to || from.kind == sentType || from.kind == draftsType
+		if !staysPut {
+			ids = append(ids, m.ID)
+		}
+	}
+	_, err = r.mail.Move(r.ctx, ids, to.name)
+	return err
+}
+
+// withConversations adds the folder's older messages of the same threads (MS-ASCMD section 2.2.3.36.2).
+func (s *mailSource) withConversations(recent []access.Entry) ([]access.Entry, error) {
+	const messagesPerLookup = 100 // package access limits the threads of one call
+	isWanted := map[access.ID]bool{}
+	for batch := range slices.Chunk(recent, messagesPerLookup) {
+		var ids []access.ID
+		for _, e := range batch {
+			ids = append(ids, e.ID)
+		}
+
+		threads, err := s.mail.ConversationSummaries(s.ctx, ids)
+		if err != nil {
+			return nil, err
+		}
+		for _, thread := range threads {
+			ids = append(ids, thread.InFolder...)
+		}
+		for _, id := range ids {
+			isWanted[id] = true
+		}
+	}
+
+	all, err := s.mail.SearchIDs(s.ctx, s.folder.name, undeleted(), maxMessages)
+	return slices.DeleteFunc(all, func(e access.Entry) bool { return !isWanted[e.ID] }), err
+}

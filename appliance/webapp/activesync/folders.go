@@ -193,6 +193,7 @@ func (f *folder) element(verb string) *wbxml.Node {
 }
 
 func (r *request) folderChanges(key string, changes []*wbxml.Node) *wbxml.Node {
+	sortByName(changes, "Update", "Delete", "Add")
 	list := wbxml.New("Changes", wbxml.Int("Count", len(changes)))
 	return r.root(success.element(), wbxml.Text("SyncKey", key), list.Add(changes...))
 }

@@ -46,10 +46,21 @@ func (s *mailSource) list() (list []listed, err error) {
 	query := undeleted()
 	query.Since = s.options.since(s.now)
 	found, err := s.mail.SearchIDs(s.ctx, s.folder.name, query, maxMessages)
+	if err == nil && s.options.HasWholeConversations && !query.Since.IsZero() {
+		found, err = s.withConversations(found)
+	}
 	for _, e := range found {
 		list = append(list, listed{e.ID.String(), flagVersion(e.Flags)})
 	}
 	return list, err
+}
+
+func (s *mailSource) exists(id string) bool {
+	if s.hasEditableDrafts() || isDraftID(id) {
+		return false
+	}
+	m, err := s.findMessage(id)
+	return err == nil && !m.HasFlag(mailstore.Deleted)
 }
 
 // findMessage returns the message with a ServerId or a LongId.
@@ -88,7 +99,11 @@ func (s *mailSource) apply(e *edit) error {
 		e.known = nil
 		return s.deleteMessage(e.id, e.isPermanent || s.folder.kind == trashType)
 	case s.hasEditableDrafts() && (e.Name == "Add" || e.Has("Send") || slices.ContainsFunc(data.Elements(), isContent)):
-		return s.applyDraft(e)
+		err := s.applyDraft(e)
+		if saved, ok := s.drafts[e.id]; ok && err == nil && e.Name == "Add" { // MS-ASEMAIL section 2.2.2.21
+			e.reply = wbxml.New("Email:", e.reply.Elements()...).Add(renderConversation(&saved)...)
+		}
+		return err
 	case e.Name == "Add":
 		return syncBadItem
 	}

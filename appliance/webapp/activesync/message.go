@@ -99,22 +99,29 @@ func (r *request) renderMessage(id string, m *access.Message, o options) *wbxml.
 		text := r.h.Notify.Language(r.who.Mailbox).Translate("The text of this message cannot be read. Try the webmail.")
 		n.Add(items.ChooseBody(nil).Render(text, len(text)))
 	}
-	class := "IPM.Note"
-	contentClass := "urn:content-classes:message"
-	invitation, method := r.invitationIn(m)
-	var meeting *wbxml.Node
-	if invitation != nil {
-		class = map[string]string{"REQUEST": "IPM.Schedule.Meeting.Request", "CANCEL": "IPM.Schedule.Meeting.Canceled"}[method]
-		contentClass = "urn:content-classes:calendarmessage"
-		meeting = invitation.RenderRequest()
+	r.renderClass(n, m)
+	if sender := formatAddresses(e.Sender); sender != formatAddresses(e.From) {
+		n.Add(wbxml.Optional("Email2:Sender", sender))
 	}
-	n.Add(wbxml.Text("MessageClass", class), meeting, wbxml.Int("InternetCPID", utf8CodePage), wbxml.Text("ContentClass", contentClass))
 	n.Add(renderConversation(m)...)
 	if r.version >= items.V160 {
 		n.Add(wbxml.Bool("Email2:IsDraft", isDraftID(id) || m.HasFlag(mailstore.Draft)))
 		n.Add(wbxml.Optional("Email2:Bcc", formatAddresses(e.Bcc)))
 	}
 	return n
+}
+
+// renderClass adds the fields that say what kind of message it is.
+func (r *request) renderClass(n *wbxml.Node, m *access.Message) {
+	contentClass := "urn:content-classes:message"
+	if invitation, method := r.invitationIn(m); invitation != nil {
+		suffix := map[string]string{"REQUEST": ".Request", "CANCEL": ".Canceled"}[method]
+		n.Add(wbxml.Text("MessageClass", meetingClass+suffix), invitation.RenderRequest())
+		contentClass = "urn:content-classes:calendarmessage"
+	} else {
+		n.Add(wbxml.Text("MessageClass", r.classOf(m)))
+	}
+	n.Add(wbxml.Int("InternetCPID", utf8CodePage), wbxml.Text("ContentClass", contentClass))
 }
 
 // renderContent adds the attachments and the body.
@@ -140,22 +147,51 @@ func (r *request) renderContent(n *wbxml.Node, id string, m *access.Message, o o
 	if o.MIMESupport == mimeAlways || o.MIMESupport == mimeIfSecured && (c.Signed || c.Encrypted) {
 		types = slices.Insert(types, 0, items.MIMEBody)
 	}
-	preference := items.ChooseBody(o.Bodies, types...)
-	var body *wbxml.Node
-	if preference.Type == items.MIMEBody {
-		preference.MaxBytes = min(preference.MaxBytes, cmp.Or(o.MIMETruncation, math.MaxInt32))
-		body, err = renderMIME(c.Original(), int(m.Size), preference)
-	} else {
-		body, err = renderText(c, preference)
+
+	var body, bodyPart *wbxml.Node
+	if o.BodyPart == nil || len(o.Bodies) > 0 { // MS-ASCON section 3.2.5.7
+		body, err = r.renderBody(m, c, o, types...)
+	}
+	if err == nil && o.BodyPart != nil {
+		bodyPart, err = r.renderBodyPart(m, c, *o.BodyPart)
 	}
 	if err != nil {
 		return err
 	}
-	if preference.PreviewChars > 0 {
+	n.Add(attachments.UnlessEmpty(), body, bodyPart, wbxml.Int("AirSyncBase:NativeBodyType", native))
+	return nil
+}
+
+// renderBody returns the body in the first of the types that the device accepts at that size (MS-ASAIRS section 2.2.2.3.2).
+func (r *request) renderBody(m *access.Message, c *content.Content, o options, types ...int) (body *wbxml.Node, err error) {
+	preference := items.ChooseBody(o.Bodies, types...)
+	if preference.Type == items.MIMEBody {
+		preference.MaxBytes = min(preference.MaxBytes, cmp.Or(o.MIMETruncation, math.MaxInt32))
+		body, err = r.renderMIME(c.Original(), int(m.Size), preference)
+	} else {
+		body, err = renderText(c, preference)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	isWithheld := preference.IsAllOrNone && body.Text("Truncated") == "1"
+	if isWithheld && len(o.Bodies) > 1 {
+		o.Bodies = slices.DeleteFunc(slices.Clone(o.Bodies), func(p items.BodyPreference) bool { return p.Type == preference.Type })
+		return r.renderBody(m, c, o, types...)
+	}
+
+	hasPlainText := preference.Type == items.PlainBody && body.Has("Data") // MS-ASAIRS section 2.2.2.35.1
+	if preference.PreviewChars > 0 && !hasPlainText {
 		body.Add(wbxml.Optional("Preview", r.previewOf(m, preference.PreviewChars)))
 	}
-	n.Add(attachments.UnlessEmpty(), body, wbxml.Int("AirSyncBase:NativeBodyType", native))
-	return nil
+	return body, nil
+}
+
+// renderBodyPart returns the text for a device's view of a conversation. It keeps quotations, between which there may be new text.
+func (r *request) renderBodyPart(m *access.Message, c *content.Content, preference items.BodyPreference) (*wbxml.Node, error) {
+	body, err := r.renderBody(m, c, options{Bodies: []items.BodyPreference{preference}}, items.HTMLBody)
+	return wbxml.New("AirSyncBase:BodyPart", success.element()).Add(body.Elements()...), err
 }
 
 // filesOf returns the inline images and the attachments.
@@ -203,11 +239,6 @@ func readPart(p *content.Part, maxBytes int64) (string, error) {
 	var data strings.Builder
 	_, err = io.Copy(&data, io.LimitReader(reader, maxBytes))
 	return data.String(), err
-}
-
-func renderMIME(whole *content.Part, sizeBytes int, preference items.BodyPreference) (*wbxml.Node, error) {
-	data, err := readPart(whole, int64(preference.MaxBytes)+1)
-	return preference.Render(data, max(sizeBytes, len(data))), err
 }
 
 func renderText(c *content.Content, preference items.BodyPreference) (*wbxml.Node, error) {

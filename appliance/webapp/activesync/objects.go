@@ -68,6 +68,15 @@ func (s *objectSource) list() (list []listed, err error) {
 	return list, err
 }
 
+func (s *objectSource) exists(id string) bool {
+	o, _, err := s.open(id)
+	if err != nil {
+		return false
+	}
+	suffix := strings.TrimPrefix(id, objectID(s.folder.name, o.Name))
+	return slices.Contains(s.objectsOf(s.folder, options{}).itemsIn(o.Data), suffix)
+}
+
 // itemsIn returns the suffix of the ID for each item that the device gets of an object.
 func (s *objectSource) itemsIn(data []byte) (suffixes []string) {
 	if s.folder.class == contactsClass {

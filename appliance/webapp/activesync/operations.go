@@ -51,6 +51,9 @@ func (r *request) itemOperations() (*wbxml.Node, error) {
 		switch {
 		case n.Name == "EmptyFolderContents":
 			err = r.emptyFolder(all, f, n.Has("Options", "DeleteSubFolders"))
+		case n.Name == "Move":
+			err = r.moveConversation(all, n)
+			fetched = append(fetched, wbxml.Opaque("ConversationId", n.Text("ConversationId")))
 		case n.Name != "Fetch":
 			return nil, actionNotSupported
 		case !strings.EqualFold(n.Text("Store"), "Mailbox"):
@@ -72,6 +75,7 @@ func (r *request) itemOperations() (*wbxml.Node, error) {
 		r.encodeData(result.Find("Properties"))
 		results.Add(result)
 	}
+	sortByName(results.Children, "Move", "EmptyFolderContents", "Fetch")
 	return r.root(success.element(), results), nil
 }
 
@@ -83,6 +87,7 @@ func (r *request) encodeData(properties *wbxml.Node) {
 	case data != nil && r.acceptsMultipart:
 		r.parts = append(r.parts, data.Value)
 		*data = *wbxml.Int("ItemOperations:Part", len(r.parts))
+		sortByName(properties.Find("Body").Elements(), "Type", "EstimatedDataSize", "Truncated", "Preview", "Part")
 	case file != nil:
 		*file = *wbxml.Raw("Data", base64.StdEncoding.EncodeToString([]byte(file.Value)))
 	}
@@ -99,6 +104,10 @@ func (r *request) fetchItem(f *folder, n *wbxml.Node) ([]*wbxml.Node, error) {
 	item, _, err := from.render(cmp.Or(n.Text("LongId"), n.Text("ServerId")), false)
 	if err != nil {
 		return nil, err
+	}
+
+	if wanted := n.Find("Options", "Schema").UnlessEmpty(); wanted != nil { // MS-ASCMD section 2.2.3.158
+		item.Children = slices.DeleteFunc(item.Children, func(field *wbxml.Node) bool { return !wanted.Has(field.Name) })
 	}
 	return []*wbxml.Node{wbxml.Text("AirSync:Class", f.class), wbxml.New("Properties", item.Qualified()...)}, nil
 }
@@ -166,6 +175,10 @@ func (r *request) emptyFolder(all folders, f *folder, deletesSubfolders bool) er
 }
 
 func (r *request) moveItems() (*wbxml.Node, error) {
+	if slices.ContainsFunc(r.body.All("Move"), func(n *wbxml.Node) bool { return n.Text("SrcMsgId") == "" }) {
+		return nil, invalidXML // a result must name its item
+	}
+
 	return r.inTurn(func(all folders) (*wbxml.Node, error) {
 		response := r.root()
 		arrived := map[string][]string{}

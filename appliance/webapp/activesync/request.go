@@ -48,6 +48,7 @@ const (
 	policyChanged      status = 143
 	wrongPolicyKey     status = 144
 	itemNotFound       status = 150
+	missingMoveAlways  status = 155
 	actionNotSupported status = 156
 	tooManyDevices     status = 177
 )
@@ -265,6 +266,13 @@ func (r *request) root(children ...*wbxml.Node) *wbxml.Node {
 	return wbxml.New(r.space+":"+r.command, children...)
 }
 
+// sortByName puts elements into the order of a schema's sequence. Those with the same name keep their order.
+func sortByName(elements []*wbxml.Node, names ...string) {
+	slices.SortStableFunc(elements, func(a, b *wbxml.Node) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
+}
+
+func (r *request) isMultipart() bool { return r.acceptsMultipart && r.command == "ItemOperations" }
+
 // respond writes the response. An unexpected error makes the device try again later, so that it keeps all that it has.
 func (r *request) respond(root *wbxml.Node, err error) {
 	if s, ok := errors.AsType[status](err); ok {
@@ -281,7 +289,7 @@ func (r *request) respond(root *wbxml.Node, err error) {
 	}
 	header := r.w.Header()
 	header.Set("Content-Type", "application/vnd.ms-sync.wbxml")
-	if r.acceptsMultipart && r.command == "ItemOperations" {
+	if r.isMultipart() {
 		header.Set("Content-Type", "application/vnd.ms-sync.multipart")
 		data = joinParts(append([]string{string(data)}, r.parts...))
 	}

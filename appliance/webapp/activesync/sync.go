@@ -40,6 +40,8 @@ const (
 type source interface {
 	// list returns the items that the device should have, the most important first.
 	list() ([]listed, error)
+	// exists reports whether an item that list leaves out is still in the folder, and merely too old.
+	exists(id string) bool
 	// render returns an item's fields, and the entry for a device that has them. isUpdate permits leaving out those that cannot change.
 	render(id string, isUpdate bool) (*wbxml.Node, *entry, error)
 	// apply performs a device's command, and updates its id and known.
@@ -72,6 +74,9 @@ type options struct {
 	Bodies         []items.BodyPreference `cbor:"2,keyasint,omitempty"`
 	MIMESupport    int                    `cbor:"3,keyasint,omitempty"`
 	MIMETruncation int                    `cbor:"4,keyasint,omitempty"` // bytes; 0 is no limit
+	BodyPart       *items.BodyPreference  `cbor:"5,keyasint,omitempty"`
+	// HasWholeConversations extends Filter to the older messages of each conversation.
+	HasWholeConversations bool `cbor:"6,keyasint,omitempty"`
 }
 
 func readOptions(n *wbxml.Node) options {
@@ -79,6 +84,9 @@ func readOptions(n *wbxml.Node) options {
 	sizes := []int{1, 4096, 5120, 7168, 10240, 20480, 51200, 102400} // MS-ASCMD section 2.2.3.111
 	if i := n.Int("MIMETruncation", len(sizes)); i < len(sizes) {
 		o.MIMETruncation = sizes[i]
+	}
+	if p := items.ReadBodyPreference(n.Find("BodyPartPreference")); p.Type == items.HTMLBody {
+		o.BodyPart = &p
 	}
 	return o
 }
@@ -94,13 +102,20 @@ func (o options) since(now time.Time) time.Time {
 
 // applyOptions enters the choices in a Collection element.
 func (s *snapshot) applyOptions(collection *wbxml.Node, class string) {
+	o := s.Options
 	for _, n := range collection.All("Options") {
-		o := readOptions(n)
-		if cmp.Or(n.Text("Class"), class) == class && !reflect.DeepEqual(o, s.Options) {
-			s.Options = o
-			s.needsNextKey = true
+		if cmp.Or(n.Text("Class"), class) == class {
+			o = readOptions(n)
 		}
 	}
+	if mode := collection.Find("ConversationMode"); mode != nil {
+		o.HasWholeConversations = mode.Value != "0"
+	}
+	if !reflect.DeepEqual(o, s.Options) {
+		s.Options = o
+		s.needsNextKey = true
+	}
+
 	if supported := collection.Find("Supported"); supported != nil && s.givenKey == initialKey {
 		s.Supported = []string{}
 		for _, n := range supported.Children {
@@ -291,6 +306,8 @@ func (r *request) renderChanges(s *snapshot, from source, pending []difference, 
 			}
 			change.Add(applicationData(item))
 			known = e
+		} else if from.exists(d.id) {
+			change.Name = "SoftDelete" // MS-ASCMD section 2.2.3.172
 		}
 		b.bytes -= undoBytesPerField * len(s.entries[d.id].Fields)
 		s.set(d.id, known)
@@ -352,6 +369,7 @@ func (r *request) fetchInSync(e *edit, from source, b *budget) (err error) {
 
 func (o options) withoutLimits() options {
 	o.MIMETruncation = 0
+	o.BodyPart = nil
 	o.Bodies = slices.Clone(o.Bodies)
 	for i := range o.Bodies {
 		o.Bodies[i].MaxBytes = math.MaxInt32
@@ -359,7 +377,7 @@ func (o options) withoutLimits() options {
 	return o
 }
 
-// response returns the element for Responses, or nil if the device needs none (MS-ASCMD section 2.2.3.154).
+// response returns the element for Responses, or nil if the device needs none (MS-ASCMD section 2.2.3.7.2).
 func (e *edit) response(outcome status) *wbxml.Node {
 	isDone := outcome == success || e.Name == "Delete" && outcome == syncNotFound
 	if isDone && e.Name != "Add" && e.reply == nil {

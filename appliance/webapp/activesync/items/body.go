@@ -33,10 +33,19 @@ func ReadBodyPreferences(options *wbxml.Node) (all []BodyPreference) {
 		if i < 0 {
 			continue
 		}
-		all = append(all, BodyPreference{Type: kind, MaxBytes: given[i].Int("TruncationSize", math.MaxInt32),
-			IsAllOrNone: given[i].Text("AllOrNone") == "1", PreviewChars: min(given[i].Int("Preview", 0), 255)})
+		all = append(all, ReadBodyPreference(given[i]))
 	}
 	return all
+}
+
+// ReadBodyPreference reads a BodyPreference or BodyPartPreference element.
+func ReadBodyPreference(n *wbxml.Node) BodyPreference {
+	return BodyPreference{
+		Type:         n.Int("Type", 0),
+		MaxBytes:     n.Int("TruncationSize", math.MaxInt32),
+		IsAllOrNone:  n.Text("AllOrNone") == "1",
+		PreviewChars: min(n.Int("Preview", 0), 255),
+	}
 }
 
 // ChooseBody returns the preference for the first of the types that the device accepts, or else one for whole plain text.
@@ -51,16 +60,22 @@ func ChooseBody(preferences []BodyPreference, types ...int) BodyPreference {
 	return BodyPreference{Type: PlainBody, MaxBytes: math.MaxInt32}
 }
 
+// Truncate returns at most MaxBytes of data, without splitting a character.
+func (p BodyPreference) Truncate(data string) string {
+	if len(data) <= p.MaxBytes {
+		return data
+	}
+	length := p.MaxBytes
+	for length > 0 && !utf8.RuneStart(data[length]) {
+		length--
+	}
+	return data[:length]
+}
+
 // Render returns a Body element for data of the preferred type. sizeBytes is the size of the whole body.
 func (p BodyPreference) Render(data string, sizeBytes int) *wbxml.Node {
 	isTruncated := sizeBytes > p.MaxBytes
-	if len(data) > p.MaxBytes {
-		length := p.MaxBytes
-		for length > 0 && !utf8.RuneStart(data[length]) {
-			length--
-		}
-		data = data[:length]
-	}
+	data = p.Truncate(data)
 	body := wbxml.New("AirSyncBase:Body", wbxml.Int("Type", p.Type), wbxml.Int("EstimatedDataSize", sizeBytes),
 		wbxml.Bool("Truncated", isTruncated))
 	switch {
