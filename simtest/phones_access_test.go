@@ -55,6 +55,8 @@ func TestLostPhonesAreBlockedAndWiped(t *testing.T) {
 		lost := s.newPhone("lost", "16.1")
 		old := s.newPhone("old", "14.1")
 		kept := s.newPhone("kept", "16.1")
+		s.must(lost.Provision()) // these two keep their keys for a wipe, so they need no password
+		s.must(kept.Provision())
 		old.Open("Inbox")
 		kept.Open("Inbox")
 		s.pingDuring(lost, func() { s.order("lost", apitypes.BlockPhone) }, lost.Open("Inbox"))
@@ -83,7 +85,7 @@ func TestLostPhonesAreBlockedAndWiped(t *testing.T) {
 		impostor := *lost
 		impostor.PolicyKey = "4711"
 		s.wipe(&impostor)
-		s.want(s.phones(), "lost wipe-sent")
+		s.want(s.phones(), "lost wipe-unverified")
 		s.wipe(lost)
 		s.want(s.phones(), "lost wipe-confirmed")
 		s.must(old.SyncFolders())
@@ -108,6 +110,7 @@ func TestPhonesPassTheGateAndTheLimits(t *testing.T) {
 		inbox := p.Open("Inbox")
 		s.checkBadPhoneRequests(p)
 
+		s.must(p.Provision())
 		s.set(apitypes.SettingsChange{PhoneScreenLock: new(true)})
 		offer := p.Do(phonetest.Policy, "")
 		s.want(offer, "<DevicePasswordEnabled>1")
@@ -120,6 +123,8 @@ func TestPhonesPassTheGateAndTheLimits(t *testing.T) {
 			s.must(s.newPhone(fmt.Sprint("B", i), "14.0").Provision())
 		}
 		s.wantError(s.newPhone("C", "14.0").Provision(), "177")
+		s.set(apitypes.SettingsChange{PhoneScreenLock: new(false)})
+		s.wantError(s.newPhone("C", "14.0").SyncFolders(), "status 177")
 		s.order("B0", apitypes.RemovePhone)
 		s.must(s.newPhone("C", "14.0").Provision())
 
@@ -165,7 +170,7 @@ func (s phoneStory) checkBadPhoneRequests(p *phonetest.Phone) {
 	s.want(tooLong, "<Status>5</><HeartbeatInterval>1800")
 	for request, status := range map[string]string{
 		"<AirSync:Sync/>": "13", "<FolderHierarchy:FolderCreate/>": "9", "<ComposeMail:SmartReply/>": "103", "<Search:Search/>": "2",
-		"<Find:Find/>": "2", "<Move:MoveItems><Move/></>": "1", "<MeetingResponse:MeetingResponse><Request/></>": "2",
+		"<Find:Find/>": "2", "<Move:MoveItems><Move/></>": "103", "<MeetingResponse:MeetingResponse><Request/></>": "2",
 		fmt.Sprintf(fetch, "<Search:LongId>x</>"): "6", fmt.Sprintf(fetch, "<AirSyncBase:FileReference>1-1-7:1</>"): "15",
 		"<ComposeMail:SendMail><ClientId>1</><Mime>x</></>": "120",
 	} {

@@ -1,5 +1,6 @@
 // Package phonetest is a strict model of an Exchange ActiveSync client, written from Microsoft's specifications. It shares
-// only the WBXML codec with the server, and has libwbxml check that. Tests write requests as XML.
+// only the WBXML codec with the server, and has libwbxml check that. It checks every response against schema.txt.
+// Tests write requests as XML.
 package phonetest
 
 import (
@@ -32,6 +33,8 @@ type Phone struct {
 	UsesBase64 bool
 	// SkipsLibWBXML saves the time for the second decoder.
 	SkipsLibWBXML bool
+	// SkipsSchema accepts the responses of an older release.
+	SkipsSchema bool
 	// IsLost, if not nil, decides whether a response fails to arrive.
 	IsLost func() bool
 	// Options is sent with a folder's first request for items.
@@ -122,7 +125,30 @@ func (p *Phone) Post(command string, body []byte, header ...string) ([]byte, err
 	if response.StatusCode != http.StatusOK {
 		return nil, HTTPError(response.StatusCode)
 	}
-	return io.ReadAll(response.Body)
+
+	data, err := io.ReadAll(response.Body)
+	if err == nil && len(data) > 0 && !p.SkipsSchema {
+		p.checkResponse(body, data, response.Header.Get("Content-Type"))
+	}
+	return data, err
+}
+
+func (p *Phone) checkResponse(request, response []byte, contentType string) {
+	if contentType == "application/vnd.ms-sync.multipart" { // the first part is the document (MS-ASCMD section 2.2.1.10.1)
+		offset := binary.LittleEndian.Uint32(response[4:])
+		response = response[offset : offset+binary.LittleEndian.Uint32(response[8:])]
+	}
+	root, err := wbxml.Decode(string(response))
+	if err != nil {
+		p.T.Errorf("%v in %.200q", err, response)
+		return
+	}
+
+	asked, _ := wbxml.Decode(string(request)) // tests also send invalid requests
+	v := validator{version: p.Version, choosesFields: asked.Has("Fetch", "Options", "Schema")}
+	for _, problem := range slices.Compact(slices.Sorted(slices.Values(v.validate(root)))) {
+		p.T.Errorf("invalid response at version %s: %s", p.Version, problem)
+	}
 }
 
 // Send performs a command. An empty response is nil.
@@ -182,6 +208,7 @@ const Policy = `<Provision:Provision><Settings:DeviceInformation><Set><Model>Mod
 func (p *Phone) Provision() error {
 	var acknowledgment, key string
 	for range 2 {
+		p.PolicyKey = key // none at first (MS-ASPROV section 3.1.5.1.1)
 		response, err := p.Send(Parse(p.T, fmt.Sprintf(Policy, acknowledgment)))
 		key = response.Text("Policies", "Policy", "PolicyKey")
 		if key == "" {

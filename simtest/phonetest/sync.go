@@ -52,10 +52,13 @@ func (p *Phone) SyncFolders() error {
 		f.ParentID = n.Text("ParentId")
 		f.Name = n.Text("DisplayName")
 		f.Type = n.Int("Type", 0)
-		if f.ParentID != "0" && p.Folders[f.ParentID] == nil {
-			p.T.Fatalf("unknown parent in %s", n)
-		}
 		p.Folders[id] = f
+	}
+
+	for _, f := range p.Folders { // the schema puts an Update before the Add of its new parent
+		if f.ParentID != "0" && p.Folders[f.ParentID] == nil {
+			p.T.Fatalf("%s has no parent after %s", f.Name, response)
+		}
 	}
 	return nil
 }
@@ -166,7 +169,7 @@ func (p *Phone) applyChanges(f *Folder, result *wbxml.Node) {
 		switch {
 		case (f.Items[id] == nil) != (n.Name == "Add") || len(id) > 64:
 			p.T.Fatalf("unexpected %s in %s", n, f.Name)
-		case n.Name == "Delete":
+		case n.Name == "Delete" || n.Name == "SoftDelete":
 			delete(f.Items, id)
 		case data.Has("Read") && !data.Has("Subject"): // a message's flags
 			Merge(f.Items[id], data)

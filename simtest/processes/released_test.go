@@ -140,8 +140,12 @@ func (w *workload) addFixtureData() {
 	if w.has.activeSync {
 		w.typed("hq", "", "settings", "set", "--activesync", "on")
 		w.agree(30*time.Second, three...)
-		w.phone(u, u.Home, "Kept").Open("Inbox")
-		w.phone(u, u.Home, "Lost").Open("Inbox")
+		for _, id := range []string{"Kept", "Lost"} {
+			p := w.phone(u, u.Home, id)
+			p.SkipsSchema = true
+			w.must(p.Provision())
+			p.Open("Inbox")
+		}
 		w.typed(u.Home, "", "user", "phone", "block", u.Address, "Lost", "--yes")
 	}
 

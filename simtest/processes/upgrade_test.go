@@ -38,6 +38,9 @@ func upgradeFrom(t *testing.T, releases []release) {
 				t.Run("it restores a backup with the archive", func(t *testing.T) { restoreWithRelease(t, old) })
 				t.Run("repairs and comparisons work beside it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t), has) })
 			}
+			if has.activeSync {
+				t.Run("its phones need no new setup", func(t *testing.T) { keepPhoneWorking(t, old, Binary(t)) })
+			}
 			if r.number == lastUnfinalizable {
 				t.Run("finalizing shuts it out", func(t *testing.T) { finalizeBesideRelease(t, old, Binary(t)) })
 			}
