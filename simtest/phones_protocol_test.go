@@ -147,6 +147,8 @@ func (s phoneStory) checkPeriod(p *phonetest.Phone) {
 		s.put("calendar/"+name, eventText(name, "DTSTART:"+ical.UTC(inDays(-30))))
 	}
 
+	s.put("calendar/ongoing", eventText("ongoing", "DURATION:P40D\nDTSTART:"+ical.UTC(inDays(-30))))
+
 	other := s.newPhone("other", "16.1")
 	for _, name := range []string{"Inbox", "Calendar"} {
 		f := p.Open(name)
@@ -157,6 +159,7 @@ func (s phoneStory) checkPeriod(p *phonetest.Phone) {
 
 		s.want(p.Do(syncWith, f.Key, f.ID, "<Options><FilterType>4</></>"), "<SoftDelete><ServerId>"+aged, "<Delete><ServerId>"+deleted)
 	}
+	s.want(p.Open("Calendar").Items, "ongoing", "!aged")
 }
 
 func (s phoneStory) checkFolderOrder(p *phonetest.Phone) {

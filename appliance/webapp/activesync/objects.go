@@ -86,7 +86,7 @@ func (s *objectSource) itemsIn(data []byte) (suffixes []string) {
 		return []string{""}
 	}
 	since := s.options.since(s.now)
-	if !since.IsZero() && ical.IsOutside(data, freebusy.Interval{Start: since, End: since.AddDate(200, 0, 0)}) {
+	if !since.IsZero() && endsBefore(data, since) {
 		return nil
 	}
 	event, err := s.items.ParseEvent(data)
@@ -102,6 +102,21 @@ func (s *objectSource) itemsIn(data []byte) (suffixes []string) {
 		suffixes = append(suffixes, "."+ical.UTC(date))
 	}
 	return suffixes
+}
+
+// endsBefore reports whether an object is a single event that is certainly over at a time.
+func endsBefore(data []byte, since time.Time) bool {
+	period := freebusy.Interval{Start: since, End: since.AddDate(200, 0, 0)}
+	if bytes.Contains(data, []byte("\nDTEND")) {
+		return ical.IsOutside(data, period)
+	}
+
+	object, err := ical.Parse(data)
+	if err != nil || len(object.Events()) != 1 || object.Events()[0].Get("RRULE") != nil {
+		return false
+	}
+	dates, err := object.Occurrences(period.Start, period.End, since.Location())
+	return err == nil && len(dates) == 0
 }
 
 // open returns the object that holds an item, and the item's date if it is a single one.
