@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/security/signin"
 )
 
 // accessFlag is a condition of an access rule. Each has a second flag with the prefix "except-".
@@ -22,7 +23,7 @@ type accessFlag struct {
 }
 
 var accessFlags = []accessFlag{
-	{"protocol", "imap, pop3, submission, dav, activesync, ldap, web or admin",
+	{"protocol", "one of " + strings.Join(signin.ProtocolNames(), ", "),
 		func(c *apitypes.AccessConditions) *[]string { return &c.Protocols }},
 	{"network", "named networks, IP addresses, prefixes or ranges", func(c *apitypes.AccessConditions) *[]string { return &c.Networks }},
 	{"user", "users, patterns such as 'temp-*', or admin:NAME", func(c *apitypes.AccessConditions) *[]string { return &c.Users }},
@@ -273,7 +274,7 @@ No hit is counted. The exit code is 0 whether the sign-in would be allowed or re
 		})})
 	c.Flags().StringVar(&q.User, "as", "", "user who signs in, or administrator with --protocol admin")
 	c.Flags().StringVar(&q.From, "from", "", "IP address of the client")
-	c.Flags().StringVar(&q.Protocol, "protocol", "", "imap, pop3, submission, dav, activesync, ldap, web or admin")
+	c.Flags().StringVar(&q.Protocol, "protocol", "", "one of "+strings.Join(signin.ProtocolNames(), ", "))
 	c.Flags().StringVar(&q.Credential, "credential", "password", "password, app-password, two-factor or sso")
 	c.Flags().StringVar(&q.At, "at", "", `time of the sign-in, such as 22:30, "sat 22:30" or "2027-01-31 22:30" (default: now)`)
 	c.Flags().StringVar(&q.Office, "office", "", "office that the client connects to (default: the user's home)")

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/monitor/connections"
 )
 
 // searchLog searches the recent log entries of all offices.
@@ -101,7 +102,7 @@ IP address.`,
 		Example: `  posthouse connection list
   posthouse connection list petr
   posthouse connection list --protocol smtp --office hq --json`})
-	c.Flags().StringVar(&filter.Protocol, "protocol", "", "imap, submission, smtp (incoming mail), pop3, ldap or web")
+	c.Flags().StringVar(&filter.Protocol, "protocol", "", "one of "+strings.Join(connections.Protocols(), ", ")+"; smtp is incoming mail")
 	c.Flags().StringVar(&filter.Office, "office", "", "list only the connections that this office serves")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 		if len(args) > 0 {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +30,7 @@ is the last of many, because the account had reached its limit of entries for th
   posthouse sign-ins --from 203.0.113.0/24 --protocol imap --json`})
 	f := c.Flags()
 	f.StringVar(&search.From, "from", "", "IP address or network of the client")
-	f.StringVar(&search.Protocol, "protocol", "", "imap, pop3, submission, dav, activesync, ldap, web or admin")
+	f.StringVar(&search.Protocol, "protocol", "", "one of "+strings.Join(signin.ProtocolNames(), ", "))
 	f.StringVar((*string)(&search.Outcome), "outcome", "", "success, failed (any failure), wrong-password, wrong-code or refused")
 	addSince(c, &search.Since, "")
 	addUntil(c, &search.Until)

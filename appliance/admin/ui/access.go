@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/accessrules/ruletext"
+	"posthouse/appliance/security/signin"
 )
 
 const accessPath = "/security/access"
@@ -67,10 +68,11 @@ func accessChoices(values, labels, chosen []string) (out []accessChoice) {
 	return out
 }
 
-func protocolChoices(l *i18n.Language, chosen ...string) []accessChoice {
-	return accessChoices(apitypes.AccessProtocols,
-		[]string{"IMAP", "SMTP", "CalDAV, CardDAV", l.T("Webmail§protocol"), l.T("Admin console§protocol"), "POP3", "LDAP", "ActiveSync"},
-		chosen)
+func protocolChoices(l *i18n.Language, chosen ...string) (out []accessChoice) {
+	for _, name := range signin.ProtocolNames() {
+		out = append(out, accessChoice{name, signin.ProtocolLabels(l, name), slices.Contains(chosen, name)})
+	}
+	return out
 }
 
 func credentialChoices(l *i18n.Language, chosen ...string) []accessChoice {

@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/security/signin"
 )
 
@@ -72,7 +73,7 @@ type connectionRow struct {
 }
 
 func connectionProtocolLabel(l *i18n.Language, protocol string) string {
-	if protocol == "smtp" {
+	if protocol == connections.IncomingSMTP {
 		return l.T("Incoming SMTP")
 	}
 	return signin.ProtocolLabels(l, protocol)
@@ -82,7 +83,7 @@ func (s *Server) loadConnections(ctx context.Context, x *frame, r *http.Request)
 	l, form := i18n.FromContext(ctx), filledFields(r, "user", "protocol", "office")
 	b := &connectionsBody{Form: form, Filter: form.Encode()}
 	x.file, x.Body, x.Command = "connections", b, "posthouse connection list"
-	for _, protocol := range apitypes.ConnectionProtocols {
+	for _, protocol := range connections.Protocols() {
 		b.Protocols = append(b.Protocols, choice{protocol, connectionProtocolLabel(l, protocol)})
 	}
 	b.ConnectionList, err = api.Connections.Call(ctx, s.node,

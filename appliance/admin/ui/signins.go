@@ -75,11 +75,9 @@ func (s *Server) loadSignIns(ctx context.Context, x *frame, r *http.Request) err
 	search, form, err := s.signInSearch(r)
 	b := &signInsBody{Form: form, ExportURL: signInsExportPath + "?" + form.Encode(), RetentionDays: apitypes.SignInRetentionDays}
 	x.file, x.Body, x.Command, x.JSON = "signins", b, "posthouse sign-ins", api.Prefix+"openapi.json"
-	for _, p := range []signin.Protocol{
-		signin.Web, signin.IMAP, signin.Submission, signin.DAV, signin.ActiveSync, signin.POP3, signin.LDAP, signin.Admin,
-	} {
-		if p != signin.Admin || x.Actor.Role == apitypes.CompanyAdmin || x.Actor.Role == apitypes.Auditor {
-			b.Protocols = append(b.Protocols, choice{string(p), signin.ProtocolLabels(i18n.FromContext(ctx), string(p))})
+	for _, p := range signin.ProtocolNames() {
+		if p != string(signin.Admin) || x.Actor.Role == apitypes.CompanyAdmin || x.Actor.Role == apitypes.Auditor {
+			b.Protocols = append(b.Protocols, choice{p, signin.ProtocolLabels(i18n.FromContext(ctx), p)})
 		}
 	}
 	if err == nil {

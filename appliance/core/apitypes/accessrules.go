@@ -21,10 +21,6 @@ const OfficesNetwork = "offices"
 // prefix is followed by the ID of the deleted object.
 const DeletedPrefix = "deleted:"
 
-// AccessProtocols lists the values of AccessConditions.Protocols. Do not reorder the list, because
-// stored rules depend on its order.
-var AccessProtocols = []string{"imap", "submission", "dav", "web", "admin", "pop3", "ldap", "activesync"}
-
 // AccessCredentials lists the values of AccessConditions.Credentials. Do not reorder the list,
 // because stored rules depend on its order.
 var AccessCredentials = []string{"password", "app-password", "two-factor", "sso"}

@@ -81,14 +81,11 @@ type LogCoverage struct {
 	WarningsSince time.Time `json:"warnings_since"`
 }
 
-// ConnectionProtocols lists the protocols of open connections. "smtp" is incoming mail, and "web" is an open webmail page.
-var ConnectionProtocols = []string{"imap", "submission", "smtp", "pop3", "ldap", "web"}
-
 // ConnectionFilter selects open connections. Fields that are left empty do not restrict the selection.
 type ConnectionFilter struct {
 	// User is any email address of the user whose connections are selected.
 	User string `json:"user,omitempty"`
-	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap or web.
+	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap, activesync or web.
 	Protocol string `json:"protocol,omitempty"`
 	// Office is the office that serves the connection.
 	Office string `json:"office,omitempty"`
@@ -101,7 +98,7 @@ type OfficeConnectionFilter struct {
 	ID string `json:"id,omitempty"`
 	// UserID is the unique ID of the user whose connections are selected.
 	UserID string `json:"user_id,omitempty"`
-	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap or web.
+	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap, activesync or web.
 	Protocol string `json:"protocol,omitempty"`
 	// HomeID selects the connections of the users who belong to the office with this node ID.
 	HomeID string `json:"home_id,omitempty"`
@@ -113,7 +110,7 @@ type Connection struct {
 	ID string `json:"id"`
 	// User is the user's address. It is omitted for incoming mail.
 	User string `json:"user,omitempty"`
-	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap or web (an open webmail page).
+	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap, activesync or web (an open webmail page).
 	Protocol string `json:"protocol"`
 	// From is the client's IP address.
 	From string `json:"from"`

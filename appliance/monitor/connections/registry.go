@@ -33,6 +33,11 @@ type Connection struct {
 // IncomingSMTP is the Protocol of connections to port 25.
 const IncomingSMTP = "smtp"
 
+// Protocols returns the values of Connection.Protocol.
+func Protocols() []string {
+	return append(signin.ProtocolNamesWhere(signin.Protocol.HasConnections), IncomingSMTP)
+}
+
 // Registry holds the open connections of one office. The zero value is ready to use.
 type Registry struct {
 	mu     sync.Mutex

@@ -54,9 +54,9 @@ type selection struct {
 // newSelection resolves a filter and limits it to the users whom the caller may manage.
 func (s *Service) newSelection(ctx context.Context, f apitypes.ConnectionFilter) (x selection, err error) {
 	x.Protocol = strings.ToLower(f.Protocol)
-	if x.Protocol != "" && !slices.Contains(apitypes.ConnectionProtocols, x.Protocol) {
+	if x.Protocol != "" && !slices.Contains(Protocols(), x.Protocol) {
 		return x, apitypes.Errorf(apitypes.Usage, "connections.protocol", "%q is not a known protocol. Use one of these: %s.", f.Protocol,
-			strings.Join(apitypes.ConnectionProtocols, ", "))
+			strings.Join(Protocols(), ", "))
 	}
 	if who := apitypes.ActorFromContext(ctx); who.Role == apitypes.OfficeAdmin {
 		x.HomeID = who.Office.String()

@@ -67,7 +67,7 @@ func (c *conditions) export(state *domain.Machine) apitypes.AccessConditions {
 		}), office)
 	}
 	return apitypes.AccessConditions{
-		Protocols:   c.Protocols.names(apitypes.AccessProtocols),
+		Protocols:   c.Protocols.names(protocolNames),
 		Networks:    slices.Concat(c.Networks, formatAll(c.Ranges, addrRange.String)),
 		Users:       slices.Concat(formatAll(c.Accounts, account), c.Patterns),
 		Groups:      formatAll(c.Groups, group),
@@ -155,11 +155,11 @@ func parseProtocol(name string) (flags, error) {
 	if strings.EqualFold(name, "smtp") {
 		name = "submission"
 	}
-	if f := flagOf(apitypes.AccessProtocols, strings.ToLower(name)); f != 0 {
+	if f := flagOf(protocolNames, strings.ToLower(name)); f != 0 {
 		return f, nil
 	}
 	return 0, apitypes.Errorf(apitypes.Usage, "access.protocol",
-		"%q is not a protocol. Use imap, pop3, submission, dav, activesync, ldap, web or admin.", name)
+		"%q is not a known protocol. Use one of these: %s.", name, strings.Join(protocolNames, ", "))
 }
 
 func parseCredential(name string) (flags, error) {

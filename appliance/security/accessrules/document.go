@@ -32,7 +32,7 @@ var documentKey = setting.Key[string]{Name: "access.rules.", Codec: setting.Text
 // Declared lists what the package stores in the domain state.
 var Declared = setting.Declare(documentKey, protocolsKey)
 
-// flags has a bit for each entry of apitypes.AccessProtocols or apitypes.AccessCredentials.
+// flags has a bit for each entry of protocolNames or apitypes.AccessCredentials.
 type flags uint8
 
 // Kinds of credentials.

@@ -22,7 +22,7 @@ const pinnedDocument = "[owEBAoGmAQcCZU5pZ2h0A/UE9QWpARQCgYJECgAAAEQK////A4FjdnB
 func TestStoredFormatIsPinned(t *testing.T) {
 	ranges := []addrRange{prefixRange(netip.MustParsePrefix("10.0.0.0/8")), prefixRange(netip.MustParsePrefix("2001:db8::/32"))}
 	want := rule{storedRule: storedRule{ID: 7, Name: "Night", Allow: true, Disabled: true},
-		when: conditions{Protocols: flagOf(apitypes.AccessProtocols, "dav") | flagOf(apitypes.AccessProtocols, "admin"), Ranges: ranges[:1],
+		when: conditions{Protocols: flagOf(protocolNames, "dav") | flagOf(protocolNames, "admin"), Ranges: ranges[:1],
 			Networks: list("vpn"), Accounts: []mesh.ID{{1}}, Patterns: list("temp-*"), Groups: []mesh.ID{{2}}, Offices: []mesh.NodeID{3},
 			ConnectedTo: []mesh.NodeID{4}, Credentials: flagOf(apitypes.AccessCredentials, "two-factor")},
 		except: conditions{Times: []window{{Days: 0b11111, Start: 22 * 60, End: 6 * 60}}}}

@@ -108,7 +108,7 @@ func credentialOf(p signin.Proof) (kinds flags) {
 
 // subjectOf takes an attempt whose Via is the office that the client connected to.
 func (set *ruleSet) subjectOf(a signin.Attempt, now time.Time) *subject {
-	s := &subject{protocol: flagOf(apitypes.AccessProtocols, string(a.Protocol)), credential: credentialOf(a.Proof), from: normalize(a.From),
+	s := &subject{protocol: flagOf(protocolNames, string(a.Protocol)), credential: credentialOf(a.Proof), from: normalize(a.From),
 		account: a.Account.ID, connectedTo: a.Via}
 	if s.protocol == 0 { // a newer office's protocol must not bypass the rules
 		s.protocol = userProtocols

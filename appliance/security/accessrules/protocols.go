@@ -10,22 +10,30 @@ import (
 	"posthouse/appliance/security/signin"
 )
 
-// Protocols, in the order of apitypes.AccessProtocols.
-const (
-	imapProtocol flags = 1 << iota
-	submissionProtocol
-	davProtocol
-	webProtocol
-	adminProtocol
-	pop3Protocol
-	ldapProtocol
-	activeSyncProtocol
+// protocolNames has the protocol of each bit.
+var protocolNames = signin.ProtocolNames()
 
-	clientProtocols = imapProtocol | submissionProtocol | davProtocol | pop3Protocol | ldapProtocol | activeSyncProtocol
+var (
+	imapProtocol       = protocolFlags(signin.IMAP)
+	davProtocol        = protocolFlags(signin.DAV)
+	webProtocol        = protocolFlags(signin.Web)
+	adminProtocol      = protocolFlags(signin.Admin)
+	pop3Protocol       = protocolFlags(signin.POP3)
+	ldapProtocol       = protocolFlags(signin.LDAP)
+	activeSyncProtocol = protocolFlags(signin.ActiveSync)
+
+	clientProtocols = protocolFlags(signin.ProtocolNamesWhere(signin.Protocol.IsForClients)...)
 	userProtocols   = clientProtocols | webProtocol
 	// documentProtocols are those that the document can hold.
 	documentProtocols = adminProtocol<<1 - 1
 )
+
+func protocolFlags[Name ~string](names ...Name) (all flags) {
+	for _, name := range names {
+		all |= flagOf(protocolNames, string(name))
+	}
+	return all
+}
 
 // protocols returns the protocols that the rule covers. A rule that denies IMAP or DAV also denies the other protocols
 // that serve the same data, so that turning them on opens nothing that the rule has closed.

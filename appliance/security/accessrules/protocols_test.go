@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
 )
 
@@ -40,7 +39,7 @@ func TestRulesCoverPOP3AndLDAP(t *testing.T) {
 			t.Errorf("%+v was stored as %q", row, got.Description)
 		}
 		older := decodeDocument(c.state.Settings().Values[documentKey.Name+"0"]).rules[0]
-		got := strings.Join((older.protocols() & documentProtocols).names(apitypes.AccessProtocols), " ")
+		got := strings.Join((older.protocols() & documentProtocols).names(protocolNames), " ")
 		if older.isUnreadable || got != row.older {
 			t.Errorf("%+v: an older office applies the rule to %q; unreadable: %v", row, got, older.isUnreadable)
 		}

@@ -49,7 +49,7 @@ func (s *Service) parseTest(set *ruleSet, q apitypes.AccessTest) (a signin.Attem
 	if err != nil {
 		return a, err
 	}
-	a.Protocol = signin.Protocol(protocol.names(apitypes.AccessProtocols)[0])
+	a.Protocol = signin.Protocol(protocol.names(protocolNames)[0])
 	credential, err := parseCredential(cmp.Or(strings.TrimSpace(q.Credential), "password"))
 	if err != nil {
 		return a, err

@@ -72,8 +72,7 @@ type listPage struct {
 
 // formatProtocols returns protocols under the names that mail clients use for them.
 func formatProtocols(protocols []string) string {
-	return strings.NewReplacer(string(signin.IMAP), "IMAP", string(signin.Submission), "SMTP", string(signin.DAV), "CalDAV/CardDAV",
-		string(signin.POP3), "POP3", string(signin.LDAP), "LDAP", string(signin.ActiveSync), "ActiveSync").Replace(strings.Join(protocols, ", "))
+	return signin.ProtocolLabels(i18n.English, protocols...) // these names are the same in every language
 }
 
 // secretPage is the data of the pages that show a new password.

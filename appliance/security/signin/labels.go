@@ -1,8 +1,6 @@
 package signin
 
 import (
-	"strings"
-
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 )
@@ -27,28 +25,6 @@ func Label(l *i18n.Language, entries []apitypes.SignIn) []Labeled {
 		labeled[i] = Labeled{e, outcomeLabel(l, e), ProtocolLabels(l, e.Protocol), proofLabel(l, e)}
 	}
 	return labeled
-}
-
-// ProtocolLabels returns the names by which users know the protocols, separated by commas.
-func ProtocolLabels(l *i18n.Language, protocols ...string) string {
-	labels := make([]string, len(protocols))
-	for i, p := range protocols {
-		switch labels[i] = p; Protocol(p) {
-		case IMAP, POP3, LDAP:
-			labels[i] = strings.ToUpper(p)
-		case Submission:
-			labels[i] = "SMTP"
-		case DAV:
-			labels[i] = "CalDAV/CardDAV"
-		case ActiveSync:
-			labels[i] = "ActiveSync"
-		case Web:
-			labels[i] = l.T("Webmail§protocol")
-		case Admin:
-			labels[i] = l.T("Admin console§protocol")
-		}
-	}
-	return strings.Join(labels, ", ")
 }
 
 // Reasons for a refusal in the sign-in history. The values are stored.

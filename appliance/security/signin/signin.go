@@ -5,45 +5,12 @@ package signin
 import (
 	"errors"
 	"net/netip"
-	"slices"
 
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
-
-// Protocol is the service that a client signs in to. The values are stored and sent between offices.
-type Protocol string
-
-// Protocol values.
-const (
-	// IMAP covers mail clients that read mail over IMAP.
-	IMAP Protocol = "imap"
-	// Submission covers mail clients that send mail over SMTP.
-	Submission Protocol = "submission"
-	// POP3 covers mail clients that download mail over POP3.
-	POP3 Protocol = "pop3"
-	// LDAP covers the address book that Posthouse serves over LDAP. It is unrelated to the
-	// company's own LDAP directory.
-	LDAP Protocol = "ldap"
-	// DAV covers CalDAV, CardDAV and free/busy requests.
-	DAV Protocol = "dav"
-	// ActiveSync covers phones that synchronize over Exchange ActiveSync.
-	ActiveSync Protocol = "activesync"
-	// Web covers the webmail, the calendar and all other pages for users.
-	Web Protocol = "web"
-	// Admin covers the admin console and the API on the HTTPS port.
-	Admin Protocol = "admin"
-	// PasswordCheck is a pseudo-protocol for forms that only verify the main password. It grants no
-	// access: a session that follows must still pass the Gate.
-	PasswordCheck Protocol = "password-check"
-)
-
-// IsForClients reports whether p is used by mail and calendar clients, and therefore accepts app passwords.
-func (p Protocol) IsForClients() bool {
-	return slices.Contains([]Protocol{IMAP, Submission, DAV, POP3, LDAP, ActiveSync}, p)
-}
 
 // Method is how a client authenticates in the first step of a sign-in. Its values are written to
 // disk, so they must not change.

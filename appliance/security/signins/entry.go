@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
-	"slices"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -23,9 +22,6 @@ const (
 
 // otherProtocol replaces a protocol that another office has named and this one does not know.
 const otherProtocol signin.Protocol = "other"
-
-var protocols = []signin.Protocol{signin.IMAP, signin.Submission, signin.DAV, signin.Web, signin.Admin, signin.POP3, signin.LDAP,
-	signin.ActiveSync}
 
 // traits are what attempts must have in common to share an entry, besides the address.
 type traits struct {
@@ -134,7 +130,7 @@ func classify(err error) (_ apitypes.SignInOutcome, reason string) {
 // protocolOf returns the protocol under which an attempt is listed.
 func protocolOf(a signin.Attempt) signin.Protocol {
 	switch {
-	case slices.Contains(protocols, a.Protocol):
+	case a.Protocol.IsKnown():
 		return a.Protocol
 	case a.Protocol != signin.PasswordCheck:
 		return otherProtocol

@@ -170,9 +170,9 @@ func parseSearch(search apitypes.SignInSearch) (query, error) {
 	outcomes := []apitypes.SignInOutcome{"", apitypes.SignInSuccess, apitypes.SignInFailed, apitypes.SignInWrongPassword,
 		apitypes.SignInWrongCode, apitypes.SignInRefused}
 	switch {
-	case q.Protocol != "" && !slices.Contains(protocols, q.Protocol):
+	case q.Protocol != "" && !q.Protocol.IsKnown():
 		return q, apitypes.Errorf(apitypes.Usage, "signins.protocol",
-			"The protocol must be imap, pop3, submission, dav, activesync, ldap, web or admin.")
+			"%q is not a known protocol. Use one of these: %s.", q.Protocol, strings.Join(signin.ProtocolNames(), ", "))
 	case !slices.Contains(outcomes, q.Outcome):
 		return q, apitypes.Errorf(apitypes.Usage, "signins.outcome",
 			"The outcome must be success, failed, wrong-password, wrong-code or refused.")

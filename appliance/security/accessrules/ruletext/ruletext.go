@@ -2,11 +2,11 @@
 package ruletext
 
 import (
-	"slices"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/security/signin"
 )
 
 // Describe returns an access rule as a sentence in language l.
@@ -15,7 +15,7 @@ func Describe(l *i18n.Language, r apitypes.AccessRule) string {
 		return l.T("This office cannot read the rule and skips it.")
 	}
 	if len(r.When.Protocols) == 0 {
-		r.When.Protocols = slices.DeleteFunc(slices.Clone(apitypes.AccessProtocols), func(p string) bool { return p == "admin" })
+		r.When.Protocols = signin.ProtocolNamesWhere(func(p signin.Protocol) bool { return p != signin.Admin })
 	}
 	conditions := strings.Join(phrases(l, r.When, true), " ")
 	if r.Unreadable {
@@ -31,20 +31,7 @@ func Describe(l *i18n.Language, r apitypes.AccessRule) string {
 	return sentence + "."
 }
 
-// Protocol returns the display name of one of apitypes.AccessProtocols.
-func Protocol(l *i18n.Language, name string) string {
-	switch name {
-	case "submission":
-		return "SMTP"
-	case "activesync":
-		return "ActiveSync"
-	case "web":
-		return l.T("webmail§after via")
-	case "admin":
-		return l.T("the admin console§after via")
-	}
-	return strings.ToUpper(name)
-}
+func protocol(l *i18n.Language, name string) string { return signin.Protocol(name).LabelInRule(l) }
 
 func credential(l *i18n.Language, name string) string {
 	switch name {
@@ -67,7 +54,7 @@ func phrases(l *i18n.Language, c apitypes.AccessConditions, namesEveryone bool) 
 		return anyOf(l, shown)
 	}
 	if len(c.Protocols) > 0 {
-		out = append(out, l.T("via %s§protocols", list(c.Protocols, Protocol)))
+		out = append(out, l.T("via %s§protocols", list(c.Protocols, protocol)))
 	}
 	var who []string
 	if len(c.Users) > 0 {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -89,10 +88,9 @@ func (f *Flow) renderOverview(w http.ResponseWriter, r *http.Request, s Subject,
 		for _, p := range credentials.AppPasswordsOf(u) {
 			data.AppPasswords = append(data.AppPasswords, item{Name: p.Name, Time: local(p.Created)})
 		}
-		names := strings.NewReplacer("dav", "CalDAV/CardDAV", "imap", "IMAP", "submission", "SMTP", "pop3", "POP3", "ldap", "LDAP",
-			"activesync", "ActiveSync")
 		for _, use := range f.d.Usage(r.Context(), s.ID).MainPassword {
-			data.Clients = append(data.Clients, client{use.From, names.Replace(strings.Join(use.Protocols, ", ")), f.localTime(r, use.At)})
+			protocols := signin.ProtocolLabels(i18n.FromRequest(r), use.Protocols...)
+			data.Clients = append(data.Clients, client{use.From, protocols, f.localTime(r, use.At)})
 		}
 	}
 	f.render(w, r, "overview.html", s, data, err)
