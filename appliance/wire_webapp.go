@@ -96,7 +96,8 @@ func activeSyncPart(n *Node) Part {
 	phones := devices.New(h, devices.Deps{Directory: n.directories, Errors: n.webSignIn})
 	n.preferences.AddDevices(phones.Rows)
 	return activesync.New(h, activesync.Deps{Devices: phones, Portal: n.webSignIn.Portal(), Mail: n.mailAccess, Outbox: n.outbox,
-		Webmail: n.webmail, Directory: n.calendars, Settings: n.mailSettings, OnAuthenticated: ui.MarkAuthenticated}).Part()
+		Webmail: n.webmail, Directory: n.calendars, Settings: n.mailSettings, OnAuthenticated: ui.MarkAuthenticated,
+		Connections: &n.connections}).Part()
 }
 
 func contactsPart(n *Node) (Part, error) {

@@ -54,6 +54,8 @@ type Deps struct {
 	Settings  *mailsettings.Service
 	// OnAuthenticated exempts a request's connection from the limit on strangers.
 	OnAuthenticated func(*http.Request)
+	// Connections lists the requests in progress.
+	Connections Connections
 }
 
 // Server is an office's ActiveSync endpoint. It is safe for concurrent use.
@@ -163,6 +165,7 @@ func (r *request) serveAtHome(w http.ResponseWriter, authenticated *http.Request
 		w.Header().Set("X-AspNet-Version", "4.0.30319") // Nine is reported to stay at 14.1 without it
 		return
 	}
+	defer r.trackConnection(authenticated)()
 	defer r.release()
 	r.respond(r.run())
 }
