@@ -242,7 +242,7 @@ func (s phoneStory) checkPhoneSettings(p *phonetest.Phone) {
 	const set = `<Settings:Settings><Oof><Set><OofState>2</><StartTime>%s</><EndTime>%s</>
 		<OofMessage><AppliesToInternal/><Enabled>1</><ReplyMessage>In Rome</></>
 		<OofMessage><AppliesToExternalUnknown/><Enabled>%d</><ReplyMessage>Away</></></></></>`
-	s.want(p.Do(set, ical.UTC(inDays(1)), ical.UTC(inDays(3)), 0), "<Oof><Status>6")
+	s.want(p.Do(set, ical.UTC(inDays(1)), ical.UTC(inDays(3)), 0), "<Oof><Status>1")
 	s.want(p.Do(set, ical.UTC(inDays(1)), ical.UTC(inDays(3)), 1), "<Oof><Status>1")
 	rules, err := api.MailRules.Call(Ctx(), s.hq.API(), plzenUser)
 	s.must(err)

@@ -73,7 +73,7 @@ func (c Condition) rewritten(changes AddressChanges) Condition {
 }
 
 // addressRows are the settings that contain addresses.
-var addressRows = []func(mesh.MailboxID) string{setKey, awayKey, listKey}
+var addressRows = []func(mesh.MailboxID) string{setKey, awayKey, replyKey, listKey}
 
 // editRow decodes a settings row and passes each field that holds addresses to one of three
 // functions, which may change it. It returns the row encoded again, or nil if the row holds no
@@ -88,10 +88,17 @@ func editRow(m mesh.MailboxID, key string, value []byte, address, text func(*str
 			out, _ = cbor.Marshal(&r) // strings and booleans always encode
 		}
 	case awayKey(m):
-		var a Away
+		var a awayRow
 		if json.Unmarshal(value, &a) == nil && a.Version == 1 {
 			text(&a.Colleagues)
 			out, _ = json.Marshal(a)
+		}
+	case replyKey(m):
+		var r replyRow
+		if json.Unmarshal(value, &r) == nil && r.Version == 1 {
+			text(&r.Text)
+			text(&r.InternalText)
+			out, _ = json.Marshal(r)
 		}
 	case listKey(m):
 		var l list

@@ -52,7 +52,9 @@ func openOffice(t *testing.T) *office {
 	zone := time.FixedZone("east", 9*3600)
 	o.Store = rules.New(rules.Deps{Rows: o.rows, Now: now, CanonicalAddress: strings.ToLower, Log: slog.New(slog.DiscardHandler),
 		Fold: access.Fold, HTMLText: access.HTMLText,
-		IsBlocked: func(address string) bool { return strings.HasSuffix(address, "@blocked") },
+		IsInternal: func(address string) bool { return address != "partners@x" },
+		IsContact:  func(_ mesh.MailboxID, address string) bool { return address == "friend@y" },
+		IsBlocked:  func(address string) bool { return strings.HasSuffix(address, "@blocked") },
 		OnBlocked: func(_ *transport.Envelope, _ *mime.Structure, _ rules.Person, to string) {
 			o.blocked = append(o.blocked, to)
 		},
@@ -271,12 +273,7 @@ func TestRuleForwardsLikeTheForwardingSetting(t *testing.T) {
 
 func TestVacationHasAFirstDayAndATextForColleagues(t *testing.T) {
 	o := openOffice(t)
-	if err := o.Set(t.Context(), petr, rules.Rules{Vacation: "Away.", Until: "2027-01-06"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := o.SetAway(t.Context(), petr, rules.Away{From: "2027-01-05", Colleagues: "Ask Eva."}); err != nil {
-		t.Fatal(err)
-	}
+	o.setReply(rules.AutoReply{Text: "Away.", InternalText: "Ask Eva.", From: "2027-01-05", Until: "2027-01-06"})
 	day := func(d, hour int) time.Time { return time.Date(2027, 1, d, hour, 0, 0, 0, time.UTC) }
 	for i, c := range []struct {
 		now   time.Time // Petr's day begins nine hours earlier
@@ -354,9 +351,8 @@ func TestVersion1RowsAreReadable(t *testing.T) {
 	if err != nil || !slices.Equal(senders, opinions) {
 		t.Error(senders, err)
 	}
-	if away, err := now.Away(petr); err != nil || away != (rules.Away{Version: 1, From: "2027-01-04", Colleagues: "Ask Eva."}) {
-		t.Error(away, err)
-	}
+	now.setRules(rules.Rules{Vacation: "Away."})
+	now.wantReply(rules.AutoReply{Text: "Away.", InternalText: "Ask Eva.", From: "2027-01-04"})
 }
 
 func TestARuleFollowsItsFolder(t *testing.T) {

@@ -22,7 +22,7 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, backup rows.Reade
 	if err != nil {
 		return err
 	}
-	for _, key := range []func(mesh.MailboxID) string{setKey, onlyKey, signKey, langKey, displayKey, listKey, sendersKey, awayKey} {
+	for _, key := range []func(mesh.MailboxID) string{setKey, onlyKey, signKey, langKey, displayKey, listKey, sendersKey, awayKey, replyKey} {
 		value, err := backup.Get(key(from))
 		if err != nil {
 			return err

@@ -1,6 +1,6 @@
 // Package rules applies a user's mail settings at delivery: rules that file, flag or forward
 // matching messages (list.go), allowed and blocked senders (senders.go), automatic replies
-// (vacation.go), and forwarding of all mail to another address.
+// (reply.go, vacation.go), and forwarding of all mail to another address.
 //
 // Settings are stored in rows under "rules/" and the mailbox ID, the original ones in CBOR and
 // later additions in JSON. The caller does the sending. On any failure the message stays in the
@@ -35,7 +35,7 @@ import (
 type Rules struct {
 	ForwardTo string `cbor:"1,keyasint,omitempty"` // an address, or ""
 	KeepCopy  bool   `cbor:"2,keyasint,omitempty"` // of forwarded mail
-	Vacation  string `cbor:"3,keyasint,omitempty"` // the text of the vacation reply, or ""
+	Vacation  string `cbor:"3,keyasint,omitempty"` // the text of a reply to everyone, or ""; see Store.AutoReply
 	Until     string `cbor:"4,keyasint,omitempty"` // its last day, such as 2027-01-15; "": no end
 }
 
@@ -76,6 +76,10 @@ type Deps struct {
 	CanonicalAddress func(address string) string
 	// Colleague reports whether an address is one of the company's.
 	Colleague func(address string) bool
+	// IsInternal reports whether mail to an address reaches only the company's users. Nil: that of any signed-in sender does.
+	IsInternal func(address string) bool
+	// IsContact reports whether an address is in a user's address books.
+	IsContact func(m mesh.MailboxID, address string) bool
 	// Send queues a message and records in env where it was accepted. ErrNoRecipient is a permanent refusal.
 	Send func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error
 	// Reply returns the subject of a vacation reply to a message with that subject, in the language of
@@ -150,6 +154,7 @@ func langKey(m mesh.MailboxID) string    { return prefix(m) + "language" + setSu
 func listKey(m mesh.MailboxID) string    { return prefix(m) + "list" + setSuffix }
 func sendersKey(m mesh.MailboxID) string { return prefix(m) + "senders" + setSuffix }
 func awayKey(m mesh.MailboxID) string    { return prefix(m) + "away" + setSuffix }
+func replyKey(m mesh.MailboxID) string   { return prefix(m) + "reply" + setSuffix }
 func toldKey(m mesh.MailboxID) string    { return prefix(m) + "told/" }
 func sentKey(m mesh.MailboxID) string    { return prefix(m) + "sent/" }
 
@@ -197,7 +202,11 @@ func (s *Store) set(ctx context.Context, m mesh.MailboxID, r Rules, storesZero b
 				return err
 			}
 		}
-		if r == (Rules{}) && !storesZero {
+		reply, err := t.Get(replyKey(m))
+		if err != nil {
+			return err
+		}
+		if r == (Rules{}) && !storesZero && reply == nil { // see SetAutoReply
 			t.Delete(setKey(m))
 			return nil
 		}
@@ -265,15 +274,15 @@ func (s *Store) SetLanguage(ctx context.Context, m mesh.MailboxID, code string) 
 // settings are all of a user's settings for incoming mail.
 type settings struct {
 	Rules
-	away Away
-	list []Rule
+	reply AutoReply
+	list  []Rule
 }
 
 // settings reads a user's settings, omitting those that are unreadable.
 func (s *Store) settings(m mesh.MailboxID) (a settings, err error) {
 	var errs [3]error
 	a.Rules, errs[0] = s.Get(m)
-	a.away, errs[1] = s.Away(m)
+	a.reply, errs[1] = s.AutoReply(m)
 	a.list, errs[2] = s.List(m)
 	for _, e := range errs {
 		if errors.Is(e, ErrUnreadable) {
@@ -306,7 +315,8 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 		return err
 	}
 	p, ok := s.d.Person(m)
-	if r.Rules == (Rules{}) && len(r.list) == 0 && !p.HandoverPending {
+	isUnset := r.Rules == (Rules{}) && len(r.list) == 0 && !r.reply.IsEnabled()
+	if isUnset && !p.HandoverPending {
 		return nil
 	}
 	if p.HandoverPending && s.d.CanonicalAddress(r.ForwardTo) != s.d.CanonicalAddress(p.Successor) {
@@ -326,13 +336,7 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 	}
 	o := s.Decide(r.list, &letter)
 	now := s.d.Now()
-	text := ""
-	if !o.Trash && !junk {
-		text = r.answer(now.In(p.Zone).Format(time.DateOnly), env)
-	}
-	if text != "" && s.d.ReplyText != nil {
-		text = s.d.ReplyText(m, text)
-	}
+	mayReply := !o.Trash && !junk && r.reply.IsOn(now.In(p.Zone).Format(time.DateOnly))
 	forwards := s.forwards(&r, &o)
 	if env.IsOld() {
 		if o.Trash && len(forwards) > 0 { // the user expected to read the message at the other address
@@ -341,13 +345,14 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 		o.place(place)
 		return nil
 	}
-	if text != "" || len(forwards) > 0 {
+	text := ""
+	if mayReply || len(forwards) > 0 {
 		h, err := Header(body)
 		if err != nil {
 			return err
 		}
-		if text != "" && !s.wantsAnswer(p, env, st, h) {
-			text = ""
+		if mayReply && s.wantsAnswer(p, env, st, h) {
+			text = s.replyText(m, r.reply, env)
 		}
 		forwards = slices.DeleteFunc(forwards, func(f forward) bool { return s.loops(p, f.to, st, h) })
 	}

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -14,46 +15,35 @@ import (
 	"posthouse/transport/plainmail"
 )
 
-// Away holds the vacation settings that are not in Rules, where older versions would drop them. Those versions send the
-// same reply to everyone, starting immediately.
-type Away struct {
-	Version int `json:"version"`
-	// From is the first day, such as 2027-01-04; "": immediately.
-	From string `json:"from,omitempty"`
-	// Colleagues get this text, unless it is "".
-	Colleagues string `json:"colleagues,omitempty"`
-}
-
-// Away returns a user's additional vacation settings.
-func (s *Store) Away(m mesh.MailboxID) (Away, error) { return read[Away](s, awayKey(m)) }
-
-func (a Away) version() int { return a.Version }
-
-// SetAway changes those settings. After a change, every sender gets the vacation reply again.
-func (s *Store) SetAway(ctx context.Context, m mesh.MailboxID, a Away) error {
-	old, _ := s.Away(m) // unreadable settings count as unset
-	old.Version, a.Version = 1, 1
-	if err := s.write(ctx, m, awayKey(m), a == Away{Version: 1}, a); err != nil || a == old {
-		return err
-	}
-	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error { return forgetReplies(t, m) })
-}
-
 // forgetReplies deletes the record of who has received the vacation reply, because a different reply
 // is tracked separately (RFC 5230 section 4.2).
 func forgetReplies(t *rows.Tx, m mesh.MailboxID) error {
 	return t.Scan(toldKey(m), func(key string, _ []byte) bool { t.Delete(key); return true })
 }
 
-// answer returns the text of the vacation reply to a message on a given day, or "".
-func (r *settings) answer(today string, env *transport.Envelope) string {
+// replyText returns the text that the sender of a message gets, or "". The envelope decides, because the reply goes to its
+// sender, and because nobody can forge its sign-in.
+func (s *Store) replyText(m mesh.MailboxID, r AutoReply, env *transport.Envelope) string {
+	isColleague := env.Login != "" && (s.d.IsInternal == nil || s.d.IsInternal(env.From))
+	needsContacts := r.Audience.Has(Contacts) != r.Audience.Has(Others)
+
+	group := Others
+	text := r.Text
 	switch {
-	case r.Vacation == "", today < r.away.From, r.Until != "" && today > r.Until:
-		return ""
-	case env.Login != "" && r.away.Colleagues != "":
-		return r.away.Colleagues
+	case isColleague:
+		group = Colleagues
+		text = cmp.Or(r.InternalText, r.Text)
+	case needsContacts && s.d.IsContact(m, env.From):
+		group = Contacts
 	}
-	return r.Vacation
+
+	if !r.Audience.Has(group) {
+		return ""
+	}
+	if s.d.ReplyText != nil {
+		return s.d.ReplyText(m, text)
+	}
+	return text
 }
 
 // wantsAnswer reports whether a message was written by a person to this user (RFC 3834 section 2).

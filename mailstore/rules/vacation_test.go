@@ -38,23 +38,28 @@ func TestChangedVacationReplyIsSentAgain(t *testing.T) {
 	}
 	for i, step := range []struct {
 		name        string
-		rules       rules.Rules
-		away        rules.Away
+		reply       rules.AutoReply
+		keepsCopy   bool
 		wantReplies int
 	}{
-		{"first absence", rules.Rules{Vacation: "At a fair."}, rules.Away{}, 1},
-		{"saved again", rules.Rules{Vacation: "At a fair."}, rules.Away{}, 0},
-		{"another setting changed", rules.Rules{Vacation: "At a fair.", KeepCopy: true}, rules.Away{}, 0},
-		{"ended", rules.Rules{}, rules.Away{}, 0},
-		{"second absence with the same text", rules.Rules{Vacation: "At a fair."}, rules.Away{}, 1},
-		{"new text", rules.Rules{Vacation: "In hospital."}, rules.Away{}, 1},
-		{"new last day", rules.Rules{Vacation: "In hospital.", Until: "2027-03-01"}, rules.Away{}, 1},
-		{"new text for colleagues", rules.Rules{Vacation: "In hospital.", Until: "2027-03-01"}, rules.Away{Colleagues: "Ask Eva."}, 1},
+		{"first absence", rules.AutoReply{Text: "At a fair."}, false, 1},
+		{"saved again", rules.AutoReply{Text: "At a fair."}, false, 0},
+		{"another setting changed", rules.AutoReply{Text: "At a fair."}, true, 0},
+		{"ended", rules.AutoReply{}, false, 0},
+		{"second absence with the same text", rules.AutoReply{Text: "At a fair."}, false, 1},
+		{"new text", rules.AutoReply{Text: "In hospital."}, false, 1},
+		{"new last day", rules.AutoReply{Text: "In hospital.", Until: "2027-03-01"}, false, 1},
+		{"new text for colleagues", rules.AutoReply{Text: "In hospital.", Until: "2027-03-01", InternalText: "Ask Eva."}, false, 1},
 	} {
-		if err := s.SetAway(t.Context(), petr, step.away); err != nil {
+		if err := s.SetAutoReply(t.Context(), petr, step.reply); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Set(t.Context(), petr, step.rules); err != nil {
+		general, err := s.Get(petr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		general.KeepCopy = step.keepsCopy
+		if err := s.Set(t.Context(), petr, general); err != nil {
 			t.Fatal(err)
 		}
 		replies = 0

@@ -56,14 +56,14 @@ func removeDevice(_ *pageFixture, b *browsertest.Browser) {
 // submitAutoReplyAfterSignOut fills every field, and expects to find the values after signing in again and after an error.
 func submitAutoReplyAfterSignOut(f *pageFixture, b *browsertest.Browser) {
 	b.Fill("#away [name=text]", "Back in <March>")
-	b.Click("#away summary")
+	b.Click("#away [value=others]")
 	b.Fill("#away [name=colleagues]", "Call me")
 	browsertest.Eval[string](b, `document.querySelector("#away [name=from]").value = "2099-03-02"`) // the typed form depends on the locale
 	browsertest.Eval[string](b, `document.querySelector("#away [name=until]").value = "2099-03-01"`)
 	check := func(message string) {
 		b.WaitText("#away [role=alert]", message)
 		got := browsertest.Eval[[]string](b, `[...new FormData(document.querySelector("#away form")).values()]`)
-		if want := []string{"Back in <March>", "2099-03-02", "2099-03-01", "Call me"}; !slices.Equal(got, want) {
+		if want := []string{"yes", "colleagues", "contacts", "Back in <March>", "Call me", "2099-03-02", "2099-03-01"}; !slices.Equal(got, want) {
 			f.t.Errorf("after %q, the form has %q", message, got)
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,13 +18,14 @@ import (
 // rulesFlags adds the flags for a user's delivery settings. The returned function applies them and reports whether any was
 // given.
 func (a *app) rulesFlags(c *cobra.Command) func(ctx context.Context, n *api.Client, address string) (given bool, err error) {
-	var forward, vacation, colleagues, from, until string
+	var forward, vacation, colleagues, audience, from, until string
 	var keepCopy, invitations bool
 	f := c.Flags()
 	f.StringVar(&forward, "forward-to", "", "forward new mail to this address; \"\" turns off forwarding")
 	f.BoolVar(&keepCopy, "keep-copy", false, "keep a copy of forwarded mail (--keep-copy=false to keep none)")
 	f.StringVar(&vacation, "vacation", "", "automatic reply, sent to each sender once a week; \"\" turns it off")
 	f.StringVar(&colleagues, "vacation-colleagues", "", "separate automatic reply for colleagues; \"\" removes it")
+	f.StringVar(&audience, "vacation-to", "", "who gets the automatic reply: everyone (default), or a `list` of colleagues, contacts, others")
 	f.StringVar(&from, "since", "", "first `date` of the automatic reply, such as 2027-01-04")
 	f.StringVar(&until, "until", "", "last `date` of the automatic reply, such as 2027-01-15")
 	f.BoolVar(&invitations, "invitation-mail", true,
@@ -34,12 +36,13 @@ func (a *app) rulesFlags(c *cobra.Command) func(ctx context.Context, n *api.Clie
 		}
 		r := apitypes.MailRulesChange{Address: address, ForwardTo: ifSet(c, "forward-to", forward), KeepCopy: ifSet(c, "keep-copy", keepCopy),
 			AutoReply: ifSet(c, "vacation", vacation), InternalAutoReply: ifSet(c, "vacation-colleagues", colleagues),
-			From: ifSet(c, "since", from), Until: ifSet(c, "until", until), CalendarOnly: ifSet(c, "invitation-mail", !invitations)}
+			AutoReplyAudience: ifSet(c, "vacation-to", audience),
+			From:              ifSet(c, "since", from), Until: ifSet(c, "until", until), CalendarOnly: ifSet(c, "invitation-mail", !invitations)}
 		if r == (apitypes.MailRulesChange{Address: address}) {
 			return false, nil
 		}
 		got, err := api.ChangeMailRules.Call(ctx, n, r)
-		later := r.CalendarOnly != nil || r.InternalAutoReply != nil || r.From != nil
+		later := r.CalendarOnly != nil || cmp.Or(r.InternalAutoReply, r.AutoReplyAudience, r.From) != nil
 		if e, refused := errors.AsType[*apitypes.Error](err); refused && e.Code == "request" && later {
 			return true, apitypes.Errorf(apitypes.Usage, "request",
 				"The office that hosts %s runs an older version that does not support all of these settings. Update that office first.", address)
@@ -50,7 +53,7 @@ func (a *app) rulesFlags(c *cobra.Command) func(ctx context.Context, n *api.Clie
 		if r.ForwardTo != nil || r.KeepCopy != nil {
 			fmt.Fprintf(a.Out, "New mail: %s.\n", forwarded(got))
 		}
-		if r.AutoReply != nil || r.Until != nil || r.From != nil || r.InternalAutoReply != nil {
+		if cmp.Or(r.AutoReply, r.Until, r.From, r.InternalAutoReply, r.AutoReplyAudience) != nil {
 			fmt.Fprintf(a.Out, "Automatic reply: %s.\n", onVacation(got))
 		}
 		if r.CalendarOnly != nil {
@@ -105,8 +108,15 @@ func describeRules(s apitypes.RuleSummary) string {
 }
 
 func onVacation(r apitypes.MailRules) string {
+	if r.AutoReplyAudience == "" {
+		return replyPeriod(r)
+	}
+	return replyPeriod(r) + ", only to " + apitypes.FormatList(strings.Split(r.AutoReplyAudience, ","))
+}
+
+func replyPeriod(r apitypes.MailRules) string {
 	switch {
-	case r.AutoReply == "":
+	case !r.IsAutoReplyEnabled():
 		return "off"
 	case r.Until == "" && r.From == "":
 		return "on, with no end date"

@@ -7,6 +7,8 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/mailsettings"
+	"posthouse/mailstore/rules"
 )
 
 // ruleSummary returns the summary of a user's rules for the user's page, which also has to load while the home office is down.
@@ -37,19 +39,31 @@ func (s *Server) changeForwarding(ctx context.Context, r *http.Request) (done, e
 		api.ChangeMailRules.Do(ctx, s.node, apitypes.MailRulesChange{Address: address, ForwardTo: &to, KeepCopy: &keepCopy})
 }
 
-// changeAutoReply saves the automatic reply form of a user's page. An empty text turns the reply off.
+// changeAutoReply saves the automatic reply form of a user's page. Without a text or an audience, it turns the reply off.
 func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, error) {
 	text := func(field string) *string {
 		value := strings.TrimSpace(strings.ReplaceAll(r.PostFormValue(field), "\r\n", "\n"))
 		return &value
 	}
 	c := apitypes.MailRulesChange{Address: r.PostFormValue("address"), AutoReply: text("reply")}
-	if *c.AutoReply != "" {
-		// Older offices reject From and InternalAutoReply, so those are sent only when needed.
-		c.From, c.Until = given(r, "from"), given(r, "until")
-		if internal := text("internal_reply"); *internal != "" || r.PostForm.Has("had_internal_reply") {
-			c.InternalAutoReply = internal
-		}
+	internal := text("internal_reply")
+	audience := mailsettings.AudienceInForm(r.PostForm)
+	result := done{Back: person(c.Address)}
+
+	hasText := *c.AutoReply != "" || r.PostForm.Has("audience") && *internal != ""
+	if !hasText || audience == rules.Nobody || r.PostForm.Has("end") {
+		c.AutoReply = new("")
+		return result, api.ChangeMailRules.Do(ctx, s.node, c)
 	}
-	return done{Back: person(c.Address)}, api.ChangeMailRules.Do(ctx, s.node, c)
+
+	// Older offices reject From, InternalAutoReply and AutoReplyAudience, so those are sent only when needed.
+	c.From = given(r, "from")
+	c.Until = given(r, "until")
+	if *internal != "" || r.PostForm.Has("had_internal_reply") {
+		c.InternalAutoReply = internal
+	}
+	if audience != rules.Everyone || *c.AutoReply == "" {
+		c.AutoReplyAudience = new(string(audience))
+	}
+	return result, api.ChangeMailRules.Do(ctx, s.node, c)
 }

@@ -1,5 +1,7 @@
 package apitypes
 
+import "strings"
+
 // MailRules holds a user's settings for forwarding, automatic replies, invitations and the
 // signature.
 type MailRules struct {
@@ -14,7 +16,7 @@ type MailRules struct {
 	// forbidden. Mail then stays in the mailbox.
 	ForwardingBlocked bool `json:"forwarding_blocked,omitempty"`
 	// AutoReply is the text of the automatic reply, which each sender receives at most once a week.
-	// It is omitted if automatic replies are off.
+	// It is omitted if automatic replies are off, or go only to colleagues.
 	AutoReply string `json:"vacation,omitempty"`
 	// Until is the last day on which automatic replies are sent, as YYYY-MM-DD. If it is omitted,
 	// replies continue until they are turned off.
@@ -25,6 +27,9 @@ type MailRules struct {
 	// InternalAutoReply is a separate automatic reply for colleagues. If it is omitted, they
 	// receive the same reply as other senders.
 	InternalAutoReply string `json:"vacation_colleagues,omitempty"`
+	// AutoReplyAudience lists who receives the automatic reply, separated by commas: "colleagues",
+	// "contacts" or "others". It is omitted if everyone does.
+	AutoReplyAudience string `json:"vacation_to,omitempty"`
 	// CalendarOnly is true if invitations from colleagues appear only in the calendar and not as
 	// messages.
 	CalendarOnly bool `json:"calendar_only,omitempty"`
@@ -32,9 +37,17 @@ type MailRules struct {
 	Signature string `json:"signature,omitempty"`
 }
 
+// IsAutoReplyEnabled reports whether the automatic reply is turned on, whatever its dates.
+func (r MailRules) IsAutoReplyEnabled() bool { return r.AutoReply != "" || r.AutoReplyAudience != "" }
+
+// RepliesTo reports whether the automatic reply's audience includes "colleagues", "contacts" or "others".
+func (r MailRules) RepliesTo(group string) bool {
+	return r.AutoReplyAudience == "" || strings.Contains(r.AutoReplyAudience, group)
+}
+
 // MailRulesChange updates a user's MailRules. Omitted (nil) fields are left unchanged, and an empty
 // string turns a setting off. Offices that run an older version reject the fields "from",
-// "vacation_colleagues", "calendar_only" and "signature".
+// "vacation_colleagues", "vacation_to", "calendar_only" and "signature".
 type MailRulesChange struct {
 	// Address is the user's email address.
 	Address string `json:"address"`
@@ -43,7 +56,7 @@ type MailRulesChange struct {
 	// KeepCopy also stores forwarded mail in the mailbox.
 	KeepCopy *bool `json:"keep_copy,omitempty"`
 	// AutoReply is the text of the automatic reply. By default, a new automatic reply is active
-	// immediately and indefinitely. Set From or Until to limit it to a period.
+	// immediately and indefinitely, for everyone. Set From or Until to limit it to a period.
 	AutoReply *string `json:"vacation,omitempty"`
 	// Until is the last day on which automatic replies are sent, as YYYY-MM-DD.
 	Until *string `json:"until,omitempty"`
@@ -51,6 +64,9 @@ type MailRulesChange struct {
 	From *string `json:"from,omitempty"`
 	// InternalAutoReply is a separate automatic reply for colleagues.
 	InternalAutoReply *string `json:"vacation_colleagues,omitempty"`
+	// AutoReplyAudience is "everyone", or a comma-separated list of "colleagues", "contacts" (outside
+	// senders in the user's address books) and "others". Only colleagues receive InternalAutoReply.
+	AutoReplyAudience *string `json:"vacation_to,omitempty"`
 	// CalendarOnly puts invitations from colleagues only in the calendar, without a message.
 	CalendarOnly *bool `json:"calendar_only,omitempty"`
 	// Signature is added below new messages composed in the webmail. It can be up to 4,096 bytes

@@ -298,6 +298,7 @@ func (e *exporter) writeCollection(ctx context.Context, c calendars.Collection) 
 // MailSettings returns the mail settings that a user has made.
 func MailSettings(store *rules.Store, signed *signatures.Service, u *domain.User) (map[string]any, error) {
 	general, generalErr := store.Get(u.Mailbox)
+	reply, replyErr := store.AutoReply(u.Mailbox)
 	filters, rulesErr := store.List(u.Mailbox)
 	senders, sendersErr := store.Senders(u.Mailbox)
 	signature, signatureErr := store.Signature(u.Mailbox)
@@ -307,7 +308,11 @@ func MailSettings(store *rules.Store, signed *signatures.Service, u *domain.User
 		byAddress[address] = map[string]string{"text": s.Text, "html": s.HTML}
 	}
 	settings := map[string]any{"rules": filters, "senders": senders, "signature": signature, "signatures": byAddress,
-		"forward_to": general.ForwardTo, "automatic_reply": general.Vacation}
+		"forward_to": general.ForwardTo, "automatic_reply": reply.Text, "automatic_reply_colleagues": reply.InternalText,
+		"automatic_reply_to": reply.Audience}
 	maps.DeleteFunc(settings, func(_ string, value any) bool { return reflect.ValueOf(value).Len() == 0 })
-	return settings, errors.Join(generalErr, rulesErr, sendersErr, signatureErr, ownErr)
+	if reply.IsOff {
+		settings["automatic_reply_off"] = true
+	}
+	return settings, errors.Join(generalErr, replyErr, rulesErr, sendersErr, signatureErr, ownErr)
 }

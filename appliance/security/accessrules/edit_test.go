@@ -25,7 +25,7 @@ func TestInvalidRulesAreRefused(t *testing.T) {
 		"already exists":              {Action: "deny", Name: "night"},
 		"must not be a number":        {Action: "deny", Name: "7"},
 		"between 1 and 2":             {Action: "deny", Position: 3},
-		"not a protocol":              {Action: "deny", When: when{Protocols: list("nntp")}},
+		"not a known protocol":        {Action: "deny", When: when{Protocols: list("nntp")}},
 		"exclude every protocol":      {Action: "deny", When: when{Protocols: list("imap")}, Except: when{Protocols: list("imap")}},
 		"not a valid credential type": {Action: "deny", Except: when{Credentials: list("token")}},
 		"no network named":            {Action: "deny", Except: when{Networks: list("ofices")}},

@@ -72,7 +72,7 @@ type listPage struct {
 
 // formatProtocols returns protocols under the names that mail clients use for them.
 func formatProtocols(protocols []string) string {
-	return signin.ProtocolLabels(i18n.English, protocols...) // these names are the same in every language
+	return signin.ProtocolLabels(i18n.CLIEnglish, protocols...) // these names are the same in every language
 }
 
 // secretPage is the data of the pages that show a new password.

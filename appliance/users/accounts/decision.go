@@ -31,6 +31,9 @@ type MailDecision struct {
 	AutoReply *string `json:"reply,omitempty"`
 	// Until is the last day of the automatic reply, as YYYY-MM-DD.
 	Until string `json:"until,omitempty"`
+	// HasLimitedReply is true if only some senders get an automatic reply. AutoReply is then "", because
+	// an older office would send it to everyone.
+	HasLimitedReply bool `json:"limited_reply,omitempty"`
 	// HasReturned is true if the offboarding was undone and these are the user's own settings.
 	HasReturned bool `json:"returned,omitempty"`
 }
@@ -52,8 +55,20 @@ func DecisionFor(u *domain.User) (MailDecision, bool) {
 }
 
 func (acc *Accounts) newDecision(r apitypes.MailRules, hasReturned bool) string {
-	return MailDecision{Version: 1, Stamp: identity.NewID().String(), ForwardTo: r.ForwardTo,
-		KeepCopy: r.KeepCopy, AutoReply: &r.AutoReply, Until: r.Until, HasReturned: hasReturned}.encode()
+	d := decisionOf(r)
+	d.Stamp = identity.NewID().String()
+	d.HasReturned = hasReturned
+	return d.encode()
+}
+
+func decisionOf(r apitypes.MailRules) MailDecision {
+	d := MailDecision{Version: 1, ForwardTo: r.ForwardTo, KeepCopy: r.KeepCopy, AutoReply: &r.AutoReply, Until: r.Until}
+	if r.AutoReplyAudience != "" {
+		d.HasLimitedReply = true
+		d.AutoReply = new("")
+		d.Until = ""
+	}
+	return d
 }
 
 func (d MailDecision) encode() string {
@@ -77,8 +92,9 @@ func (acc *Accounts) RecordMailSettings(ctx context.Context, r apitypes.MailRule
 		return nil
 	}
 	d, ok := DecisionFor(u)
-	if ok && d.ForwardTo == r.ForwardTo && d.KeepCopy == r.KeepCopy && d.Until == r.Until &&
-		(d.AutoReply == nil || *d.AutoReply == r.AutoReply) {
+	changed := decisionOf(r)
+	changed.Stamp = d.Stamp
+	if ok && changed.encode() == d.encode() {
 		return nil
 	}
 	_, err := acc.h.Company.Propose(ctx, decisionAttribute.Command(u.ID, acc.newDecision(r, false)))

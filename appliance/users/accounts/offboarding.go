@@ -91,6 +91,7 @@ func (f former) text() (text string, whole bool, err error) {
 	}
 	r := *f.Rules
 	r.AutoReply, r.From, r.Until, r.InternalAutoReply = "", "", "", ""
+	r.AutoReplyAudience = ""
 	f.Rules = &r
 	b, err = json.Marshal(f)
 	return string(b), false, err
@@ -405,6 +406,9 @@ func (acc *Accounts) prepareReturn(ctx context.Context, u *domain.User, change *
 	change.Disabled, attributes[decisionAttribute.Name] = &was.Disabled, ""
 	if was.Rules != nil {
 		own, err := acc.setRules(ctx, acc.rulesBefore(u, was.Rules))
+		if e, refused := errors.AsType[*apitypes.Error](err); refused && e.Code == "request" { // an older home knows no audiences
+			own, err = acc.setRules(ctx, acc.rulesBefore(u, &apitypes.MailRules{ForwardTo: was.Rules.ForwardTo, KeepCopy: was.Rules.KeepCopy}))
+		}
 		if e, refused := errors.AsType[*apitypes.Error](err); refused && (e.Kind == apitypes.Usage || e.Kind == apitypes.NotFound) {
 			none := "" // what they were does not work any more
 			own, err = acc.setRules(ctx, apitypes.MailRulesChange{Address: u.Address, ForwardTo: &none, AutoReply: &none})
@@ -443,7 +447,12 @@ func (acc *Accounts) rulesBefore(u *domain.User, was *apitypes.MailRules) apityp
 	for _, x := range []struct {
 		was string
 		to  **string
-	}{{was.Until, &c.Until}, {was.From, &c.From}, {was.InternalAutoReply, &c.InternalAutoReply}} {
+	}{
+		{was.Until, &c.Until},
+		{was.From, &c.From},
+		{was.InternalAutoReply, &c.InternalAutoReply},
+		{was.AutoReplyAudience, &c.AutoReplyAudience},
+	} {
 		if x.was != "" {
 			*x.to = &x.was
 		}

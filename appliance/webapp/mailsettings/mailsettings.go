@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"net/mail"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -77,6 +78,12 @@ type Mail interface {
 	Open(ctx context.Context, user mesh.ID, mailbox mesh.MailboxID) (access.Mail, error)
 }
 
+// Contacts searches users' own address books.
+type Contacts interface {
+	// FindContacts returns at most limit contacts whose name or address matches a query.
+	FindContacts(m mesh.MailboxID, query string, limit int) ([]mail.Address, error)
+}
+
 // Deps holds what a Service needs from other features.
 type Deps struct {
 	Accounts   Accounts
@@ -86,6 +93,8 @@ type Deps struct {
 	Forwarding ForwardingPolicy
 	History    History
 	Mail       Mail
+	// Contacts returns a service that is created after this one.
+	Contacts func() Contacts
 	// RulesLog and SignaturesLog are the loggers of those components.
 	RulesLog, SignaturesLog *slog.Logger
 }

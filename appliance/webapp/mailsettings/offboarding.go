@@ -45,6 +45,16 @@ func (p *Service) applyDecision(ctx context.Context, m mesh.MailboxID) error {
 	if err != nil || applied == d.Stamp || d.HasReturned && applied == "" { // the last has the user's own settings
 		return err
 	}
+
+	// A reply with a limited audience is not part of the rules that the decision replaces.
+	reply, err := p.rules.AutoReply(m)
+	isReplaced := reply.InUse().Audience != rules.Everyone && !d.HasLimitedReply
+	if err == nil && isReplaced {
+		if err := p.rules.SetAutoReply(ctx, m, reply.TurnedOff()); err != nil {
+			return err
+		}
+	}
+
 	return p.rules.ApplyDecision(ctx, m, d.Stamp, func(r *rules.Rules) {
 		r.ForwardTo, r.KeepCopy = d.ForwardTo, d.KeepCopy
 		if d.AutoReply != nil {

@@ -42,7 +42,7 @@ func ruleID(position int, r rules.Rule) string {
 
 func (p *Service) listReferences(u *domain.User) (all []part.Reference, err error) {
 	settings, err1 := p.rules.Get(u.Mailbox)
-	away, err2 := p.rules.Away(u.Mailbox)
+	reply, err2 := p.rules.AutoReply(u.Mailbox)
 	list, err3 := p.rules.List(u.Mailbox)
 	for _, err := range []error{err1, err2, err3} {
 		if err != nil && !errors.Is(err, rules.ErrUnreadable) { // delivery ignores unreadable settings too
@@ -63,7 +63,8 @@ func (p *Service) listReferences(u *domain.User) (all []part.Reference, err erro
 	} else if to != "" {
 		add(apitypes.RefForwarding, to, to).Paused = isPending
 	}
-	mentioned := rules.AddressesInText(settings.Vacation + " " + away.Colleagues)
+	reply = reply.InUse()
+	mentioned := rules.AddressesInText(reply.Text + " " + reply.InternalText)
 	slices.Sort(mentioned)
 	for _, address := range slices.Compact(mentioned) {
 		if isInternal(address) && !strings.EqualFold(address, u.Address) {
@@ -136,6 +137,7 @@ func (p *Service) transferSuccessor(ctx context.Context, r part.Reference, to *d
 	})
 	if reply != now.AutoReply {
 		c.AutoReply, c.From, c.Until = &reply, &now.From, &now.Until
+		c.AutoReplyAudience = &now.AutoReplyAudience
 	}
 	_, err = p.changeAndRecord(p.change)(ctx, c)
 	return err

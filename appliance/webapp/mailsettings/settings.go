@@ -60,7 +60,7 @@ func (p *Service) Part() part.Part {
 
 func (p *Service) register() {
 	p.rules = rules.New(rules.Deps{Rows: p.h.Store.Rows(), Now: p.h.Now, Log: p.d.RulesLog, CanonicalAddress: p.canonicalAddress,
-		Fold: access.Fold, HTMLText: access.HTMLText,
+		Fold: access.Fold, HTMLText: access.HTMLText, IsInternal: p.isInternal, IsContact: p.isContact,
 		Colleague: func(address string) bool { _, ok := p.state.Login(address); return ok },
 		Send:      p.d.Mailer.Forward, OnForwarded: p.recordForward, IsBlocked: p.d.Forwarding.Blocks, OnBlocked: p.recordBlockedForward,
 		NoteAddresses: p.d.Addresses.Note, Current: p.d.Addresses.Current,
@@ -162,20 +162,26 @@ func (p *Service) Show(ctx context.Context, address string) (apitypes.MailRules,
 	if err != nil {
 		return apitypes.MailRules{}, err
 	}
-	away, err := p.rules.Away(u.Mailbox)
+	reply, err := p.rules.AutoReply(u.Mailbox)
 	if err != nil {
 		return apitypes.MailRules{}, err
 	}
+	reply = reply.InUse()
 	signature, err := p.rules.Signature(u.Mailbox)
 	return apitypes.MailRules{
-		Address: u.Address, ForwardTo: r.ForwardTo, KeepCopy: r.KeepCopy, AutoReply: r.Vacation, From: away.From, Until: r.Until,
-		InternalAutoReply: away.Colleagues, CalendarOnly: only, Signature: signature,
+		Address:           u.Address,
+		ForwardTo:         r.ForwardTo,
+		KeepCopy:          r.KeepCopy,
+		AutoReply:         reply.Text,
+		InternalAutoReply: reply.InternalText,
+		AutoReplyAudience: string(reply.Audience),
+		From:              reply.From,
+		Until:             reply.Until,
+		CalendarOnly:      only,
+		Signature:         signature,
 		ForwardingBlocked: p.d.Forwarding.Blocks(r.ForwardTo),
 	}, err
 }
-
-// maxVacation limits an automatic reply, in bytes.
-const maxVacation = 16 << 10
 
 // maxSignature limits a signature, in bytes.
 const maxSignature = 4 << 10
@@ -190,11 +196,11 @@ func (p *Service) change(ctx context.Context, c apitypes.MailRulesChange) (apity
 	if err != nil {
 		return apitypes.MailRules{}, err
 	}
-	awayWas, err := p.rules.Away(u.Mailbox)
+	replyWas, err := p.rules.AutoReply(u.Mailbox)
 	if err != nil {
 		return apitypes.MailRules{}, err
 	}
-	r, away := was, awayWas
+	r := was
 	if c.ForwardTo != nil {
 		if r.ForwardTo = strings.TrimSpace(*c.ForwardTo); r.ForwardTo == "" || p.canonicalAddress(r.ForwardTo) == p.canonicalAddress(u.Address) {
 			r.ForwardTo, r.KeepCopy = "", false // forwarding to oneself turns it off
@@ -213,54 +219,15 @@ func (p *Service) change(ctx context.Context, c apitypes.MailRulesChange) (apity
 		}
 		r.KeepCopy = *c.KeepCopy
 	}
-	if c.AutoReply != nil {
-		if r.Vacation = strings.TrimSpace(*c.AutoReply); r.Vacation == "" || c.Until == nil {
-			r.Until = ""
-		}
-		if away.From = ""; r.Vacation == "" {
-			away.Colleagues = ""
-		}
-	}
-	if c.InternalAutoReply != nil {
-		away.Colleagues = strings.TrimSpace(*c.InternalAutoReply)
-	}
-	if c.From != nil {
-		away.From = strings.TrimSpace(*c.From)
-	}
-	if r.Vacation == "" && (away.From != "" || away.Colleagues != "") {
-		return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.vacation", "No automatic reply is set. Enter its text first.")
-	}
-	if len(r.Vacation) > maxVacation || len(away.Colleagues) > maxVacation {
-		return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.vacation", "An automatic reply cannot exceed %d bytes.", maxVacation)
+	reply, err := changedReply(replyWas, c)
+	if err := cmp.Or(p.checkLastDay(u.Mailbox, trimmedOr(c.Until, "")), err); err != nil {
+		return apitypes.MailRules{}, err
 	}
 	if c.Signature != nil && len(*c.Signature) > maxSignature {
 		return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.signature", "A signature cannot exceed %d bytes.", maxSignature)
 	}
-	if c.Until != nil {
-		r.Until = strings.TrimSpace(*c.Until)
-		_, wrong := time.Parse(time.DateOnly, r.Until)
-		switch {
-		case r.Until == "":
-		case r.Vacation == "":
-			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "An end date can be set only for an automatic reply.")
-		case wrong != nil:
-			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "%s is not a valid date in the format 2027-01-15.", r.Until)
-		case r.Until < p.h.UserNow(u.Mailbox).Format(time.DateOnly):
-			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "%s is in the past.", r.Until)
-		}
-	}
-	if _, wrong := time.Parse(time.DateOnly, away.From); away.From != "" && wrong != nil {
-		return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.from", "%s is not a valid date in the format 2027-01-15.", away.From)
-	} else if r.Until != "" && away.From > r.Until {
-		return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.from", "The end date is before the start date.")
-	}
 	if r.ForwardTo != was.ForwardTo || r.KeepCopy != was.KeepCopy {
 		if err := p.recordForwarding(ctx, u, was, r); err != nil {
-			return apitypes.MailRules{}, err
-		}
-	}
-	if away != awayWas { // first, so that no reply is sent before the start date
-		if err := p.rules.SetAway(ctx, u.Mailbox, away); err != nil {
 			return apitypes.MailRules{}, err
 		}
 	}
@@ -268,6 +235,9 @@ func (p *Service) change(ctx context.Context, c apitypes.MailRulesChange) (apity
 		err = p.rules.SetBeforeRestore(ctx, u.Mailbox, r)
 	} else if r != was {
 		err = p.rules.Set(ctx, u.Mailbox, r)
+	}
+	if err == nil && reply != replyWas {
+		err = p.rules.SetAutoReply(ctx, u.Mailbox, reply)
 	}
 	if err != nil {
 		return apitypes.MailRules{}, err

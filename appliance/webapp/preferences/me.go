@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/webapp/mailsettings"
 )
 
 const maxForm = 64 << 10 // bytes
@@ -81,7 +82,8 @@ type mineBody struct {
 	Tabs []tab
 	devicesBody
 	i18n.Formats
-	apitypes.MailRules         // as typed, when it was refused
+	apitypes.MailRules                                // as typed, when it was refused
+	Reply                      mailsettings.AutoReply // as typed, when it was refused
 	HasAutoReply, IsForwarding bool
 	KeepsCopy                  bool         // the state of the forwarding form's checkbox
 	DeletedForwardTo           string       // the forwarding address, if its owner was deleted
@@ -118,12 +120,13 @@ func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user
 func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.User, code int, wrong string) {
 	l := i18n.FromRequest(r)
 	rules, err := p.d.Settings.Show(r.Context(), who.Address)
-	if err != nil {
+	reply, replyErr := p.d.Settings.AutoReply(who)
+	if err := errors.Join(err, replyErr); err != nil {
 		p.h.Log.Warn("cannot read user settings", "user", who.Address, "err", err)
 		p.d.Errors.RenderUnavailable(w, r, l.T("This page cannot be shown right now."), "/me")
 		return
 	}
-	b := mineBody{MailRules: rules, HasAutoReply: rules.AutoReply != "", IsForwarding: rules.ForwardTo != "",
+	b := mineBody{MailRules: rules, Reply: reply, HasAutoReply: reply.IsEnabled(), IsForwarding: rules.ForwardTo != "",
 		Error: wrong, Language: chosen(r), Languages: i18n.All,
 		Tab: tabOf(r), Tabs: tabs, Formats: l.Formats()}
 	b.KeepsCopy = rules.KeepCopy || !b.IsForwarding
@@ -137,7 +140,7 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 		b.Notice = l.T(done)
 	}
 	today := p.h.UserNow(who.Mailbox).Format(time.DateOnly)
-	if day, err := time.Parse(time.DateOnly, rules.From); err == nil && b.HasAutoReply && rules.From > today {
+	if day, err := time.Parse(time.DateOnly, reply.From); err == nil && b.HasAutoReply && reply.From > today {
 		if b.AutoReplyStartNotice = l.T("Your automatic reply starts on %s.", l.Date(day, "Monday, 2 January")); word == "vacation" {
 			b.Notice = b.AutoReplyStartNotice
 		}
@@ -145,11 +148,14 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 	b.Numbers = p.phoneNumbers(who)
 	b.OutageURL = p.d.Autoconfig.OwnServers(who.Address).OutageURL
 	b.Hours = p.workingHoursForm(r, who)
-	for name, to := range map[string]*string{"text": &b.AutoReply, "from": &b.From, "until": &b.Until, "colleagues": &b.InternalAutoReply,
+	for name, to := range map[string]*string{
 		"to": &b.ForwardTo, "signature": &b.Signature, "phone": &b.Numbers.Phone, "mobile": &b.Numbers.Mobile} {
 		if r.PostForm.Has(name) {
 			*to = r.PostForm.Get(name)
 		}
+	}
+	if r.URL.Path == "/me/vacation" && r.PostForm.Has("text") {
+		b.Reply = replyInForm(r)
 	}
 	if r.URL.Path == "/me/forward" {
 		b.KeepsCopy = r.PostForm.Has("keep")
@@ -220,15 +226,35 @@ func (p *Preferences) setRules(w http.ResponseWriter, r *http.Request, who porta
 // SetAutoReply changes the user's automatic reply.
 func (p *Preferences) SetAutoReply(w http.ResponseWriter, r *http.Request, user portal.User) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	text, until, done := strings.TrimSpace(r.PostFormValue("text")), r.PostFormValue("until"), "vacation"
-	from, colleagues := r.PostFormValue("from"), r.PostFormValue("colleagues")
+	reply := replyInForm(r)
+	done := "vacation"
+
 	if r.PostForm.Has("end") {
-		text, from, until, colleagues, done = "", "", "", "", "novacation"
-	} else if text == "" {
-		p.refuse(w, r, user, apitypes.Errorf(apitypes.Usage, "rules.vacation", i18n.Text("Enter the text of your automatic reply.")))
+		stored, err := p.d.Settings.AutoReply(user)
+		if err != nil {
+			p.refuse(w, r, user, err)
+			return
+		}
+		reply = stored.TurnedOff()
+		done = "novacation"
+	}
+
+	if err := p.d.Settings.SetAutoReply(r.Context(), user, reply); err != nil {
+		p.refuse(w, r, user, err)
 		return
 	}
-	p.setRules(w, r, user, done, apitypes.MailRulesChange{AutoReply: &text, From: &from, Until: &until, InternalAutoReply: &colleagues})
+	confirm(w, r, done)
+}
+
+func replyInForm(r *http.Request) mailsettings.AutoReply {
+	reply := mailsettings.AutoReply{
+		Text:         r.PostFormValue("text"),
+		InternalText: r.PostFormValue("colleagues"),
+		From:         r.PostFormValue("from"),
+		Until:        r.PostFormValue("until"),
+	}
+	reply.Audience = mailsettings.AudienceInForm(r.PostForm)
+	return reply
 }
 
 // SetForward changes the forwarding address.

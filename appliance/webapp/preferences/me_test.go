@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/autoconfig"
@@ -69,7 +68,7 @@ func TestPeopleSayTheirTelephoneNumbers(t *testing.T) {
 
 func TestAVacationReplySaysWhenItBeginsInTheUsersTimeZone(t *testing.T) {
 	s := openSite(t)
-	s.settings = apitypes.MailRules{AutoReply: "Away", From: "2027-01-04"}
+	s.get(200, "/me/vacation", url.Values{"text": {"Away"}, "from": {"2027-01-04"}})
 	s.now = time.Date(2027, 1, 3, 23, 30, 0, 0, time.UTC)
 	page := s.get(200, "/me?tab=mail&done=vacation", nil)
 	if !strings.Contains(page, "Your automatic reply starts on Monday, 4 January") || strings.Contains(page, "reply is on") {

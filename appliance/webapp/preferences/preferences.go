@@ -33,6 +33,9 @@ var pages embed.FS
 type MailSettings interface {
 	// Show returns a user's mail settings, such as forwarding and the automatic reply.
 	Show(ctx context.Context, address string) (apitypes.MailRules, error)
+	// AutoReply returns a user's automatic reply, and SetAutoReply replaces it.
+	AutoReply(portal.User) (rules.AutoReply, error)
+	SetAutoReply(context.Context, portal.User, rules.AutoReply) error
 	// ChangeOwnRules changes the settings that Show returns.
 	ChangeOwnRules(context.Context, portal.User, apitypes.MailRulesChange) error
 	// SetRuleList replaces the user's rules.

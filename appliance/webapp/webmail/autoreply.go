@@ -7,7 +7,6 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/users/portal"
-	"posthouse/appliance/webapp/mailsettings"
 	"posthouse/mailstore/access"
 )
 
@@ -40,7 +39,7 @@ func (s *Webmail) autoReplyNotice(v *request) string {
 	return v.Lang.T("Your automatic reply is on until %s.", day)
 }
 
-// turnOffAutoReply ends the reply that the banner showed. Undo restores its texts and dates.
+// turnOffAutoReply ends the reply that the banner showed. Undo restores its dates.
 func (s *Webmail) turnOffAutoReply(v *request, back string) error {
 	who := v.User
 	reply, err := s.d.Settings.AutoReply(who)
@@ -50,7 +49,7 @@ func (s *Webmail) turnOffAutoReply(v *request, back string) error {
 	if !reply.IsOn(s.userDate(who)) { // an outdated page must not delete a reply that starts later
 		return s.redirect(v, back, "")
 	}
-	if err := s.d.Settings.SetAutoReply(v.Context(), who, mailsettings.AutoReply{}); err != nil {
+	if err := s.d.Settings.SetAutoReply(v.Context(), who, reply.TurnedOff()); err != nil {
 		return err
 	}
 	result := &actionResult{mailbox: who.Mailbox, Message: v.Lang.T("Automatic reply turned off")}
@@ -59,7 +58,7 @@ func (s *Webmail) turnOffAutoReply(v *request, back string) error {
 		if err != nil {
 			return err
 		}
-		if current.Text != "" || !reply.IsOn(s.userDate(who)) {
+		if current != reply.TurnedOff() || !reply.IsOn(s.userDate(who)) {
 			return &userError{http.StatusGone, i18n.Text("This action can no longer be undone.")}
 		}
 		return s.d.Settings.SetAutoReply(ctx, who, reply)

@@ -55,7 +55,7 @@ func TestTurnOffAutoReply(t *testing.T) {
 	later := mailsettings.AutoReply{Text: "Away again", From: "2027-02-01"}
 	stored.Store(&current)
 	turnOff()
-	if *stored.Load() != (mailsettings.AutoReply{}) || strings.Contains(client.page, "Turn off") {
+	if *stored.Load() != current.TurnedOff() || strings.Contains(client.page, "Turn off") {
 		t.Errorf("%+v is still on", *stored.Load())
 	}
 	client.undo().wantText("until 4 January")
