@@ -98,7 +98,7 @@ func activeSyncPart(n *Node) Part {
 	n.preferences.AddDevices(phones.Rows)
 	return activesync.New(h, activesync.Deps{Devices: phones, Portal: n.webSignIn.Portal(), Mail: n.mailAccess, Outbox: n.outbox,
 		Webmail: n.webmail, Directory: n.calendars, Settings: n.mailSettings, OnAuthenticated: ui.MarkAuthenticated,
-		Connections: &n.connections}).Part()
+		Track: n.trackSession}).Part()
 }
 
 func contactsPart(n *Node) (Part, error) {

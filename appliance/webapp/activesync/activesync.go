@@ -54,8 +54,8 @@ type Deps struct {
 	Settings  *mailsettings.Service
 	// OnAuthenticated exempts a request's connection from the limit on strangers.
 	OnAuthenticated func(*http.Request)
-	// Connections lists the requests in progress.
-	Connections Connections
+	// Track lists the requests in progress as open connections.
+	Track Tracker
 }
 
 // Server is an office's ActiveSync endpoint. It is safe for concurrent use.

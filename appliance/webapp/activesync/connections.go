@@ -3,28 +3,23 @@ package activesync
 import (
 	"context"
 	"net/http"
+	"net/netip"
 
-	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/portal"
+	"posthouse/mesh"
 )
 
-// Connections lists an office's open connections; see connections.Registry.
-type Connections interface {
-	// Add registers a connection and the function that ends it, until remove is called.
-	Add(c connections.Connection, disconnect func()) (remove func())
-}
+// Tracker returns the function that adds a session to the list of open connections; see connections.Registry.Tracker.
+type Tracker func(p signin.Protocol, user mesh.ID, client netip.Addr, via mesh.NodeID) func(disconnect func()) (remove func())
 
 // trackConnection lists the request as an open connection until done is called. Disconnecting it cancels r.ctx.
 func (r *request) trackConnection(authenticated *http.Request) (done func()) {
 	ctx, disconnect := context.WithCancel(r.ctx)
 	r.ctx = ctx
 
-	remove := r.d.Connections.Add(connections.Connection{
-		Protocol: string(signin.ActiveSync),
-		User:     r.who.ID,
-		Client:   portal.ClientAddr(authenticated),
-	}, disconnect)
+	add := r.d.Track(signin.ActiveSync, r.who.ID, portal.ClientAddr(authenticated), 0)
+	remove := add(disconnect)
 
 	return func() {
 		remove()
