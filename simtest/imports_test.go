@@ -49,7 +49,7 @@ var allowedImporters = map[string][]string{
 	"github.com/rivo/tview":                {"appliance/admin/screen/form"},
 	"github.com/gdamore/tcell":             {"appliance/admin/screen/form"},
 	"github.com/yuin/goldmark":             {"appliance/webapp/manual"},
-	"golang.org/x/image":                   {"appliance/webapp/logo"},
+	"golang.org/x/image":                   {"appliance/webapp/thumbnail"},
 	"github.com/coreos/go-oidc":            {"appliance/security/sso/provider"},
 	"golang.org/x/oauth2":                  {"appliance/security/sso/provider"},
 	"github.com/smallstep/pkcs7":           {"appliance/users/autoconfig", "appliance/certs/uploaded"},

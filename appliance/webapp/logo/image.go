@@ -6,20 +6,14 @@ import (
 	"fmt"
 	"image"
 	"image/color"
-	_ "image/gif" // for image.Decode
-	_ "image/jpeg"
+	"image/draw"
 	"image/png"
-	"math"
-
-	"golang.org/x/image/draw"
-	_ "golang.org/x/image/webp"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/thumbnail"
 )
 
 const (
-	// maxSourcePixels bounds each side of an uploaded image, and with it the memory for decoding.
-	maxSourcePixels = 4096
 	// maxHeightPixels is twice the height on the sign-in page, for dense screens.
 	maxHeightPixels = 128
 	// maxAspect is the greatest ratio of width to height. Pages set only the height.
@@ -45,7 +39,7 @@ func normalize(file []byte) ([]byte, error) {
 	if visible.Empty() {
 		return nil, apitypes.Errorf(apitypes.Usage, "logo.empty", "The image is completely transparent. Choose another file.")
 	}
-	scaled := fit(source, visible, exifOrientation(file))
+	scaled := thumbnail.Fit(file, source, visible, image.Pt(maxAspect*maxHeightPixels, maxHeightPixels))
 	var out bytes.Buffer
 	encoder := png.Encoder{CompressionLevel: png.BestCompression}
 	if err := encoder.Encode(&out, flatten(scaled, isOpaque)); err != nil {
@@ -70,9 +64,9 @@ func decode(file []byte) (image.Image, error) {
 	case errors.Is(err, image.ErrFormat):
 		return nil, apitypes.Errorf(apitypes.Usage, "logo.format",
 			"The file is not a PNG, JPEG, GIF or WebP image. Export the logo as a PNG file.")
-	case err == nil && max(size.Width, size.Height) > maxSourcePixels:
+	case err == nil && max(size.Width, size.Height) > thumbnail.MaxSourcePixels:
 		return nil, apitypes.Errorf(apitypes.Usage, "logo.pixels", "The image is %d × %d pixels. Reduce it to at most %d pixels per side.",
-			size.Width, size.Height, maxSourcePixels)
+			size.Width, size.Height, thumbnail.MaxSourcePixels)
 	case err == nil:
 		source, _, err = image.Decode(bytes.NewReader(file))
 	}
@@ -99,19 +93,6 @@ func visibleBounds(m image.Image) (visible image.Rectangle, isOpaque bool) {
 		}
 	}
 	return visible, isOpaque
-}
-
-// fit returns a part of source, upright and reduced to the size limit.
-func fit(source image.Image, part image.Rectangle, o orientation) *image.RGBA {
-	width, height := float64(part.Dx()), float64(part.Dy())
-	maxWidth, maxHeight := float64(maxAspect*maxHeightPixels), float64(maxHeightPixels)
-	if o.swapsSides() {
-		maxWidth, maxHeight = maxHeight, maxWidth
-	}
-	scale := min(1, maxWidth/width, maxHeight/height)
-	scaled := image.NewRGBA(image.Rect(0, 0, max(int(math.Round(width*scale)), 1), max(int(math.Round(height*scale)), 1)))
-	draw.CatmullRom.Scale(scaled, scaled.Bounds(), source, part, draw.Src, nil)
-	return o.apply(scaled)
 }
 
 // flatten centers a logo on a background of at most maxAspect. A logo with transparency also gets a margin, and the

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/thumbnail"
 )
 
 var blue = color.RGBA{0x1b, 0x5f, 0xb8, 0xff}
@@ -91,17 +92,6 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-func TestOrientations(t *testing.T) {
-	m := image.NewRGBA(image.Rect(0, 0, 3, 2))
-	m.SetRGBA(0, 0, blue)
-	// Where the first stored pixel is displayed, by the definition of the tag.
-	for i, want := range []image.Point{{0, 0}, {2, 0}, {2, 1}, {0, 1}, {0, 0}, {1, 0}, {1, 2}, {0, 2}} {
-		if orientation(i+1).apply(m).RGBAAt(want.X, want.Y) != blue {
-			t.Errorf("orientation %d does not move the first pixel to %v", i+1, want)
-		}
-	}
-}
-
 func TestBackgroundContrastsWithTheOutline(t *testing.T) {
 	for name, c := range map[string]struct {
 		colors []color.Color
@@ -148,7 +138,7 @@ func FuzzNormalize(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, file []byte) {
-		exifOrientation(file)
+		thumbnail.Fit(file, m, m.Bounds(), image.Pt(1, 1)) // reads the orientation of a damaged file too
 		out, err := normalize(file)
 		if _, isRefusal := errors.AsType[*apitypes.Error](err); isRefusal {
 			return

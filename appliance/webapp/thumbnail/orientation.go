@@ -1,4 +1,4 @@
-package logo
+package thumbnail
 
 import (
 	"bytes"
