@@ -33,7 +33,7 @@ type objectSource struct {
 
 func (r *request) converter(o options) *items.Converter {
 	return &items.Converter{Version: r.version, Address: strings.ToLower(r.who.Address), Name: r.who.Name, Zone: r.now.Location(),
-		IsOwn: r.isOwn, Now: r.now, Bodies: o.Bodies}
+		IsOwn: r.isOwn, Now: r.now, Bodies: o.Bodies, DeviceType: r.deviceType}
 }
 
 func (r *request) objectsOf(f *folder, o options) *objectSource {
@@ -43,7 +43,10 @@ func (r *request) objectsOf(f *folder, o options) *objectSource {
 // objectID differs between collections, because some devices expect IDs to be unique in the account.
 func objectID(collection, name string) string { return digest(collection, name) }
 
-func objectVersion(o *calendars.Object) string { return digest(string(o.Data)) }
+// itemFormat is part of each item's version. Changing it sends all events and contacts again, as changes under the same sync key.
+const itemFormat = "2"
+
+func objectVersion(o *calendars.Object) string { return digest(itemFormat, string(o.Data)) }
 
 func (s *objectSource) scan(f func(id string, o *calendars.Object)) error {
 	s.names = map[string]string{}
@@ -252,6 +255,9 @@ func (s *objectSource) tryApply(e *edit) (err error) {
 	if e.Name == "Add" {
 		e.id = objectID(s.folder.name, o.Name)
 		s.names = nil
+		if s.folder.class == calendarClass && s.version >= items.V160 { // MS-ASCAL section 2.2.2.46
+			e.reply = wbxml.New("Calendar:", wbxml.Text("UID", o.UID))
+		}
 	} else if e.known == nil {
 		return nil
 	}

@@ -10,11 +10,15 @@ import (
 
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/appliance/webapp/thumbnail"
 	"posthouse/freebusy"
 )
 
 // maxPictureBytes is the size of an image whose base64 form has the permitted 48 KiB (MS-ASCNTC section 2.2.2.58).
 const maxPictureBytes = 36 << 10
+
+// originalPhoto is the entry of a Baseline for the stored photo from which the device's Picture was made.
+const originalPhoto = noteMark + "Picture"
 
 // contactProperties are the fields that map to one vCard property, or to a component of it.
 var contactProperties = []struct {
@@ -161,9 +165,14 @@ func (c *Converter) RenderContact(stored card.Card) (*wbxml.Node, Baseline) {
 	if d := contact.Birthday; d.Valid() {
 		f["Birthday"] = renderDate(time.Date(cmp.Or(d.Year, unknownYear), time.Month(d.Month), d.Day, 0, 0, 0, 0, time.UTC))
 	}
-	if photo, _ := stored.Photo(); len(photo) <= maxPictureBytes {
-		f["Picture"] = base64.StdEncoding.EncodeToString(photo)
+
+	original, _ := stored.Photo()
+	photo := original
+	if len(photo) > maxPictureBytes {
+		photo = thumbnail.JPEG(photo, maxPictureBytes)
 	}
+	f["Picture"] = base64.StdEncoding.EncodeToString(photo)
+
 	n := wbxml.New("Contacts:", c.renderNote(contact.Note))
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if slices.Contains(secondPage, name) {
@@ -177,6 +186,7 @@ func (c *Converter) RenderContact(stored card.Card) (*wbxml.Node, Baseline) {
 	}
 	b := Baseline{}
 	b.update("", c.readContact(n))
+	b.update("", fields{originalPhoto: string(original)})
 	return n, b
 }
 
@@ -186,7 +196,7 @@ func (c *Converter) readContact(item *wbxml.Node) fields {
 		switch n.Name {
 		case "FileAs": // each device derives it in its own way
 		case "Body":
-			f[n.Name] = ReadText(n)
+			f.readBody(n)
 		case "Categories", "Children":
 			f[n.Name] = readList(n)
 		case "Birthday", "Anniversary":
@@ -206,13 +216,22 @@ func (c *Converter) readContact(item *wbxml.Node) fields {
 
 // ApplyContact patches a card with the fields in which an item differs from b. It updates b.
 func (c *Converter) ApplyContact(stored card.Card, item *wbxml.Node, b Baseline) error {
-	contact := openContact(stored, b)
 	f := c.readContact(item)
 	for name := range b {
-		if name != "Body" && name != "Picture" { // MS-ASCMD section 2.2.3.24
+		if name != "Body" && name != "Picture" && name != originalPhoto { // MS-ASCMD section 2.2.3.24
 			c.clearOmitted(f, name)
 		}
 	}
+
+	if c.isLossy() {
+		dropContactLosses(f, item, b)
+	}
+	for _, names := range numberedFields {
+		c.restoreNumbering(f, b, names)
+	}
+	recognizeRepeatedEdits(stored, f, b)
+
+	contact := openContact(stored, b)
 	changed := b.update("", f)
 	if len(changed) == 0 && contact.Name != "" {
 		return nil
@@ -245,11 +264,55 @@ func (c *Converter) ApplyContact(stored card.Card, item *wbxml.Node, b Baseline)
 		stored.SetProperty("FN", card.Whole, cleanText(item.Text("FileAs")))
 	}
 	if changed.has("Picture") {
-		photo, err := base64.StdEncoding.DecodeString(changed["Picture"])
-		if err != nil || !stored.SetPhoto(photo) {
-			return ErrInvalid
+		return applyPicture(stored, changed["Picture"], b)
+	}
+	return nil
+}
+
+// recognizeRepeatedEdits enters in b the lines that a command has already written or removed before its
+// response was lost. Their slots would otherwise go to lines that the device has never seen.
+func recognizeRepeatedEdits(stored card.Card, f fields, b Baseline) {
+	for _, p := range contactProperties {
+		if b[p.field] == unknown && f[p.field] == "" && p.component == card.Whole { // the card may have a second one
+			delete(b, p.field)
 		}
 	}
+
+	contact := stored.Contact()
+	isStored := map[string]bool{"": true}
+	for _, line := range slices.Concat(contact.Addresses, contact.Phones) {
+		isStored[line.Value] = true
+	}
+	for _, address := range stored.PostalAddresses() {
+		isStored[address.Street] = true
+	}
+
+	for _, s := range slices.Concat(emailSlots, phoneSlots, postalSlots) {
+		for name, value := range f {
+			if strings.HasPrefix(name, s.field) && b[name] == unknown && isStored[value] {
+				b.update("", fields{name: value})
+			}
+		}
+	}
+}
+
+// applyPicture stores a device's photo, unless it may be the reduced copy that Android returns with every edit.
+func applyPicture(stored card.Card, picture string, b Baseline) error {
+	photo, err := base64.StdEncoding.DecodeString(picture)
+	if err != nil {
+		return ErrInvalid
+	}
+
+	original, _ := stored.Photo()
+	isReplacedMeanwhile := b[originalPhoto] > unknown && b[originalPhoto] != checksum(string(original))
+	if isReplacedMeanwhile || thumbnail.IsCopy(photo, original) {
+		return nil
+	}
+
+	if !stored.SetPhoto(photo) {
+		return ErrInvalid
+	}
+	b[originalPhoto] = checksum(string(photo))
 	return nil
 }
 

@@ -8,8 +8,10 @@ import (
 
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/schedule"
 )
 
 // maxExceptions is how many exceptions a series may have (MS-ASCAL section 2.2.2.21).
@@ -198,17 +200,17 @@ func (e *Event) Render(date time.Time) (*wbxml.Node, Baseline, error) {
 	n.Add(wbxml.Text("UID", uid))
 	if organizer := component.Get("ORGANIZER"); organizer != nil {
 		n.Add(wbxml.Optional("OrganizerName", organizer.Param("CN")), wbxml.Text("OrganizerEmail", ical.Address(organizer)))
-		n.Add(wbxml.Bool("ResponseRequested", true))
+		n.Add(wbxml.Bool("ResponseRequested", true), wbxml.Bool("DisallowNewTimeProposal", !schedule.AllowsProposals(component)))
 	}
 	e.renderFields(n, component)
 	if rule := e.c.renderRecurrence(component, start); rule != nil && date.IsZero() {
-		n.Add(rule, e.renderExceptions())
+		n.Add(rule, e.renderExceptions(n))
 	}
 	baseline, err := e.baselineOf(n, component)
 	return n, baseline, err
 }
 
-func (e *Event) renderExceptions() *wbxml.Node {
+func (e *Event) renderExceptions(series *wbxml.Node) *wbxml.Node {
 	idName := "ExceptionStartTime"
 	if e.c.Version >= V160 {
 		idName = "AirSyncBase:InstanceId"
@@ -231,6 +233,11 @@ func (e *Event) renderExceptions() *wbxml.Node {
 			n.Add(wbxml.Bool("Deleted", true))
 		} else {
 			e.renderFields(n, component)
+			for _, name := range []string{"Attendees", "Categories", "OnlineMeetingExternalLink"} {
+				if series.Has(name) && !n.Has(name) { // it would be inherited (MS-ASCAL section 3.2.5.3.2)
+					n.Add(wbxml.New(name))
+				}
+			}
 		}
 		all.Add(n)
 	}
@@ -258,7 +265,17 @@ func (e *Event) renderFields(n *wbxml.Node, component *ical.Component) {
 	n.Add(wbxml.Text("StartTime", e.c.formatStamp(start)), wbxml.Text("EndTime", e.c.formatStamp(e.end(component))))
 	n.Add(wbxml.Bool("AllDayEvent", start.Date)) // Android checks it against the StartTime that it has read so far
 	n.Add(wbxml.Text("Subject", component.Text("SUMMARY")), e.c.renderLocation(component))
-	n.Add(e.c.renderNote(component.Text("DESCRIPTION")))
+
+	note := component.Text("DESCRIPTION")
+	call := eventtext.FindCall(component)
+	if isUnlisted(call, component) {
+		note = strings.TrimSpace(note + "\n\n" + call.URL)
+	}
+	n.Add(e.c.renderNote(note))
+	if call != nil && e.c.Version >= V141 {
+		n.Add(wbxml.Text("OnlineMeetingExternalLink", call.URL))
+	}
+
 	n.Add(wbxml.Int("Sensitivity", sensitivityOf(component)), wbxml.Int("BusyStatus", e.busyStatus(component)))
 	if alarm, lead := component.FirstAlarm(); alarm != nil {
 		n.Add(wbxml.Int("Reminder", lead/time.Minute))
@@ -271,6 +288,11 @@ func (e *Event) renderFields(n *wbxml.Node, component *ical.Component) {
 	}
 	n.Add(renderList("Categories", "Category", categories))
 	e.renderMeeting(n, component)
+}
+
+// isUnlisted reports whether the link of a call is in none of the texts that all devices show. It is then added to the note.
+func isUnlisted(call *eventtext.Call, component *ical.Component) bool {
+	return call != nil && !strings.Contains(component.Text("DESCRIPTION")+component.Text("LOCATION"), call.URL)
 }
 
 func (c *Converter) renderLocation(component *ical.Component) *wbxml.Node {

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 )
@@ -43,7 +44,8 @@ func (e *Event) readFields(item *wbxml.Node, component *ical.Component, zone *ti
 	f = fields{}
 	start := e.start(component)
 	if item.Has("AllDayEvent") {
-		start.Date = item.Text("AllDayEvent") == "1"
+		hasLostFlag := start.Date && e.c.isLossy() && e.c.spansWholeDays(item)
+		start.Date = item.Text("AllDayEvent") == "1" || hasLostFlag
 	}
 	for _, n := range item.Elements() {
 		if len(n.Children) > maxListed {
@@ -55,7 +57,7 @@ func (e *Event) readFields(item *wbxml.Node, component *ical.Component, zone *ti
 		case "Location":
 			f[n.Name] = cleanText(n.Value + n.Text("DisplayName"))
 		case "Body":
-			f[n.Name] = ReadText(n)
+			f.readBody(n)
 		case "Categories":
 			f[n.Name] = readList(n)
 		case "Attendees":
@@ -80,7 +82,7 @@ func (e *Event) readFields(item *wbxml.Node, component *ical.Component, zone *ti
 		start = parseStamp(f["StartTime"], zone)
 	}
 	if rule := item.Find("Recurrence"); rule != nil && component == e.main {
-		f["Recurrence"], err = readRecurrence(rule, start, zone)
+		f["Recurrence"], err = e.c.readRecurrence(rule, component, start, zone)
 	}
 	return f, err
 }
@@ -143,7 +145,13 @@ func (e *Event) Apply(item *wbxml.Node, date time.Time, b Baseline) error {
 	if item.Has("Attendees") || f.has("Attendees") {
 		clearAttendees(f, b, "")
 	}
-	changed := b.update("", f)
+
+	before := maps.Clone(b)
+	changed := e.findEdits(component, f, b, "")
+	isLossySeries := component == e.main && e.c.isLossy()
+	if isLossySeries && e.isRuleOfOlderRelease(changed["Recurrence"], before) {
+		delete(changed, "Recurrence")
+	}
 	if !changed.has("StartTime") && component.Get("DTSTART") == nil {
 		return ErrInvalid
 	}
@@ -153,13 +161,42 @@ func (e *Event) Apply(item *wbxml.Node, date time.Time, b Baseline) error {
 			maps.DeleteFunc(b, func(name string, _ uint32) bool { return strings.HasPrefix(name, exceptionMark) })
 		}
 	}
+
 	e.patch(component, changed, item, zone)
+	if component == e.main && e.c.DeviceType != tbSync {
+		e.inviteToExceptions(changed, before, item)
+	}
+
 	for _, n := range item.Find("Exceptions").Elements() {
-		if err := e.applyException(n, exceptionTime(n), zone, b); err != nil {
+		if err := e.applyException(n, exceptionTime(n), zone, before, b); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// findEdits returns the fields that the user has edited and that a component does not have yet. It updates b under prefix.
+func (e *Event) findEdits(component *ical.Component, f fields, b Baseline, prefix string) fields {
+	start := e.start(component)
+	shown := wbxml.New("Item", e.c.renderRecurrence(component, start))
+	e.renderFields(shown, component)
+	stored, _ := e.readFields(shown, component, start.Zone) // a new event has none
+
+	if b[prefix+"Reminder"] == unknown && f["Reminder"] == "" { // a repeated command must not remove the next alarm
+		delete(b, prefix+"Reminder")
+	}
+	for name := range f {
+		if b[prefix+name] == unknown {
+			b.update(prefix, fields{name: stored[name]})
+		}
+	}
+	if e.c.isLossy() {
+		dropLosses(f, stored, b, prefix)
+	}
+
+	changed := b.update(prefix, f)
+	maps.DeleteFunc(changed, func(name, value string) bool { return value == stored[name] })
+	return changed
 }
 
 // clearAttendees adds an empty value for each attendee whom the device had under a prefix and no longer lists.
@@ -173,17 +210,23 @@ func clearAttendees(f fields, b Baseline, prefix string) {
 
 // ApplyException is like Apply for the occurrence of a series that an InstanceId names.
 func (e *Event) ApplyException(item *wbxml.Node, instance time.Time, b Baseline) error {
-	return e.applyException(item, instance, e.deviceZone(item, e.first()), b)
+	return e.applyException(item, instance, e.deviceZone(item, e.first()), b, b)
 }
 
-func (e *Event) applyException(item *wbxml.Node, instance time.Time, zone *time.Location, b Baseline) error {
+// applyException patches one occurrence. series is the baseline before the device's command.
+func (e *Event) applyException(item *wbxml.Node, instance time.Time, zone *time.Location, series, b Baseline) error {
 	if instance.IsZero() || len(b) > maxFields {
 		return ErrInvalid
 	}
 	if e.main.Get("RRULE") == nil { // a leftover of a series that is now a single event
 		return nil
 	}
+
 	id := e.recurrenceID(instance, zone)
+	isAndroid := e.c.isAndroidException(item)
+	if isAndroid && !id.Date { // never a bare date, but it keeps its time of day when that of the series changes
+		id = onDate(id, freebusy.Wall(instance, id.Zone))
+	}
 	prefix := exceptionPrefix(id)
 	if item.Text("Deleted") == "1" {
 		if changed := b.update(prefix, fields{"Deleted": "1"}); len(changed) > 0 {
@@ -196,7 +239,9 @@ func (e *Event) applyException(item *wbxml.Node, instance time.Time, zone *time.
 	if err != nil {
 		return err
 	}
-	if b[prefix+"StartTime"] == 0 { // the device has derived a new exception from its copy of the series
+
+	isNew := b[prefix+"StartTime"] == 0
+	if isNew { // the device has derived a new exception from its copy of the series
 		for name, sum := range maps.Clone(b) {
 			if !strings.HasPrefix(name, exceptionMark) && name != "Recurrence" {
 				b[prefix+name] = sum
@@ -205,10 +250,23 @@ func (e *Event) applyException(item *wbxml.Node, instance time.Time, zone *time.
 		regular := e.object.Single(e.main, id)
 		b.update(prefix, fields{"StartTime": stampField(id), "EndTime": stampField(e.end(regular))})
 	}
-	if item.Has("Attendees") {
+
+	listsAttendees := item.Has("Attendees")
+	if isAndroid {
+		e.c.clearOmitted(f, "Location", "Reminder")
+		if !isNew && f["BusyStatus"] == "" { // it takes each exception that it downloads for busy
+			delete(f, "BusyStatus")
+		}
+		listsAttendees = isNew // it cuts the lists of the exceptions that it downloads, and marks them as incomplete
+	}
+	if listsAttendees {
 		clearAttendees(f, b, prefix)
 	}
-	e.patch(component, b.update(prefix, f), item, zone)
+	if e.c.isLossy() {
+		dropInherited(f, series, b, prefix)
+	}
+
+	e.patch(component, e.findEdits(component, f, b, prefix), item, zone)
 	return nil
 }
 
@@ -247,11 +305,14 @@ func (e *Event) reschedule(changed fields, zone *time.Location) {
 	if !changed.has("StartTime") && e.main.Get("RRULE") != nil { // a device may have replaced the zone with its own
 		zone = e.start(e.main).Zone
 	}
+	oldStart := e.start(e.main)
 	e.setTimes(e.main, changed, zone)
 	if rule := changed["Recurrence"]; rule != "" {
 		e.main.Set("RRULE", rule)
 	} else if changed.has("Recurrence") {
 		e.main.Del("RRULE")
+	} else {
+		e.keepLastDate(oldStart)
 	}
 	if !changed.has("StartTime", "Recurrence") {
 		return
@@ -315,6 +376,7 @@ func (e *Event) setTimes(component *ical.Component, changed fields, zone *time.L
 // patch writes changed fields to a component, and adds the component to the object if it is new.
 func (e *Event) patch(component *ical.Component, changed fields, item *wbxml.Node, zone *time.Location) {
 	files := item.Find("Attachments").All("Add")
+	files = slices.DeleteFunc(files, func(file *wbxml.Node) bool { return file.Text("Content") == "" }) // as iOS sends them
 	if len(changed)+len(files) == 0 {
 		return
 	}
@@ -379,8 +441,11 @@ func setField(component *ical.Component, name, value string) {
 		setText("LOCATION", value)
 		component.Del("GEO", "X-APPLE-STRUCTURED-LOCATION") // they describe the previous place
 	case "Body":
-		setText("DESCRIPTION", value)
 		component.Del("X-ALT-DESC") // the previous text as HTML
+		if call := eventtext.FindCall(component); isUnlisted(call, component) {
+			value = strings.TrimSpace(strings.Replace("\n"+value+"\n", "\n"+call.URL+"\n", "\n", 1))
+		}
+		setText("DESCRIPTION", value)
 	case "Categories":
 		component.Del("CATEGORIES")
 		if value != "" {

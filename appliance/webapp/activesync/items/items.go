@@ -35,6 +35,8 @@ var ErrInvalid = errors.New("invalid item")
 // Converter converts the items of one user for one device.
 type Converter struct {
 	Version Version
+	// DeviceType is the kind of client, as it appears in the query of a request.
+	DeviceType string
 	// Address, Name and Zone are the user's. IsOwn recognizes all of the user's addresses.
 	Address, Name string
 	Zone          *time.Location
@@ -54,6 +56,13 @@ func (f fields) has(names ...string) bool {
 		_, ok := f[name]
 		return ok
 	})
+}
+
+// readBody adds the text of a Body element. One that has a type but no Data changes nothing (MS-ASCMD section 2.2.3.24).
+func (f fields) readBody(n *wbxml.Node) {
+	if n.Has("Data") || len(n.Children) == 0 {
+		f["Body"] = ReadText(n)
+	}
 }
 
 // Baseline holds a checksum of each field that is not empty in a device's copy of an item.
@@ -78,9 +87,11 @@ func (b Baseline) update(prefix string, f fields) (changed fields) {
 	return changed
 }
 
-// Either returns the baseline of a device that has b or other. Any value of a field in which they differ is a change.
+// unknown replaces the checksum of a field of which a device may have either of two values.
+const unknown = 1
+
+// Either returns the baseline of a device that has b or other. A field in which they differ is compared with the stored item.
 func (b Baseline) Either(other Baseline) Baseline {
-	const unknown = 1
 	either := Baseline{}
 	maps.Copy(either, b)
 	maps.Copy(either, other)

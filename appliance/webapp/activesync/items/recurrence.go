@@ -27,6 +27,9 @@ const everyDay = 127
 // gregorian is the CalendarType of all rules (MS-ASCAL section 2.2.2.10).
 const gregorian = 1
 
+// lunarCalendars are the values of CalendarType whose months a stored rule cannot follow.
+var lunarCalendars = []int{6, 8, 14, 15, 20}
+
 // maxNumber is the greatest Interval and Occurrences (MS-ASCAL sections 2.2.2.25 and 2.2.2.32).
 const maxNumber = 999
 
@@ -102,7 +105,7 @@ func readPattern(n *wbxml.Node) (recurrence.Rule, error) {
 	case monthlyByWeekday, yearlyByWeekday:
 		rule.Freq = recurrence.Monthly
 		week := n.Int("WeekOfMonth", 1)
-		if week >= lastWeek {
+		if week >= lastWeek || mask == everyDay && !n.Has("WeekOfMonth") { // Android omits it for the last day
 			week = -1
 		}
 		if mask == everyDay {
@@ -112,6 +115,9 @@ func readPattern(n *wbxml.Node) (recurrence.Rule, error) {
 			rule.BySetPos = []int{week}
 		}
 	default:
+		return rule, ErrInvalid
+	}
+	if kind >= monthly && slices.Contains(lunarCalendars, n.Int("CalendarType", gregorian)) {
 		return rule, ErrInvalid
 	}
 	if kind >= yearly {
@@ -147,11 +153,7 @@ func (c *Converter) renderRecurrence(series *ical.Component, start ical.Stamp) *
 	if rule.Count > 0 {
 		n.Children = slices.Insert(n.Children, endIndex, wbxml.Int("Occurrences", rule.Count))
 	} else if rule.Until != "" {
-		until, _ := series.Stamp(&ical.Property{Value: rule.Until}, start.Zone)
-		if until.Date || start.Date {
-			until = onDate(start, until.Wall)
-		}
-		n.Children = slices.Insert(n.Children, endIndex, wbxml.Text("Until", c.formatStamp(until)))
+		n.Children = slices.Insert(n.Children, endIndex, wbxml.Text("Until", c.renderUntil(untilOf(series, rule, start), start)))
 	}
 	for d := time.Sunday; d <= time.Saturday && c.Version >= V141; d++ {
 		if ical.Weekday(d) == cmp.Or(rule.WeekStart, "MO") {
@@ -161,16 +163,77 @@ func (c *Converter) renderRecurrence(series *ical.Component, start ical.Stamp) *
 	return n
 }
 
-// readRecurrence returns the RRULE for a Recurrence element, or "" for an empty one. zone is the device's.
-func readRecurrence(n *wbxml.Node, start ical.Stamp, zone *time.Location) (string, error) {
+// untilOf returns the UNTIL of a series. A date gets the series' time of day.
+func untilOf(series *ical.Component, rule recurrence.Rule, start ical.Stamp) ical.Stamp {
+	until, _ := series.Stamp(&ical.Property{Value: rule.Until}, start.Zone)
+	if until.Date || start.Date {
+		return onDate(start, until.Wall)
+	}
+	return until
+}
+
+// lastStart returns the latest time up to until that has the series' time of day.
+func lastStart(start ical.Stamp, until time.Time) ical.Stamp {
+	last := onDate(start, freebusy.Wall(until, start.Zone))
+	if last.After(until) {
+		return onDate(start, last.Wall.Add(-day))
+	}
+	return last
+}
+
+// renderUntil returns the end of a series. Android returns only its date in the phone's zone, which must be the last date.
+func (c *Converter) renderUntil(until, start ical.Stamp) string {
+	if !c.isLossy() || start.Date && c.Version >= V160 {
+		return c.formatStamp(until)
+	}
+	if start.Date { // noon, but not before the midnight in UTC at which Android starts that date
+		return max(ical.UTC(until.Add(day/2)), ical.UTC(until.Wall))
+	}
+
+	last := lastStart(start, until.Time).Time
+	if isMidnight(last) { // which would be read as a date
+		last = last.Add(time.Second)
+	}
+	return ical.UTC(last)
+}
+
+// keepLastDate adjusts the UNTIL of a series that would gain or lose a date because its time of day has changed.
+func (e *Event) keepLastDate(oldStart ical.Stamp) {
+	start := e.start(e.main)
+	rule, err := recurrence.Parse(e.main.Value("RRULE"))
+	if err != nil || len(rule.Until) <= len(compactDate) || start.Date {
+		return
+	}
+
+	until := untilOf(e.main, rule, oldStart).Time
+	last := onDate(start, lastStart(oldStart, until).Wall)
+	if !last.Equal(lastStart(start, until).Time) {
+		rule.Until = ical.UTC(last.Time)
+		e.main.Set("RRULE", rule.String())
+	}
+}
+
+// readRecurrence returns the RRULE for a Recurrence element, or "" for an empty one. series supplies what the element
+// omits, and zone is the device's.
+func (c *Converter) readRecurrence(n *wbxml.Node, series *ical.Component, start ical.Stamp, zone *time.Location) (string, error) {
 	if len(n.Children) == 0 {
 		return "", nil
 	}
+	if !n.Has("Type") && c.Version >= V160 { // MS-ASCAL section 2.2.2.37
+		isReplaced := func(old *wbxml.Node) bool { return old.Name == "Occurrences" && n.Has("Until") }
+		rest := slices.DeleteFunc(c.renderRecurrence(series, start).Elements(), isReplaced)
+		n = wbxml.New(n.Name, slices.Concat(n.Children, rest)...)
+	}
+
 	rule, err := readPattern(n)
 	if err != nil {
 		return "", ErrInvalid
 	}
 	rule.WeekStart = ical.Weekday(time.Weekday(n.Int("FirstDayOfWeek", 1) % 7))
+	if stored, err := recurrence.Parse(series.Value("RRULE")); err == nil && !n.Has("FirstDayOfWeek") {
+		rule.WeekStart = stored.WeekStart
+	}
+
 	rule.Count = n.Int("Occurrences", 0)
 	until := ParseTime(n.Text("Until"))
 	switch {
@@ -179,6 +242,11 @@ func readRecurrence(n *wbxml.Node, start ical.Stamp, zone *time.Location) (strin
 		rule.Until = until.Format(compactDate)
 	case start.Date:
 		rule.Until = until.In(zone).Format(compactDate)
+	case c.isLossy(): // midnight in UTC names a date, so all times are compared as the end of their date
+		if !isMidnight(until) {
+			until = freebusy.Wall(lastStart(start, until).Time, c.Zone).Truncate(day)
+		}
+		rule.Until = ical.UTC(freebusy.At(until.Add(day-time.Second), c.Zone))
 	default:
 		rule.Until = ical.UTC(until)
 	}
