@@ -279,7 +279,7 @@ var shared = []string{
 	"users/sizelimit", "users/welcome",
 	"webapp/calendar", "webapp/calendarfiles", "webapp/contacts/card", "webapp/contacts/groups", "webapp/eventtext", "webapp/foldershares",
 	"webapp/internet", "webapp/mailsettings", "webapp/outage", "webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob",
-	"webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates", "webapp/undo", "webapp/unsubscribe",
+	"webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates", "webapp/thumbnail", "webapp/undo", "webapp/unsubscribe",
 }
 
 // A feature is a package that imports core/part. It never imports the node, and reaches other features through
