@@ -95,7 +95,8 @@ func (s phoneStory) editSeriesAs(who phonetest.Personality, p *phonetest.Phone) 
 
 func (s phoneStory) editContactAs(who phonetest.Personality, p *phonetest.Phone) {
 	const deleted = "EMAIL;TYPE=WORK:a@k.test\n"
-	const kept = "EMAIL;TYPE=HOME:b@k.test\nEMAIL:c@k.test\nEMAIL:d@k.test\nTEL;TYPE=WORK,PREF:1\nTEL;TYPE=WORK:2\nTITLE:Buyer\nBDAY:1985-04-12"
+	const kept = "EMAIL;TYPE=HOME:b@k.test\nEMAIL:c@k.test\nEMAIL:d@k.test\n" +
+		"TEL;TYPE=WORK,PREF:1\nTEL;TYPE=WORK:2\nTITLE:Buyer\nBDAY:1985-04-12"
 	s.put("contacts/"+p.ID, cardText(p.ID, deleted+kept))
 	p.Declare(p.Folder("Contacts"), who)
 	id, item := p.Find(p.Open("Contacts"), p.ID)

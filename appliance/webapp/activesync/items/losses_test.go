@@ -127,7 +127,8 @@ func TestAndroidEditsWhatAnOlderReleaseSent(t *testing.T) {
 		rule := "FREQ=DAILY;UNTIL=" + x.until
 		b := Baseline{"Subject": checksum("Old"), "StartTime": checksum(x.start), "EndTime": checksum(x.end), "Recurrence": checksum(rule)}
 		item := edit(t, wbxml.New("Item"), x.item)
-		if got := editOnAndroid(t, converter(V141, "Europe/Prague"), eventOf(x.lines+" RRULE:"+rule), item, b, "<Subject>New</>"); got != renamed {
+		c := converter(V141, "Europe/Prague")
+		if got := editOnAndroid(t, c, eventOf(x.lines+" RRULE:"+rule), item, b, "<Subject>New</>"); got != renamed {
 			t.Error(got)
 		}
 	}
