@@ -150,7 +150,8 @@ func (s phoneStory) findUnderstandsKQL(p *phonetest.Phone) {
 	s.deliver("From: Oak <b@kolb.example>\r\nSubject: reminder\r\nReferences: <root@kolb.example>\r\n" +
 		"Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\nThe invoice\r\n--b\r\nContent-Type: application/pdf; name=due.pdf\r\n\r\n" +
 		strings.Repeat("0123456789\r\n", 500) + "--b--\r\n")
-	const find = "<Find:Find><SearchId>1</><ExecuteSearch><MailBoxSearchCriterion><Query><AirSync:CollectionId>%s</><FreeText>%s</></></></></>"
+	const find = "<Find:Find><SearchId>1</><ExecuteSearch><MailBoxSearchCriterion><Query>" +
+		"<AirSync:CollectionId>%s</><FreeText>%s</></></></></>"
 	inbox := p.Open("Inbox")
 	past := inDays(-2).Format(time.DateOnly)
 	future := inDays(2).Format(time.RFC3339)
