@@ -44,6 +44,7 @@ import (
 	"posthouse/appliance/security/forwarding"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/autoconfig"
+	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -84,6 +85,14 @@ func newSettings(n *Node) *companysettings.Service {
 				return nil
 			}
 			return recall.IsOff.Put(c.Values, !*r.Recall)
+		},
+	}, {
+		Read: func(s view) { s.SendOnBehalf = !sharing.IsOnBehalfOff.Get(n.state) },
+		Change: func(_ context.Context, r request, c command) error {
+			if r.SendOnBehalf == nil {
+				return nil
+			}
+			return sharing.IsOnBehalfOff.Put(c.Values, !*r.SendOnBehalf)
 		},
 	}, {
 		Read: func(s view) { s.GreetingDelaySeconds = listeners.GreetingDelay.Get(n.state) },

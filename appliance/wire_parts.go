@@ -173,6 +173,7 @@ func makeParts(n *Node) (parts, error) {
 		try(filesPart(n)),
 		n.mailSettings.Part(),
 		n.folderShares.Part(),
+		newAssistants(n).Part(),
 		n.preferences.Part(n.webSignIn.Portal()),
 		n.security.forwarding.Part(),
 		n.mailSettings.Signatures().Part(),

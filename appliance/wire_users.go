@@ -145,7 +145,7 @@ func newIntake(n *Node, router intake.Router) *intake.Intake {
 			}
 			return n.store.Journal.Admit(ctx, size)
 		},
-		Router: n.recall.WrapRouter(n.calendars.WrapRouter(router), n.router), MaySend: n.router.CanSendAs,
+		Router: n.recall.WrapRouter(n.calendars.WrapRouter(router), n.router), MaySend: n.router.CanSendAs, OnBehalf: n.router.SenderOnBehalf,
 		Random: n.env.Random, History: acceptedMail{n}, Filter: n.filter, Logger: n.logger("intake"),
 		CheckSize: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, sizeBytes int64) *transport.Fault {
 			fault := n.router.SizeLimits().CheckMessage(env, rcpts, body, sizeBytes)

@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/activesync"
 	"posthouse/appliance/webapp/activesync/devices"
+	"posthouse/appliance/webapp/assistants"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/appliance/webapp/contacts"
@@ -59,7 +60,11 @@ func newCalendars(n *Node) (*calendarserver.Service, error) {
 func newPreferences(n *Node) (*preferences.Preferences, error) {
 	return preferences.New(n.host("settings"), preferences.Deps{Settings: n.mailSettings, Signatures: n.mailSettings.Signatures(),
 		Calendars: n.calendars, Accounts: n.accounts, Logins: n.logins, Mail: n.mailAccess, Quarantine: n.queueAdmin,
-		Forwarding: n.forwardingPolicy(), Autoconfig: n.autoconfig, Errors: n.webSignIn})
+		Forwarding: n.forwardingPolicy(), Autoconfig: n.autoconfig, Errors: n.webSignIn, Assistants: newAssistants(n)})
+}
+
+func newAssistants(n *Node) *assistants.Service {
+	return assistants.New(n.host("assistants"), assistants.Deps{Calendars: n.calendars, Folders: n.folderShares})
 }
 
 func portalPart(n *Node) Part {

@@ -276,7 +276,7 @@ var shared = []string{
 	"users/accounts", "users/authproxy", "users/autoconfig", "users/layout", "users/ldapd", "users/ldapsync", "users/listimport",
 	"users/login",
 	"users/namesearch", "users/passwords", "users/portal", "users/references/binding", "users/references/effects", "users/sharing",
-	"users/sizelimit", "users/welcome",
+	"users/sizelimit", "users/welcome", "webapp/assistants",
 	"webapp/calendar", "webapp/calendarfiles", "webapp/contacts/card", "webapp/contacts/groups", "webapp/eventtext", "webapp/foldershares",
 	"webapp/internet", "webapp/mailsettings", "webapp/outage", "webapp/outbox", "webapp/preferences", "webapp/roombookings", "webapp/rulejob",
 	"webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates", "webapp/thumbnail", "webapp/undo", "webapp/unsubscribe",

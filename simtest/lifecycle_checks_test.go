@@ -191,7 +191,7 @@ func (l *lifecycle) checkOutside() {
 
 // checkSenders checks who may send as whom.
 func (l *lifecycle) checkSenders() {
-	senders := slices.Concat(l.addresses(l.eva), l.removed, []string{l.address(l.petr), l.address(l.info)})
+	senders := slices.Concat(l.addresses(l.eva), l.removed, []string{l.address(l.petr), l.address(l.info), l.address(l.ota)})
 	for _, a := range l.newcomers {
 		senders = append(senders, l.addresses(a)...)
 	}
@@ -202,7 +202,8 @@ func (l *lifecycle) checkSenders() {
 		c, err := l.w.smtp(user.home, 587, l.address(user), testPassword)
 		l.must(err)
 		for _, from := range senders {
-			if got, want := l.acceptsSender(c, from), l.maySendAs(user, l.owner(from)); got != want {
+			want := l.maySendAs(user, l.owner(from)) || l.maySendOnBehalf(user, l.owner(from))
+			if got := l.acceptsSender(c, from); got != want {
 				l.t.Errorf("%s may send as %s (%s): %v, want %v", user.role, from, l.roleOf(from), got, want)
 			}
 		}

@@ -55,6 +55,7 @@ func (l *lifecycle) build() {
 	l.configureActiveSync()
 	l.configureMail()
 	l.writeSignatures()
+	l.nameAssistants()
 	l.fillCalendars()
 	l.createContactGroups()
 	l.createList()

@@ -20,6 +20,7 @@ var coveredParts = map[string]string{
 	"accounts":      "send-as rights, an alias, a group, shares, a printer, a room, a catch-all, the postmaster, a planned successor",
 	"activesync":    "a phone, and a lost one that is to be wiped",
 	"assignments":   "a message in a shared mailbox that is assigned to Eva",
+	"assistants":    "Dana may send on behalf of Eva, and Eva on behalf of Ota",
 	"calendars":     "a contact, a contact group, an event, meetings as organizer and as guest, shares in both directions, a public link",
 	"collect":       "a mailbox at a provider, with a message that stays there",
 	"company rules": "a rule that names Eva",

@@ -78,7 +78,9 @@ type Deps struct {
 	History History
 	// MaySend reports whether the user authenticated as login may send as a.
 	MaySend func(login string, a mesh.Address) bool
-	Random  io.Reader
+	// OnBehalf is optional. It allows further addresses in From; see SetSender.
+	OnBehalf OnBehalfFunc
+	Random   io.Reader
 	// Now is the wall clock, for Received and Date. Nil: time.Now.
 	Now func() time.Time
 	// Logger receives the panics of History. If nil, slog.Default is used.
@@ -354,6 +356,12 @@ func removeFields(head []byte, removes func(*mime.Field) bool) []byte {
 
 // fixUp checks and completes the header of a submitted message (RFC 6409 sections 6.1 and 8).
 func (in *Intake) fixUp(env *transport.Envelope, head []byte) ([]byte, error) {
+	var onBehalfOf []mesh.Address
+	if env.Origin == transport.OriginSubmission {
+		head, onBehalfOf = SetSender(head, env.Login, in.d.OnBehalf)
+		in.returnToSender(env)
+	}
+
 	var hasDate, hasID bool
 	froms := 0
 	out := make([]byte, 0, len(head)+128)
@@ -368,7 +376,7 @@ func (in *Intake) fixUp(env *transport.Envelope, head []byte) ([]byte, error) {
 			if f.Is("From") {
 				froms++
 			}
-			if err := in.checkAuthors(env, f.Value); err != nil {
+			if err := in.checkAuthors(env, f.Value, onBehalfOf); err != nil {
 				return nil, err
 			}
 		case f.Is("Bcc"):
@@ -390,8 +398,8 @@ func (in *Intake) fixUp(env *transport.Envelope, head []byte) ([]byte, error) {
 	return append(top, out...), nil
 }
 
-// checkAuthors checks that the client may use the addresses in a From or Sender field.
-func (in *Intake) checkAuthors(env *transport.Envelope, value []byte) error {
+// checkAuthors checks that the client may use the addresses in a From or Sender field, other than those in onBehalfOf.
+func (in *Intake) checkAuthors(env *transport.Envelope, value []byte, onBehalfOf []mesh.Address) error {
 	list, cut := mime.ParseAddresses(value, mime.MaxAddresses)
 	if cut {
 		return transport.Faultf(550, "5.6.0", "The From field has too many addresses")
@@ -401,6 +409,9 @@ func (in *Intake) checkAuthors(env *transport.Envelope, value []byte) error {
 			continue
 		}
 		addr, err := mesh.ParseAddress(a.Mailbox + "@" + a.Host)
+		if err == nil && slices.Contains(onBehalfOf, addr) {
+			continue
+		}
 		if err != nil || env.Origin == transport.OriginSubmission && !in.d.MaySend(env.Login, addr) ||
 			// A local program, which has no ClientAddr, may use any address.
 			env.Origin == transport.OriginDevice && env.ClientAddr != "" && !strings.EqualFold(addr.String(), env.From) {
@@ -413,7 +424,7 @@ func (in *Intake) checkAuthors(env *transport.Envelope, value []byte) error {
 const dateLayout = "Mon, 02 Jan 2006 15:04:05 -0700" // RFC 5322 section 3.3
 
 // authResults returns the field that tells mail clients that a colleague wrote the message; fixUp has checked that the
-// user may send as From. The field precedes our Received field, where no client can write, and Filter removes forged
+// user may use From. The field precedes our Received field, where no client can write, and Filter removes forged
 // copies. It omits smtp.auth (RFC 8601 section 2.7.4), because the login may differ from the From address.
 func (in *Intake) authResults(env *transport.Envelope) string {
 	if env.Origin != transport.OriginSubmission || env.Login == "" {

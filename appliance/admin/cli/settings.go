@@ -110,6 +110,7 @@ func (a *app) settings() *cobra.Command {
 		ldapAddressBook                   onOff
 		grace                             graceDays
 		recall                            onOff = true
+		sendOnBehalf                      onOff = true
 		greetingDelay                     int
 		outageAccess                      onOff = true
 		activeSync, screenLock            onOff
@@ -134,6 +135,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 			add("language", dash(s.Language))
 			add("admins-from", dash(s.AdminsFrom))
 			add("recall", (*onOff)(&s.Recall))
+			add("send-on-behalf", (*onOff)(&s.SendOnBehalf))
 			add("greeting-delay", s.GreetingDelaySeconds)
 			add("outage-access", (*onOff)(&s.OutageAccess))
 			add("ldap-address-book", (*onOff)(&s.LDAPAddressBook))
@@ -168,6 +170,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 				Language:             ifSet(c, "language", language),
 				AdminsFrom:           ifSet(c, "admins-from", from),
 				Recall:               ifSet(c, "recall", bool(recall)),
+				SendOnBehalf:         ifSet(c, "send-on-behalf", bool(sendOnBehalf)),
 				GreetingDelaySeconds: ifSet(c, "greeting-delay", greetingDelay),
 				OutageAccess:         ifSet(c, "outage-access", bool(outageAccess)),
 				LDAPAddressBook:      ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
@@ -226,6 +229,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 	set.Flags().IntVar(&greetingDelay, "greeting-delay", 0,
 		"`seconds` that other mail servers wait for the SMTP greeting, up to 25; those that send first are rejected")
 	set.Flags().Var(&outageAccess, "outage-access", "on or off; when on, users read their replicas in the webmail while their office is down")
+	set.Flags().Var(&sendOnBehalf, "send-on-behalf", "on or off; when on, users can let an assistant send mail on their behalf")
 	set.Flags().Var(&recall, "recall", "message recall: on or off; when on, users can withdraw unread mail from colleagues for an hour")
 	set.Flags().Var(&ldapAddressBook, "ldap-address-book",
 		"read-only LDAP address book for classic Outlook and scanners: on or off; SSL/TLS on port 636, search base o=addressbook")

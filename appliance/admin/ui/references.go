@@ -57,7 +57,9 @@ func arrangeEntries(l *i18n.Language, user string, refs []apitypes.Reference, ca
 		if r.ViaGroup {
 			e.Detail = joinDetails(e.Detail, l.T("through %s", r.Target))
 		}
-		if r.Blocked {
+		if r.Blocked && r.Kind == apitypes.RefSendOnBehalf {
+			e.Detail = l.T("blocked, because sending on behalf is off")
+		} else if r.Blocked {
 			e.Detail = joinDetails(e.Detail, l.T("blocked, because external forwarding is forbidden"))
 		}
 		rows[row] = append(rows[row], e)
@@ -87,6 +89,8 @@ func (e *entry) describeOwn(l *i18n.Language) (row string) {
 		row, e.Text = "reply", l.T("Mentions %s", e.Target)
 	case apitypes.RefSendAs:
 		row, e.Text = "sendAs", e.Target
+	case apitypes.RefSendOnBehalf:
+		row, e.Text = "assistants", target
 	case apitypes.RefSharedMailbox:
 		row, e.Text, e.Detail = "members", target, e.access(l)
 		e.markSoleMember(l)
@@ -142,6 +146,8 @@ func (e *entry) describeIncoming(l *i18n.Language) (row string) {
 		row, e.Text, e.Detail = "mentions", holder, l.T("automatic reply")
 	case apitypes.RefSendAs:
 		row, e.Text = "senders", holder
+	case apitypes.RefSendOnBehalf:
+		row, e.Text = "managers", holder
 	case apitypes.RefSendingDevice:
 		row, e.Text, e.Detail = "senders", e.Label, l.T("printer or scanner")
 	case apitypes.RefAlias:

@@ -87,6 +87,9 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (d done, e
 	if c.Recall, isValid = onOrOff(r, "recall"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.recall", "Message recall can only be on or off.")
 	}
+	if c.SendOnBehalf, isValid = onOrOff(r, "send_on_behalf"); !isValid {
+		return d, apitypes.Errorf(apitypes.Usage, "settings.send-on-behalf", "Sending on behalf can only be on or off.")
+	}
 	if c.OutageAccess, isValid = onOrOff(r, "outage_access"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.outage-access", "Outage access can only be on or off.")
 	}

@@ -66,7 +66,7 @@ func oneOfEverything(user, other string) (refs []apitypes.Reference) {
 		apitypes.RefRuleForward, apitypes.RefRuleCondition, apitypes.RefAutoReply, apitypes.RefSendAs, apitypes.RefAlias,
 		apitypes.RefGroupMember, apitypes.RefGroupOwner, apitypes.RefSharedMailbox, apitypes.RefFolderShare, apitypes.RefCalendarShare,
 		apitypes.RefCalendarLink, apitypes.RefMeeting, apitypes.RefAssignment, apitypes.RefPushDevice, apitypes.RefSendingDevice,
-		apitypes.RefRoomGroup, apitypes.RefCatchAll, apitypes.RefPostmaster, "future-kind"} {
+		apitypes.RefRoomGroup, apitypes.RefCatchAll, apitypes.RefPostmaster, apitypes.RefSendOnBehalf, "future-kind"} {
 		for id, ends := range [][2]string{{user, other}, {other, user}} {
 			key := apitypes.ReferenceKey{Kind: kind, Holder: ends[0], ID: fmt.Sprint(kind, "-", id)}
 			refs = append(refs, apitypes.Reference{ReferenceKey: key, Target: ends[1], Label: other, IsSolelyResponsible: true,

@@ -23,6 +23,10 @@ func withdrawsAccess(o Operation, request any) bool {
 		return o == ChangeUser && (q.Password != nil || q.Disabled != nil && *q.Disabled)
 	case apitypes.Offboarding:
 		return q.LastDay == ""
+	case apitypes.ReferenceKey:
+		return o == RemoveReference && (q.Kind == apitypes.RefSendOnBehalf || q.Kind == apitypes.RefSendAs)
+	case apitypes.SettingsChange:
+		return q.SendOnBehalf != nil && !*q.SendOnBehalf
 	case apitypes.SharedMailboxChange:
 		replacesAccess := q.Members != nil || q.Readers != nil || q.ReadableByAll != nil
 		return o == ChangeSharedMailbox && (replacesAccess || len(q.Remove) > 0)

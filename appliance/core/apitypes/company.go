@@ -43,6 +43,8 @@ type Settings struct {
 	// Recall is true if users can recall a message from colleagues who have not read it, within an
 	// hour of sending. It is true by default.
 	Recall bool `json:"recall"`
+	// SendOnBehalf is true if users can let an assistant send mail on their behalf. It is true by default.
+	SendOnBehalf bool `json:"send_on_behalf"`
 	// GreetingDelaySeconds is how long other mail servers wait for the SMTP greeting. Those that send first are rejected.
 	GreetingDelaySeconds int `json:"greeting_delay_seconds"`
 	// OutageAccess is true if users can read their replicas in the webmail while their office is unreachable.
@@ -130,6 +132,8 @@ type SettingsChange struct {
 	BaseAdminsFrom []string `json:"seen_admins_from,omitzero"`
 	// Recall turns message recall on or off. Messages that were already recalled stay recalled.
 	Recall *bool `json:"recall,omitempty"`
+	// SendOnBehalf allows or forbids sending on behalf of a colleague. The permissions that users have given stay stored.
+	SendOnBehalf *bool `json:"send_on_behalf,omitempty"`
 	// GreetingDelaySeconds is from 0, the default, to 25.
 	GreetingDelaySeconds *int `json:"greeting_delay_seconds,omitempty"`
 	// OutageAccess allows or forbids reading replicas in the webmail. It has an effect only while replicas are on.

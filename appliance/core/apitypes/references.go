@@ -8,7 +8,7 @@ import (
 
 // ReferenceKind is the kind of stored setting that points at a user or address (see Reference):
 // "forwarding", "successor", "planned-successor", "rule-forward", "rule-condition", "auto-reply",
-// "send-as", "alias", "group-member", "group-owner", "shared-mailbox", "folder-share",
+// "send-as", "send-on-behalf", "alias", "group-member", "group-owner", "shared-mailbox", "folder-share",
 // "calendar-share", "calendar-link", "meeting", "assignment", "push-device", "printer",
 // "room-group", "catch-all", "postmaster" or "access-rule". Later versions may add kinds.
 type ReferenceKind string
@@ -24,6 +24,7 @@ const (
 	RefRuleCondition    ReferenceKind = "rule-condition"    // a mail rule of Holder matches mail from or to Target; Label is its number
 	RefAutoReply        ReferenceKind = "auto-reply"        // Holder's automatic reply mentions Target
 	RefSendAs           ReferenceKind = "send-as"           // Holder may send as Target
+	RefSendOnBehalf     ReferenceKind = "send-on-behalf"    // Target may send on behalf of Holder
 	RefAlias            ReferenceKind = "alias"             // the alias Holder delivers to Target
 	RefGroupMember      ReferenceKind = "group-member"      // Target is a member of the group Holder
 	RefGroupOwner       ReferenceKind = "group-owner"       // Target owns the group Holder and so receives its bounces
@@ -88,9 +89,9 @@ type Reference struct {
 	// effect again if the target is restored.
 	Disabled bool `json:"disabled,omitempty"`
 	// Paused is true if the setting has no effect because the user that it belongs to cannot sign
-	// in.
+	// in. Sending on behalf is also paused while Target cannot.
 	Paused bool `json:"paused,omitempty"`
-	// Blocked is true if the reference has no effect because external forwarding is forbidden.
+	// Blocked is true if the reference has no effect because external forwarding or sending on behalf is forbidden.
 	Blocked bool `json:"blocked,omitempty"`
 	// IsSolelyResponsible is true if nobody but Target is responsible for the mail or meeting. That applies to the
 	// successor of a user who left, to the only member of a group or shared mailbox, and to a
@@ -167,6 +168,8 @@ func (r Reference) Describe() string {
 		return fmt.Sprintf("The automatic reply of %s mentions %s.", holder, target)
 	case RefSendAs:
 		return fmt.Sprintf("%s may send as %s.", holder, target)
+	case RefSendOnBehalf:
+		return fmt.Sprintf("%s may send on behalf of %s.", target, holder)
 	case RefAlias:
 		return fmt.Sprintf("The alias %s delivers to %s.", r.Holder, target)
 	case RefGroupMember:

@@ -13,6 +13,8 @@ type Identity struct {
 	Name    string // display name
 	// IsDelegated is set if the address belongs to a colleague, a group or a shared mailbox.
 	IsDelegated bool
+	// IsOnBehalf is set if the user sends on behalf of the address's owner, and is named as the sender.
+	IsOnBehalf bool
 	// SharedNumber identifies the shared mailbox that Address belongs to, or is 0 if there is none;
 	// see access.ID.SharedNumber. Drafts with this sender address are stored in that mailbox.
 	SharedNumber uint32

@@ -174,6 +174,9 @@ func chooseIdentity(all Identities, o *Original) (from Identity, isOwn bool) {
 			addressed = append(addressed, id)
 		}
 	}
+	if shared == 0 { // an assistant answers her own mail in her own name, even if it also went to her manager
+		addressed = slices.DeleteFunc(addressed, func(id Identity) bool { return id.IsOnBehalf })
+	}
 	if i := slices.IndexFunc(addressed, func(id Identity) bool { return !id.IsDelegated }); i >= 0 {
 		return addressed[i], o.IsSent
 	}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/mail"
 	"net/netip"
 	"sync"
 	"time"
@@ -61,6 +62,7 @@ type Mail struct {
 	Router interface {
 		Resolve(mesh.Address) route.Resolution
 		Routing() route.State
+		SenderOnBehalf(login string, author mesh.Address) *mail.Address
 	}
 	// CheckAccepting returns an error if this office no longer accepts mail from local programs.
 	CheckAccepting func() error

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/mail"
 	"net/netip"
 	"slices"
 
@@ -113,7 +114,7 @@ func (r Senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _
 		return 0, err
 	}
 	if s.Login != nil {
-		if from != (mesh.Address{}) && !sharing.CanSendFrom(r.state, s.Login.User, from) {
+		if from != (mesh.Address{}) && !sharing.CanSubmitFrom(r.state, s.Login.User, from) {
 			return 0, transport.Faultf(553, "5.7.1", "You are not allowed to send as <%s>", from)
 		}
 		return transport.OriginSubmission, nil
@@ -178,4 +179,9 @@ func (r *Router) ErrHome(home mesh.NodeID, cause error) error {
 func (r *Router) CanSendAs(user string, a mesh.Address) bool {
 	u, ok := r.state.Login(user)
 	return ok && sharing.CanSendFrom(r.state, u.ID, a)
+}
+
+// SenderOnBehalf implements intake.OnBehalfFunc.
+func (r *Router) SenderOnBehalf(login string, author mesh.Address) *mail.Address {
+	return sharing.SenderOnBehalf(r.state, login, author)
 }

@@ -29,6 +29,7 @@ import (
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/transport"
+	"posthouse/transport/intake"
 )
 
 // Deps holds the dependencies of a Server.
@@ -41,6 +42,8 @@ type Deps struct {
 	// QueueMessage queues a message with CRLF line endings and returns the queue ID once the message is
 	// on disk. The from address is zero for the null sender. It ignores a repeated id, unless that is zero.
 	QueueMessage func(ctx context.Context, id transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error)
+	// OnBehalf is optional. It is asked about the company's user who has the name of the Unix user.
+	OnBehalf intake.OnBehalfFunc
 	// MaxMessageBytes returns the maximum message size.
 	MaxMessageBytes func() int64
 	Log             *slog.Logger
@@ -166,7 +169,8 @@ func (s *Server) take(r *http.Request) (string, error) {
 		hash := sha256.Sum256([]byte("sendmail\x00" + user + "\x00" + q.Get("id"))) // so that it cannot be another message's
 		copy(id[:], hash[:])
 	}
-	queued, err := s.d.QueueMessage(r.Context(), id, from, to, io.MultiReader(bytes.NewReader(signed(head, author)), rest))
+	head, _ = intake.SetSender(signed(head, author), own.String(), s.d.OnBehalf)
+	queued, err := s.d.QueueMessage(r.Context(), id, from, to, io.MultiReader(bytes.NewReader(head), rest))
 	if err == nil {
 		s.d.Log.Info("accepted message from local program", "user", user, "msg_id", queued, "from", from.String(), "rcpts", len(to))
 	}

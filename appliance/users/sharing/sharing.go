@@ -38,7 +38,8 @@ var (
 )
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(markAttribute, membersAttribute, readersAttribute, OffboardedAttribute, FoldersAttribute)
+var Declared = setting.Declare(markAttribute, membersAttribute, readersAttribute, OffboardedAttribute, FoldersAttribute,
+	OnBehalfAttribute, IsOnBehalfOff)
 
 func showMembers(text string) string {
 	return strings.NewReplacer(",", ", ", everyone, "everyone").Replace(text)
@@ -79,14 +80,7 @@ func idsOf(text string) (ids []mesh.ID) {
 // Attributes returns the user attributes that mark an account as a shared mailbox and store m's
 // members and readers.
 func (m Mailbox) Attributes() map[string]string {
-	text := func(ids []mesh.ID) string {
-		var all []string
-		for _, id := range ids {
-			all = append(all, id.String())
-		}
-		return strings.Join(all, ",")
-	}
-	a := map[string]string{markAttribute.Name: "yes", membersAttribute.Name: text(m.Members), readersAttribute.Name: text(m.Readers)}
+	a := map[string]string{markAttribute.Name: "yes", membersAttribute.Name: FormatIDs(m.Members), readersAttribute.Name: FormatIDs(m.Readers)}
 	if m.EveryoneCanRead {
 		a[readersAttribute.Name] = everyone
 	}

@@ -134,9 +134,14 @@ func (p *Service) Senders(who portal.User) []string {
 	for _, b := range sharing.AccessibleMailboxes(p.state, u.ID) {
 		all = append(all, b.Address)
 	}
+	for _, manager := range sharing.Managers(p.state) {
+		if sharing.CanSendOnBehalf(p.state, u, manager) {
+			all = append(all, manager.Address)
+		}
+	}
 	var out []string
 	for _, x := range all {
-		if a, err := mesh.ParseAddress(x); err == nil && !slices.Contains(out, x) && sharing.CanSendFrom(p.state, u.ID, a) {
+		if a, err := mesh.ParseAddress(x); err == nil && !slices.Contains(out, x) && sharing.CanSubmitFrom(p.state, u.ID, a) {
 			out = append(out, x)
 		}
 	}

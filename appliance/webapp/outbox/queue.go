@@ -65,7 +65,7 @@ func (q mailQueue) Check(who portal.User, from, to string) error {
 	if err := q.d.CheckActive(); err != nil {
 		return err
 	}
-	if a, err := mesh.ParseAddress(from); err != nil || !sharing.CanSendFrom(q.h.Company.State(), who.ID, a) {
+	if a, err := mesh.ParseAddress(from); err != nil || !sharing.CanSubmitFrom(q.h.Company.State(), who.ID, a) {
 		return transport.Faultf(553, "5.7.1", "You are not allowed to send as <%s>", from)
 	}
 	if fault := q.d.Routing().Check(newEnvelope(who, from), transport.Recipient{Address: to}); fault != nil {

@@ -110,6 +110,10 @@ func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user
 		p.d.Signatures.ServePage(w, r, user)
 		return
 	}
+	if r.URL.Query().Has(assistantParam) {
+		p.serveAssistants(w, r, user)
+		return
+	}
 	if r.URL.Query().Has("profile") { // not a path of its own, which an older front office would not forward
 		autoconfig.WriteProfile(w, p.d.Autoconfig.OwnServers(user.Address).ForRequest(r), user.Address, "")
 		return
@@ -274,6 +278,10 @@ func (p *Preferences) SetForward(w http.ResponseWriter, r *http.Request, user po
 func (p *Preferences) SetInvitations(w http.ResponseWriter, r *http.Request, user portal.User) {
 	if r.URL.Query().Has("hours") { // not a path of its own, which an older front office would not forward
 		p.SetWorkingHours(w, r, user)
+		return
+	}
+	if r.URL.Query().Has(assistantParam) {
+		p.setAssistant(w, r, user)
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)

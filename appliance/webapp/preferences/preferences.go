@@ -119,6 +119,7 @@ type Deps struct {
 	Settings   MailSettings
 	Signatures Signatures
 	Calendars  Calendars
+	Assistants Assistants
 	Accounts   Accounts
 	Logins     Logins
 	Mail       Mail

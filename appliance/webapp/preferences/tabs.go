@@ -19,7 +19,8 @@ type tab struct {
 
 var tabs = []tab{
 	{Name: "general", Title: i18n.Text("General"), Icon: "settings"},
-	{Name: "mail", Title: i18n.Text("Mail"), Icon: "mail", Sections: "signature away forward rules senders lists space held deleted"},
+	{Name: "mail", Title: i18n.Text("Mail"), Icon: "mail",
+		Sections: "signature away forward rules assistants senders lists space held deleted"},
 	{Name: "calendar", Title: i18n.Text("Calendar"), Icon: "calendar", Sections: "working-hours invitations"},
 	{Name: "security", Title: i18n.Text("Security"), Icon: "shield", Sections: "password two-factor sign-ins app-passwords"},
 	{Name: "devices", Title: i18n.Text("Devices"), Icon: "phone", Sections: "devices notifications"},

@@ -51,5 +51,8 @@ func (s *Webmail) delayedMessages(v *request, user identity) map[string]bool {
 	if s.d.Outage == nil {
 		return nil
 	}
-	return s.d.Outage.DelayedMessages(v.Context(), user.senders)
+
+	// Mail on a manager's behalf is queued under the user's own address. The rest is the manager's affair.
+	senders := slices.DeleteFunc(slices.Clone(user.senders), func(address string) bool { return s.managerAt(v.User, address) != nil })
+	return s.d.Outage.DelayedMessages(v.Context(), senders)
 }

@@ -28,6 +28,10 @@ func (s *Webmail) identities(who portal.User) compose.Identities {
 		if i := slices.IndexFunc(shared, hasAddress); i >= 0 {
 			identity.Name, identity.SharedNumber = shared[i].DisplayName, shared[i].Number
 		}
+		if manager := s.managerAt(who, address); manager != nil {
+			identity.Name = manager.Name
+			identity.IsOnBehalf = true
+		}
 		all = append(all, identity)
 	}
 	return all

@@ -173,6 +173,12 @@ func (s *Webmail) headerLines(v *request, user identity, m *access.Message) (sum
 		}
 	}
 	add(&details, v.Lang.T("From"), formatAddressField(e.From))
+	if isSentOnBehalf(e) {
+		add(&details, v.Lang.T("Sent by"), formatAddressField(e.Sender))
+		if s.sender(m).IsColleague { // in external mail the field is unverified, and mostly names a list's software
+			add(&summary, v.Lang.T("Sent by"), formatAddressField(e.Sender))
+		}
+	}
 	for _, field := range []struct {
 		label     string
 		addresses []mime.Address

@@ -118,5 +118,8 @@ func DescribeDeparture(list apitypes.ReferenceList, u *domain.User, isDeleted bo
 				r.Kind == apitypes.RefPostmaster || r.Kind == apitypes.RefAssignment)
 		})...)
 	}
+	lines = append(lines, section("These permissions will end:", others, func(r apitypes.Reference) bool {
+		return r.Kind == apitypes.RefSendOnBehalf && !r.Disabled && !r.Paused
+	})...)
 	return append(lines, unreachable(list)...), slices.ContainsFunc(sole, func(r apitypes.Reference) bool { return r.CanTransfer })
 }
