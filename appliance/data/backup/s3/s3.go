@@ -82,7 +82,7 @@ func Open(location string, access apitypes.BucketAccess, dial DialFunc, proxy we
 		IdleConnTimeout: 30 * time.Second, OnProxyConnectResponse: webproxy.CheckResponse}}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
 		Creds: credentials.NewStaticV4(access.AccessKey, access.SecretKey, ""), Secure: endpoint.Scheme == "https",
-		Region: access.Region, MaxRetries: 3, Transport: transport,
+		Region: access.Region, MaxRetries: maxAttempts, Transport: locationRetrier{transport},
 	})
 	if err != nil {
 		return nil, errEndpoint

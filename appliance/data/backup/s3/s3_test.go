@@ -127,3 +127,26 @@ func TestLargeObjectIsSentInParts(t *testing.T) {
 		t.Errorf("read %d bytes after %d parts; the listing is %v", got.Len(), 2-partsLeft.Load(), sizes)
 	}
 }
+
+func TestDroppedRequestForTheRegionIsRepeated(t *testing.T) {
+	objects := s3mem.New()
+	must(t, objects.CreateBucket("offsite"))
+	service := gofakes3.New(objects).Server()
+
+	var attempts atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("location") && attempts.Add(1) < maxAttempts {
+			panic(http.ErrAbortHandler)
+		}
+		service.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+
+	access := apitypes.BucketAccess{Endpoint: server.URL, AccessKey: "key", SecretKey: "secret"}
+	b, err := Open("s3://offsite/mail", access, new(net.Dialer).DialContext, nil)
+	must(t, err)
+	must(t, b.Check(t.Context()))
+	if attempts.Load() != maxAttempts {
+		t.Errorf("the region was requested %d times", attempts.Load())
+	}
+}
