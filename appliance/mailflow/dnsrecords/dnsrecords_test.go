@@ -190,8 +190,13 @@ func TestACheckSaysWhatToDo(t *testing.T) {
 			"wrong company.com: Fix the record"},
 		{"SPF of a smarthost", func(n *names, f *Config) {
 			n.txt["company.com"] = []string{"v=spf1 include:relay.example.net -all"}
+			n.txt["relay.example.net"] = []string{"v=spf1 ip4:198.51.100.0/24 -all"}
 			f.Smarthost = "relay.example.net"
 		}, ""},
+		{"SPF that includes a name without a record", func(n *names, f *Config) {
+			n.txt["company.com"] = []string{"v=spf1 include:relay.example.net -all"}
+			f.Smarthost = "relay.example.net"
+		}, "wrong company.com: Correct or remove the term that leads to relay.example.net"},
 		{"another key", func(n *names, _ *Config) { n.txt["ph1-rsa._domainkey.company.com"] = []string{"v=DKIM1; p=QUJD"} },
 			"wrong ph1-rsa._domainkey.company.com: Replace the record"},
 		{"MTA-STS", func(n *names, f *Config) { sts(n, f) }, ""},

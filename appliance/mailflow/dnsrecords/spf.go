@@ -30,7 +30,12 @@ func (c sender) look(ctx context.Context, r Resolver, name string) (found []stri
 	if len(found) == 0 {
 		return found, "", err
 	}
-	if n := lookups(ctx, r, found[0]); n > maxLookups {
+	n, dead := lookups(ctx, r, found[0])
+	if dead != "" { // RFC 7208 section 5.2
+		return found, fmt.Sprintf("Correct or remove the term that leads to %s. That name has no SPF record, which makes this one invalid.",
+			dead), nil
+	}
+	if n > maxLookups {
 		return found, fmt.Sprintf("Remove an include: term that you no longer need. SPF allows %d DNS lookups, and this record needs %s.",
 			maxLookups, need(n)), nil
 	}
@@ -51,7 +56,7 @@ func (c sender) look(ctx context.Context, r Resolver, name string) (found []stri
 				addresses = append(addresses, a.String())
 			}
 		}
-		terms := senders(missing, maxLookups-lookups(ctx, r, found[0]))
+		terms := senders(missing, maxLookups-n)
 		if len(terms) == 0 { // neither a name nor an address can be listed
 			return found, hostname.Remedy(missing[0].Name).String(), nil
 		}
@@ -101,7 +106,8 @@ func (c sender) missing(ctx context.Context, r Resolver, name string, found []st
 func (c sender) join(ctx context.Context, r Resolver, name string, found []string) string {
 	room := maxLookups
 	for _, x := range found {
-		room -= lookups(ctx, r, x)
+		n, _ := lookups(ctx, r, x)
+		room -= n
 	}
 	missing, err := c.missing(ctx, r, name, found)
 	if err != nil || len(found) > 1 {
@@ -164,8 +170,9 @@ func term(t string) (kind, domain string) {
 // mostLookups is where the count of lookups stops.
 const mostLookups = 3 * maxLookups
 
-// lookups counts the DNS lookups that evaluating a record takes, up to mostLookups.
-func lookups(ctx context.Context, r Resolver, record string) (n int) {
+// lookups counts the DNS lookups that evaluating a record takes, up to mostLookups. dead is the first included name
+// that has no SPF record, or "".
+func lookups(ctx context.Context, r Resolver, record string) (n int, dead string) {
 	records := []string{record}
 	for len(records) > 0 && n < mostLookups {
 		for _, t := range strings.Fields(records[0]) {
@@ -174,14 +181,17 @@ func lookups(ctx context.Context, r Resolver, record string) (n int) {
 				n++
 			case "include", "redirect":
 				if n++; n < mostLookups && !strings.Contains(domain, "%") {
-					more, _ := texts(ctx, r, domain, "v=spf1")
+					more, err := texts(ctx, r, domain, "v=spf1")
+					if len(more) == 0 && (err == nil || isNotFound(err)) {
+						dead = cmp.Or(dead, domain)
+					}
 					records = append(records, more[:min(len(more), 1)]...)
 				}
 			}
 		}
 		records = records[1:]
 	}
-	return min(n, mostLookups)
+	return min(n, mostLookups), dead
 }
 
 // need formats a number of lookups for display.
