@@ -38,6 +38,7 @@ func TestLiteralTextsAreAccepted(t *testing.T) {
 		"from=noreply@", "from=.freemail.example", "from=@müller.example", "to=o'neil+x@a.com", "subject=***SPAM***", "subject=[External]",
 		"subject=Are you there?", "subject=NOW OR NEVER", "body=1,000 US$", "body=Dear customer, your account", `body=\\server\data`,
 		"body=https://a.com/b/", "header=X-Spam-Level: *****", "header=List-Id: <a.b.com>", "attachment=tar.gz, *.pdf.exe .7z numbers",
+		"subject=Hello, friend", "body=5* hotel",
 	} {
 		if _, err := f.validate(newRule(apitypes.RuleReject, condition)); err != nil {
 			t.Errorf("%s: %v", condition, err)

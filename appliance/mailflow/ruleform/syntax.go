@@ -20,6 +20,8 @@ var (
 
 	alternatives = regexp.MustCompile(`[^\s|]\|[^\s|]|\p{Ll}.* (OR|AND|\|\|) `)
 	wordList     = regexp.MustCompile(`^\pL+( ?[,;] ?\pL+)+$`)
+	salutation   = regexp.MustCompile(`^\p{Lu}\p{Ll}+, \p{Ll}+$`)
+	starRating   = regexp.MustCompile(`\b\d\*( |$)`)
 	// partyList matches several addresses, domains or full names. "Novak, Eva" is one name.
 	partyList = regexp.MustCompile(`@.*[\s,].*@|;.|\w\.\w\w+(,? or |[\s,]+)\S+\.\w\w|^[^,]+ [^,]+, ?[^, ]+ [^,.]+$|,.+,[^.]+$`)
 
@@ -66,7 +68,7 @@ func CheckSyntax(c apitypes.RuleCondition) *apitypes.Error {
 	case rules.From, rules.To:
 		return checkParty(c)
 	case rules.Subject, rules.Body:
-		if wordList.MatchString(c.Text) {
+		if wordList.MatchString(c.Text) && !salutation.MatchString(c.Text) {
 			return listError(c.Text)
 		}
 		return checkLiteral(c.Text)
@@ -79,8 +81,9 @@ func CheckSyntax(c apitypes.RuleCondition) *apitypes.Error {
 }
 
 func checkLiteral(text string) *apitypes.Error {
+	withoutRatings := starRating.ReplaceAllString(text, " ")
 	switch {
-	case wildcard.MatchString(text), regex.MatchString(text), quoted.MatchString(text):
+	case wildcard.MatchString(withoutRatings), regex.MatchString(text), quoted.MatchString(text):
 		return apitypes.Errorf(apitypes.Usage, conditionCode,
 			"“%s” looks like a pattern. Enter only the text to find, without wildcards, regular expressions or quotation marks.", text)
 	case alternatives.MatchString(text):
