@@ -86,7 +86,9 @@ func TestSeriesWithoutAnEndKeepsItsRoom(t *testing.T) {
 		// This series first meets the older one on a Monday in more than a year.
 		collision := monday.AddDate(0, 0, 1+405)
 		plzen.booksSeries("audit", "FREQ=DAILY;INTERVAL=405", monday.AddDate(0, 0, 1), room)
-		w.Until("the younger series has the room", time.Minute, func() bool { return lacksRoom("audit")(plzen) })
+		w.Until("the younger series has the room", time.Minute, func() bool {
+			return plzen.answer("audit", room) == "ACCEPTED" && lacksRoom("audit")(plzen)
+		})
 
 		w.Stop("hq", "plzen", "praha")
 		time.Sleep(371 * 24 * time.Hour)
