@@ -45,3 +45,27 @@ func TestAdministratorRenewsTheCAOfASingleOffice(t *testing.T) {
 		})
 	})
 }
+
+func TestRenewedCASurvivesARestore(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		hq := w.Office("hq")
+		first := w.authority(t, "hq")
+		hq.Clock(11 * year)
+		w.Office("plzen").Clock(11 * year)
+		succeeds(t, api.RenewCA.Do(Ctx(), hq.API(), api.None{}))
+		renewed, err := api.CACertificate.Call(Ctx(), hq.API())
+		succeeds(t, err)
+		if !renewed.Expires.After(first.NotAfter) {
+			t.Fatal("the CA was not renewed")
+		}
+
+		s := newBackupStory(t, w)
+		files := s.backUp()
+		w.Stop("plzen")
+		s.restoreMachine(hq, files)
+		w.Until("the restored office offers the renewed CA", time.Minute, func() bool {
+			restored, err := api.CACertificate.Call(Ctx(), hq.API())
+			return err == nil && restored.Expires.Equal(renewed.Expires)
+		})
+	})
+}

@@ -94,3 +94,25 @@ func TestEnteredPublicAddressFillsTheRecords(t *testing.T) {
 		}
 	})
 }
+
+func TestInternetMailIsProvenThroughARelayServer(t *testing.T) {
+	runPartlyJoined(t, []string{"hq", "relay"}, 1, func(t *testing.T, w *World) {
+		hq := replicaAdmin{t, w, w.Office("hq").API()}
+		hq.addRelay()
+		currentTest := func() *apitypes.InternetTest {
+			internet, err := api.Internet.Call(Ctx(), hq.at, apitypes.InternetRequest{})
+			succeeds(t, err)
+			return internet.Test
+		}
+
+		succeeds(t, api.TestInternet.Do(Ctx(), hq.at, apitypes.InternetTestRequest{To: "keep@example.net"}))
+		w.Until("the test is delivered", 2*time.Minute, func() bool { return currentTest().State == apitypes.DeliveryDelivered })
+
+		replyTo := currentTest().ReplyTo
+		if !strings.Contains(replyTo, "@relay.") {
+			t.Errorf("the reply goes to %s, although only the relay server has an open port", replyTo)
+		}
+		succeeds(t, w.Submit("relay", "keep@example.net", replyTo, "reply"))
+		w.Until("hq learns of the reply", time.Minute, func() bool { return !currentTest().RepliedAt.IsZero() })
+	})
+}

@@ -111,6 +111,7 @@ func upgrade(t *testing.T, old, current string, has features) {
 		step(office + " runs another version")
 	}
 	replaced("praha", current)
+	daily.checkInternetBesideRelease()
 	if !has.endlessSeries {
 		hall.checkOldRefusal()
 	}
