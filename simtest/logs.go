@@ -93,6 +93,9 @@ func (h *recorder) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "deferred" && strings.Contains(b.String(), "has not confirmed receipt") {
 		h.to.w.noteUnansweredOffer(h.to.name)
 	}
+	if r.Message == "put outgoing mail on hold after a rollback" { // a restart before the readmission repeats this
+		h.to.w.ledger.noteHeld(h.to.name)
+	}
 	h.to.add(b.String())
 	return nil
 }

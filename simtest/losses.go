@@ -49,11 +49,11 @@ func (l *Ledger) allowSameValidity(o *Office) {
 }
 
 // noteHeld records that a restored office has just noticed it, and has put its outgoing mail on hold.
-func (l *Ledger) noteHeld(o *Office) {
+func (l *Ledger) noteHeld(office string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.losses {
-		if l.losses[i].o == o {
+		if l.losses[i].o.Name == office {
 			l.losses[i].held = time.Now()
 		}
 	}

@@ -78,7 +78,7 @@ func (x *player) restore(o *Office, isolation time.Duration) {
 	}
 	x.allowLateMail(o, 10*time.Second)
 	w.within(time.Minute, func() bool { return o.has(alerts.MeshFrozen) || w.isHealthy() })
-	w.ledger.noteHeld(o)
+	w.ledger.noteHeld(o.Name)
 	o.isUnaware.Store(false)
 	if others := candidates(w.members()); o.has(alerts.MeshFrozen) && len(others) == 2 { // it was the only voter when the image was taken
 		other := others[0]
@@ -131,7 +131,7 @@ func (x *player) restoreAll() {
 		w.violation(MeshRules, "the company did not recover after all offices were restored")
 	}
 	for _, o := range offices {
-		w.ledger.noteHeld(o)
+		w.ledger.noteHeld(o.Name)
 	}
 }
 

@@ -35,7 +35,8 @@ func (r *Recovery) RecoverFromNewerBackup(ctx context.Context, at time.Time) err
 }
 
 // renew reports the revert, renews every UIDVALIDITY and puts external mail on hold. The gate is closed meanwhile.
-// After an error, the node is stopping.
+// After an error, the node is stopping. A restart before the readmission repeats it, because no peer can tell that from a
+// second revert.
 func (r *Recovery) renew(ctx context.Context, a rollback.Status) error {
 	r.renewing.Lock()
 	defer r.renewing.Unlock()
@@ -63,6 +64,8 @@ func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, extraEpoc
 	cl.Store.Queue().InterruptExternal()
 	if err := r.whileDiskIsFull(ctx, cl.d.Queue.HoldOutbound); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
+	} else {
+		log.Info("put outgoing mail on hold after a rollback")
 	}
 
 	err := cl.tryUpdateRecord(func(rec *record.Record) {

@@ -291,7 +291,7 @@ func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxI
 	}
 	switch state {
 	case queue.Held:
-		return "put on hold by an administrator", "when released by an administrator"
+		return "on hold for an administrator to review", "when released by an administrator"
 	case queue.Undeliverable:
 		return cmp.Or(said, "cannot be delivered"), "when released by an administrator"
 	}
