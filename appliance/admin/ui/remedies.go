@@ -195,6 +195,8 @@ func securityRemedies() []remedy {
 		newRemedy(i18n.Text("A directory sync needs your decision"), "/people/directories", alerts.DirectoryRemovalsPending),
 		newRemedy(i18n.Text("An access rule does not work"), accessPath, alerts.AccessRulesUnreadable, alerts.AccessRulesDangling),
 		newRemedy(i18n.Text("Users lack two-factor authentication"), securityPath, alerts.TwoFactorDeadline),
+		newRemedy(i18n.Text("A directory needs a new CA certificate"), "/people/directories", alerts.DirectoryCAExpiring),
+		newRemedy(i18n.Text("Single sign-on needs a new CA certificate"), ssoPath, alerts.SSOCAExpiring),
 		newRemedy(i18n.Text("Single sign-on is failing"), ssoPath, alerts.SSOClientRejected, alerts.SSOAddressUnverified),
 		newRemedy(i18n.Text("The audit log is growing unusually fast"), auditPath, alerts.AuditFlood),
 	}

@@ -437,6 +437,8 @@ const (
 	DirectoryUnavailable = "directory.away"
 	// DirectorySyncFailed reports that users and groups could not be synced from a directory.
 	DirectorySyncFailed = "directory.unread"
+	// DirectoryCAExpiring reports that the stored CA certificate of a directory expires soon or has expired.
+	DirectoryCAExpiring = "directory.ca"
 	// DirectoryRemovalsPending reports that unusually many users and groups have disappeared from a
 	// directory, so the sync leaves them unchanged until an administrator confirms their removal.
 	DirectoryRemovalsPending = "directory.gone"
@@ -482,6 +484,8 @@ const (
 	// SSOClientRejected reports that single sign-on fails because the identity provider rejects the
 	// configured client ID or secret.
 	SSOClientRejected = "sso.client"
+	// SSOCAExpiring reports that the stored CA certificate of the identity provider expires soon or has expired.
+	SSOCAExpiring = "sso.ca"
 	// SSOAddressUnverified reports that a user's first single sign-on was refused because the identity
 	// provider does not mark the address as verified.
 	SSOAddressUnverified = "sso.unverified"

@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/trustedca"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/sso/provider"
 	"posthouse/appliance/users/portal"
@@ -121,6 +122,17 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 		add(alerts.Condition{Name: alerts.SSOClientRejected, Severity: alerts.SeverityCritical, Since: since,
 			Text:     "Users cannot sign in with single sign-on because the provider rejects the client ID or the secret.",
 			NextStep: "The secret may have expired. Create a new one at the provider and save it in the single sign-on settings."})
+	}
+	s.warnOfExpiry(now, add)
+}
+
+// warnOfExpiry reports, at the master, that the provider's CA is about to expire.
+func (s *Service) warnOfExpiry(now time.Time, add func(alerts.Condition)) {
+	ca, _ := caKey.Open(s.state) // a branch-only office cannot read it
+	date, isDue := trustedca.Expiry(string(ca), now)
+	if isDue && s.h.Offices.Master() == s.h.Offices.Self() {
+		add(alerts.Warningf(alerts.SSOCAExpiring, "", "The CA certificate for single sign-on has the expiry date %s.", date).
+			WithNext("Save the renewed certificate in its settings."))
 	}
 }
 

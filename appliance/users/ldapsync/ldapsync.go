@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/core/trustedca"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mailstore/rows"
@@ -133,7 +134,20 @@ func (d *Directories) Part() part.Part {
 				api.NoResult(d.delete)),
 			api.DirectoryServers.Handle(d.servers), api.TestDirectory.Handle(d.test),
 		},
-		Tasks: []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
+		Tasks:      []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
+		Conditions: d.warnOfExpiry,
+	}
+}
+
+// warnOfExpiry reports, at the master, the directories whose CA is about to expire.
+func (d *Directories) warnOfExpiry(now time.Time, add func(alerts.Condition)) {
+	for _, s := range d.sources() {
+		ca := sourceKey.For(s.name + ".ca").Get(d.state)
+		date, isDue := trustedca.Expiry(ca, now)
+		if isDue && d.h.Offices.Master() == d.h.Offices.Self() {
+			add(alerts.Warningf(alerts.DirectoryCAExpiring, s.name, "The CA certificate of the directory %s has the expiry date %s.", s.name, date).
+				WithNext("Save the renewed certificate in its settings."))
+		}
 	}
 }
 
