@@ -217,8 +217,12 @@ func (c *Calendar) requestTo(to string, oldObject, newObject *ical.Component, ol
 	isOutdated := c.Renamed || slices.ContainsFunc(newView.keys(), isRenumbered)
 	// Only colleagues can get a quiet update.
 	needsExternalUpdate := !isColleague && (isOutdated || c.hasOtherRooms(oldView, newView))
+	remaining := maps.Clone(oldView)
+	for date := range c.removedDates(oldObject, newObject, oldView, newView) { // their cancellation is the notification
+		delete(remaining, date)
+	}
 	notifies := needsExternalUpdate ||
-		c.differs(oldObject, newObject, oldView, newView, notifyingDetails) ||
+		c.differs(oldObject, newObject, remaining, newView, notifyingDetails) ||
 		c.hasRestoredDate(oldObject, newObject, oldView, newView)
 	if !isColleague {
 		c.addRoomsToLocation(oldView)
@@ -228,7 +232,7 @@ func (c *Calendar) requestTo(to string, oldObject, newObject *ical.Component, ol
 		notifies = c.changedUntil(oldObject, newObject, oldView, newView)
 	}
 	if !notifies {
-		needsQuietUpdate := isColleague && (isOutdated || c.differs(oldObject, newObject, oldView, newView, allDetails))
+		needsQuietUpdate := isColleague && (isOutdated || c.differs(oldObject, newObject, remaining, newView, allDetails))
 		if !needsQuietUpdate {
 			return Message{}, false
 		}

@@ -265,10 +265,7 @@ func (e eventEdit) checkMessages(t *rapid.T, c *Converter, before, after *ical.C
 		// A guest of single dates must drop their old recurrence IDs when the series moves.
 		isGuest := func(p *ical.Property) bool { return ical.Address(p) == m.To }
 		hasNewIDs := e.shift != 0 && !slices.ContainsFunc(before.Events()[0].All("ATTENDEE"), isGuest)
-
-		// Whichever client deletes a changed date, package schedule sends an update along with the cancellation.
-		losesOverride := len(after.Events()) < len(before.Events())
-		if !m.Quiet && !isCalledFor && !hasNewIDs && !losesOverride {
+		if !m.Quiet && !isCalledFor && !hasNewIDs {
 			t.Fatalf("%s gets:\n%s", m.To, m.Data.Bytes())
 		}
 	}
