@@ -1,6 +1,7 @@
 package items
 
 import (
+	"hash/crc32"
 	"math"
 	"slices"
 	"strings"
@@ -103,4 +104,40 @@ func ReadText(body *wbxml.Node) string {
 		return cleanText(compose.PlainText(body.Text("Data"), true))
 	}
 	return cleanText(body.Text("Data"))
+}
+
+// keepUnseen completes a changed Body with the end of the stored note that the device never had. seen is the checksum of what
+// it had. An empty Body still deletes the whole note.
+func (c *Converter) keepUnseen(changed fields, stored string, seen uint32) {
+	edited := changed["Body"]
+	if edited == "" {
+		return
+	}
+
+	stored = cleanText(stored)
+	unseen, isFound := cutChecksum(stored, seen)
+	if !isFound {
+		shown := ReadText(c.renderNote(stored))
+		unseen, _ = cutChecksum(stored, checksum(shown))
+	}
+
+	switch {
+	case (unseen != "" || seen == unknown) && strings.HasPrefix(stored, edited): // a retry, or the device's own truncation
+		delete(changed, "Body")
+	case !strings.HasSuffix(edited, unseen): // otherwise, it has fetched the rest
+		changed["Body"] = edited + unseen
+	}
+}
+
+// cutChecksum returns what follows the beginning of a text that has the given checksum.
+func cutChecksum(text string, want uint32) (rest string, isFound bool) {
+	data := []byte(text)
+	var sum uint32
+	for i := range data {
+		sum = crc32.Update(sum, crc32.IEEETable, data[i:i+1])
+		if sum == want {
+			return text[i+1:], true
+		}
+	}
+	return "", false
 }

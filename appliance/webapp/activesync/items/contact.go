@@ -217,6 +217,12 @@ func (c *Converter) readContact(item *wbxml.Node) fields {
 // ApplyContact patches a card with the fields in which an item differs from b. It updates b.
 func (c *Converter) ApplyContact(stored card.Card, item *wbxml.Node, b Baseline) error {
 	f := c.readContact(item)
+	for _, name := range []string{"Birthday", "Anniversary"} {
+		text := cleanText(item.Text(name))
+		if f[name] == "" && text != "" && !strings.HasPrefix(text, "0001-01-01") {
+			return ErrInvalid // an unreadable date must not clear the stored one
+		}
+	}
 	for name := range b {
 		if name != "Body" && name != "Picture" && name != originalPhoto { // MS-ASCMD section 2.2.3.24
 			c.clearOmitted(f, name)
@@ -232,7 +238,9 @@ func (c *Converter) ApplyContact(stored card.Card, item *wbxml.Node, b Baseline)
 	recognizeRepeatedEdits(stored, f, b)
 
 	contact := openContact(stored, b)
+	seenNote := b["Body"]
 	changed := b.update("", f)
+	c.keepUnseen(changed, contact.Note, seenNote)
 	if len(changed) == 0 && contact.Name != "" {
 		return nil
 	}

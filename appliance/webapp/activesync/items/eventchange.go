@@ -181,6 +181,7 @@ func (e *Event) findEdits(component *ical.Component, f fields, b Baseline, prefi
 	shown := wbxml.New("Item", e.c.renderRecurrence(component, start))
 	e.renderFields(shown, component)
 	stored, _ := e.readFields(shown, component, start.Zone) // a new event has none
+	seenNote := b[prefix+"Body"]
 
 	if b[prefix+"Reminder"] == unknown && f["Reminder"] == "" { // a repeated command must not remove the next alarm
 		delete(b, prefix+"Reminder")
@@ -196,6 +197,7 @@ func (e *Event) findEdits(component *ical.Component, f fields, b Baseline, prefi
 
 	changed := b.update(prefix, f)
 	maps.DeleteFunc(changed, func(name, value string) bool { return value == stored[name] })
+	e.c.keepUnseen(changed, component.Text("DESCRIPTION"), seenNote)
 	return changed
 }
 

@@ -116,7 +116,7 @@ func TestEditingOneFieldOfAnEventChangesNoOther(t *testing.T) {
 		"<Sensitivity>2</>":               "+CLASS:PRIVATE",
 		"<BusyStatus>0</>":                "+X-MICROSOFT-CDO-BUSYSTATUS:FREE +TRANSP:TRANSPARENT",
 		"<Categories><Category>x</></>":   `-CATEGORIES:b,a\,c +CATEGORIES:x`,
-		"<Body><Type>1</><Data>New</></>": "-DESCRIPTION:Longer than the phone wants +DESCRIPTION:New",
+		"<Body><Type>1</><Data>New</></>": "-DESCRIPTION:Longer than the phone wants +DESCRIPTION:Newn the phone wants",
 		"<EndTime>20270104T100000Z</>":    "-DTEND" + prague + "04T100000 +DTEND" + prague + "04T110000",
 		"<Timezone>" + encodeZone(time.UTC, time.Now()) + "</>":                          "",
 		"<Attendees><Attendee><Email>JAN@c.test</></><Attendee><Email>o@c.test</></></>": "+ATTENDEE;RSVP=TRUE:mailto:o@c.test",
