@@ -11,6 +11,7 @@ func TestPartSendingOnBehalfIsSwitched(t *testing.T) {
 	b, node := signedInBrowser(t, s)
 	b.Open(node.URL + mailSettingsPath)
 	b.Click("#limits summary")
+	b.Fill("[name=max_message]", "50") // the fake reports 0, which the form refuses
 	b.Click("[name=send_on_behalf]")
 	b.Type("On\n")
 	if dir := os.Getenv("PICTURES"); dir != "" {
