@@ -122,6 +122,7 @@ func userPages() []userPage {
 		{"preferences/rulejob", "folder", "/me/rules?apply=0", nil, "[value=count]"},
 		{"preferences/rulejob", "count", "", clicks("[value=count]"), ".rule-job h2"},
 		{"preferences/senders", "", "/me/senders", nil, "form.needs"},
+		{"preferences/assistants", "", "/me?assistant=", nil, "[name=assistant]"},
 		{"preferences/space", "", "/me/space", nil, "main .card"},
 		{"preferences/held", "", "/me/held", nil, "[href$='#held']"},
 		{"preferences/deleted", "", "/me/deleted", nil, "[name=key]"},
