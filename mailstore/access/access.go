@@ -41,9 +41,11 @@ import (
 	"unique"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/listing"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mailstore/rows"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -61,6 +63,9 @@ type Mail interface {
 	RenameFolder(ctx context.Context, from, to string) error
 	// DeleteFolder deletes a folder and its messages, but not its subfolders.
 	DeleteFolder(ctx context.Context, name string) error
+	// ChangeLabel stores a label in the mailbox that has a folder, and returns it; see labels.Set.Prepare. If l.IsDeleted is set,
+	// it removes the label from all messages. Folders lists the labels, and SetFlags adds their keywords to messages.
+	ChangeLabel(ctx context.Context, folder string, l labels.Label) (labels.Label, error)
 
 	// Search returns the messages in a folder that match q, in q.Order. It omits the first skip
 	// matches and returns at most limit messages. The zero Query matches all messages, newest first.
@@ -106,7 +111,7 @@ type Mail interface {
 	Add(ctx context.Context, folder string, m NewMessage) (ID, error)
 	// SaveDraft stores a draft and atomically removes its previous version, identified by replaces,
 	// from the same folder. If replaces is zero or that message no longer exists, nothing is
-	// removed.
+	// removed. The draft keeps its labels.
 	SaveDraft(ctx context.Context, m NewMessage, replaces ID) (ID, error)
 
 	// Changes returns the changes in a folder since a mod-sequence (a change counter, RFC 7162)
@@ -136,6 +141,8 @@ type ConversationSummary struct {
 	// HasDraft is set if the conversation contains a draft. Offices that run an older version never
 	// set it.
 	HasDraft bool `json:"HasDraft,omitempty"`
+	// Keywords lists the possible labels of the messages in InFolder. Offices that run an older version never set it.
+	Keywords []mailstore.Flag `json:"Keywords,omitempty"`
 }
 
 // ID identifies a message in a mailbox. Its text form, such as 1048577-12, is safe to use in URLs.
@@ -210,6 +217,8 @@ type Folder struct {
 	// HasCondstore is set if the office that hosts the mailbox supports CONDSTORE (RFC 7162) in IMAP
 	// sessions. Offices that run an older version do not.
 	HasCondstore bool `json:"Condstore,omitempty"`
+	// Labels holds the mailbox's labels, in its first folder only. Offices that run an older version never set it.
+	Labels labels.Set `json:"Labels,omitempty"`
 }
 
 // Message describes a message. Header and Body are set only by Mail.Message.
@@ -305,6 +314,8 @@ type Deps struct {
 	// Marks lets the Store keep the webmail's internal keywords (see MarkDeps) in a key-value store.
 	// If it is nil, they are ordinary IMAP keywords.
 	Marks *MarkDeps
+	// LabelRows holds the names and colors of labels. If it is nil, they cannot be changed.
+	LabelRows *rows.Store
 	// OnJunkMove is called for messages that a user moves into Junk (spam is true), or from Junk to
 	// a folder other than Trash, for up to 50 messages per move. It must not block, and may be nil.
 	OnJunkMove func(m mesh.MailboxID, spam bool, text transport.Body)

@@ -167,6 +167,9 @@ func (e *cacheEntry) setFolders(folders []Folder) error {
 	size := 0
 	for _, f := range folders {
 		size += len(f.Name) + len(f.Use) + len(f.Shared) + 128
+		for _, l := range f.Labels {
+			size += len(l.Keyword) + len(l.Name) + 48
+		}
 	}
 	if size <= shortListBytes {
 		size = 0

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/words"
 )
 
@@ -145,6 +146,11 @@ func (m *Mailbox) summarize(thread []*threadMember, validity uint32) (s Conversa
 		s.InFolder, s.Refs = append(s.InFolder, x.id()), append(s.Refs, Ref{x.id(), m.stableID(x.folder, x.info)})
 		s.Unread = s.Unread || !slices.Contains(x.info.Flags, mailstore.Seen)
 		s.Flagged = s.Flagged || slices.Contains(x.info.Flags, mailstore.Flagged)
+		for _, flag := range x.info.Flags {
+			if !slices.Contains(s.Keywords, flag) && labels.IsUsable(flag) {
+				s.Keywords = append(s.Keywords, flag)
+			}
+		}
 	}
 	return s
 }

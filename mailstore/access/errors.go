@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 	"posthouse/transport"
 )
 
@@ -52,6 +53,9 @@ var knownErrors = []struct {
 	{ErrForbidden, "forbidden", "You do not have permission to do that in this mailbox."},
 	{errUnsupported, codeUnsupported, "This office runs an older version and must be updated first."},
 	{ErrTooManyKeys, "keys", "The search has too many terms."},
+	{labels.ErrInvalid, "label", "This label name is not allowed."},
+	{labels.ErrExists, "label-exists", "A label with this name already exists."},
+	{labels.ErrTooMany, "labels", "The mailbox has too many labels."},
 }
 
 // UserMessage returns a user-facing message for err, or "" if the error should only be logged.

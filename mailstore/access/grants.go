@@ -269,7 +269,7 @@ func (g *GrantedMailbox) exportMessages(messages []Message, err error) ([]Messag
 
 // openAll opens all granted folders.
 func (g *GrantedMailbox) openAll(ctx context.Context) (open []*folder, err error) {
-	folders, err := g.Folders(ctx)
+	folders, err := g.listFolders(ctx)
 	for _, x := range folders {
 		if x.NoSelect {
 			continue
@@ -287,7 +287,16 @@ func (g *GrantedMailbox) openAll(ctx context.Context) (open []*folder, err error
 
 // Folders lists the granted folders. It clears their special uses, so that the user's mail client
 // does not automatically store drafts in them.
-func (g *GrantedMailbox) Folders(context.Context) ([]Folder, error) {
+func (g *GrantedMailbox) Folders(ctx context.Context) ([]Folder, error) {
+	all, err := g.listFolders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return all, g.m.attachLabels(all, false)
+}
+
+// listFolders is Folders without the labels.
+func (g *GrantedMailbox) listFolders(context.Context) ([]Folder, error) {
 	roots, err := g.roots()
 	if err != nil || len(roots) == 0 {
 		return nil, err
@@ -555,5 +564,5 @@ func (g *GrantedMailbox) Changes(ctx context.Context, name string, since mailsto
 
 // Wait blocks until a granted folder changes, ignoring changes in other folders. See Mail.Wait.
 func (g *GrantedMailbox) Wait(ctx context.Context, seen uint64) (uint64, error) {
-	return g.m.wait(ctx, seen, g.Folders)
+	return g.m.wait(ctx, seen, g.listFolders)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 )
 
 // owner is a mailbox in which some folders are granted to a colleague.
@@ -186,6 +187,10 @@ func TestNoMethodEscapesGrants(t *testing.T) {
 			if first == nil {
 				return nil
 			}
+			return err
+		},
+		"ChangeLabel": func(ctx context.Context, m Mail, folder string) error {
+			_, err := m.ChangeLabel(ctx, folder, labels.Label{Name: "VIP"})
 			return err
 		},
 		"Changes": func(ctx context.Context, m Mail, folder string) error {

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 )
@@ -72,7 +73,16 @@ func (m *Mailbox) openOrCreate(ctx context.Context, name string) (*folder, error
 }
 
 // Folders lists the folders. See Mail.Folders.
-func (m *Mailbox) Folders(context.Context) ([]Folder, error) {
+func (m *Mailbox) Folders(ctx context.Context) ([]Folder, error) {
+	all, err := m.listFolders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return all, m.attachLabels(all, true)
+}
+
+// listFolders is Folders without the labels.
+func (m *Mailbox) listFolders(context.Context) ([]Folder, error) {
 	var all []Folder
 	for _, x := range m.Box.Folders() {
 		f, ok, err := m.describeFolder(&x)
@@ -357,6 +367,9 @@ func (m *Mailbox) SaveDraft(ctx context.Context, n NewMessage, replaces ID) (ID,
 		return ID{}, err
 	}
 	n.Flags = append([]mailstore.Flag{mailstore.Draft, mailstore.Seen}, n.Flags...)
+	if previous, err := f.Infos([]mailstore.UID{replaces.UID}); err == nil && len(previous) > 0 {
+		n.Flags = append(n.Flags, filterFlags(previous[0].Flags, labels.IsUsable)...)
+	}
 	return m.store(ctx, n, func(a mailstore.AppendMessage) (uint32, mailstore.UID, error) {
 		m.divertNewMarks(ctx, &a)
 		return f.Replace(ctx, replaces.UID, a)
@@ -439,7 +452,7 @@ func (m *Mailbox) Changes(_ context.Context, name string, since mailstore.ModSeq
 // Wait blocks until the mailbox has changed since the call that returned seen, and returns the
 // value to pass to the next call. See Mail.Wait.
 func (m *Mailbox) Wait(ctx context.Context, seen uint64) (uint64, error) {
-	return m.wait(ctx, seen, m.Folders)
+	return m.wait(ctx, seen, m.listFolders)
 }
 
 // wait blocks until the result of folders changes.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/mailstore/labels"
 	"posthouse/mesh"
 	"posthouse/mesh/peerjson"
 )
@@ -31,6 +32,9 @@ func Handler(path string, open func(context.Context, mesh.MailboxID) (Mail, erro
 	})
 	register(s, rpcDeleteFolder, func(ctx context.Context, m Mail, q nameRequest) (none, error) {
 		return none{}, m.DeleteFolder(ctx, q.Name)
+	})
+	register(s, rpcChangeLabel, func(ctx context.Context, m Mail, l labels.Label) (labels.Label, error) {
+		return m.ChangeLabel(ctx, inbox, l)
 	})
 	search := func(ctx context.Context, m Mail, q searchRequest) (Page, error) {
 		return m.Search(ctx, q.Folder, q.Query, q.Skip, q.Limit)

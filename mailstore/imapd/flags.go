@@ -17,8 +17,6 @@ var registeredKeywords = [...]imap.Flag{
 	imap.FlagForwarded, imap.FlagMDNSent, imap.FlagJunk, imap.FlagNotJunk, imap.FlagPhishing, imap.FlagImportant,
 }
 
-const maxKeyword = 64 // bytes; `$MDNSent` has 8
-
 func isSystemFlag(f mailstore.Flag) bool { return len(f) > 0 && f[0] == '\\' }
 
 // addFlag reads a flag and appends it to flags. It ignores system flags that we do not store:
@@ -34,8 +32,8 @@ func (p *parser) addFlag(flags []mailstore.Flag) []mailstore.Flag {
 				return append(flags, f)
 			}
 		}
-	case len(name) > maxKeyword:
-		p.refuse(no(imap.ResponseCodeLimit, overLimit("Keyword too long", maxKeyword, "bytes")))
+	case len(name) > mailstore.MaxKeyword:
+		p.refuse(no(imap.ResponseCodeLimit, overLimit("Keyword too long", mailstore.MaxKeyword, "bytes")))
 	case !utf8.ValidString(name):
 		p.refuse(bad("A keyword must be valid UTF-8"))
 	case hasC1Byte(name):

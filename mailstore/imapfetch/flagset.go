@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
+	"posthouse/mailstore/mime"
 )
 
 // flagSet is a set of flags, as an index into a flagTable. The zero value is the empty set.
@@ -97,4 +99,28 @@ func systemFlag(f string) mailstore.Flag {
 // isAtom reports whether mail clients can read a keyword (RFC 3501 section 9).
 func isAtom(f string) bool {
 	return f != "" && !strings.ContainsFunc(f, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`(){%*"\]`, r) })
+}
+
+// withoutCategories returns a local message's flags except those that came from its header, which the source never lists.
+func withoutCategories(f *mailstore.Folder, info mailstore.Info) []mailstore.Flag {
+	if !slices.ContainsFunc(info.Flags, labels.IsUsable) {
+		return info.Flags
+	}
+
+	system, _ := splitKeywords(info.Flags) // if the header is unreadable, any keyword may be a category
+	m, err := f.Message(info.UID)
+	if err != nil {
+		return system
+	}
+	body, err := m.Body.Open()
+	if err != nil {
+		return system
+	}
+	defer body.Close()
+
+	header, _, err := mime.ReadHeader(body, m.Body.Size())
+	if err != nil {
+		return system
+	}
+	return without(slices.Clone(info.Flags), labels.Categories(header)...)
 }

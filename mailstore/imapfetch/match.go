@@ -189,7 +189,7 @@ func (p *pass) adopt(f *sourceFolder, m *remoteMessage, e entry, c *localCopy) e
 			return err
 		}
 		if infos, err := c.folder.Infos([]mailstore.UID{c.uid}); err == nil && len(infos) == 1 && isOriginal {
-			e.applied = p.state.flags.of(infos[0].Flags)
+			e.applied = p.state.flags.of(withoutCategories(c.folder, infos[0]))
 		}
 	}
 	c.owner = p.state.add(e)

@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 
+	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh/panics"
@@ -41,7 +43,8 @@ type download struct {
 	structure   *mime.Structure
 	local       stamp // that it will have
 	header, sum digest
-	entry       *entry // set once it is being stored
+	categories  []mailstore.Flag // see labels.Categories
+	entry       *entry           // set once it is being stored
 }
 
 var (
@@ -122,6 +125,7 @@ func (r *messageReceiver) fill(d *download, text io.Reader) error {
 		return err
 	}
 	d.header, d.sum = digestOfBytes(header), newDigest(hash.Sum(nil))
+	d.categories = labels.Categories(header)
 	return nil
 }
 

@@ -35,8 +35,9 @@ func (p *pass) startStoring(ctx context.Context, f *sourceFolder, downloads []*d
 		e := newEntry(f, &d.remoteMessage, d.header, d.sum, d.local)
 		e.status, e.home, e.localUID = statusStoring, f.state.id, status.UIDNext
 		d.entry = p.state.add(e)
+		flags := append(p.state.flags.list(d.flags), d.categories...)
 		messages[i] = mailstore.AppendMessage{
-			Draft: d.draft, Structure: d.structure, Flags: p.state.flags.list(d.flags), Received: time.Unix(d.local.date, 0),
+			Draft: d.draft, Structure: d.structure, Flags: flags, Received: time.Unix(d.local.date, 0),
 		}
 	}
 	changes, err := p.state.takeChanges()

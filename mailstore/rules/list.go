@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -56,6 +57,8 @@ type Action struct {
 	Flag    bool   `json:"flag,omitempty"`
 	Forward string `json:"forward,omitempty"` // an address that gets a copy, or ""
 	Stop    bool   `json:"stop,omitempty"`    // skip the later rules
+	// Label is the keyword of a label to add, or "". If the folder has no room for it, the message arrives without it.
+	Label mailstore.Flag `json:"label,omitempty"`
 }
 
 // Limits per user.
@@ -85,9 +88,10 @@ type Message struct {
 // Outcome is the result of a user's rules for a message.
 type Outcome struct {
 	Rules []int // the rules that match
-	// Action combines their actions. The first rule with a destination decides it. Forward is always "".
+	// Action combines their actions. The first rule with a destination decides it. Forward and Label are always "".
 	Action
 	Forwards []string
+	Labels   []mailstore.Flag
 }
 
 // Decide evaluates the rules for a message, in order.
@@ -104,6 +108,9 @@ func (s *Store) Decide(rules []Rule, l *Message) (o Outcome) {
 		o.Read, o.Flag = o.Read || r.Then.Read, o.Flag || r.Then.Flag
 		if to := r.Then.Forward; to != "" && !slices.Contains(o.Forwards, to) {
 			o.Forwards = append(o.Forwards, to)
+		}
+		if hasLabel(*r) {
+			o.Labels = append(o.Labels, r.Then.Label)
 		}
 		if o.Stop = r.Then.Stop; o.Stop {
 			break
@@ -175,7 +182,7 @@ type list struct {
 // List returns a user's rules, in order.
 func (s *Store) List(m mesh.MailboxID) ([]Rule, error) {
 	l, err := read[list](s, listKey(m))
-	return unpack(l.Rules), err
+	return s.recoverLabels(m, unpack(l.Rules)), err
 }
 
 // SetList replaces a user's rules.
@@ -193,7 +200,9 @@ func (s *Store) SetList(ctx context.Context, m mesh.MailboxID, rules []Rule) err
 		return fmt.Errorf("there are %d rules and %d forwarding addresses; the limits are %d and %d", len(rules), len(forwards), MaxRules,
 			MaxForwards)
 	}
-	return s.write(ctx, m, listKey(m), len(rules) == 0, list{1, pack(rules)})
+	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
+		return errors.Join(putJSON(t, listKey(m), len(rules) == 0, list{1, pack(rules)}), putLabels(t, m, rules))
+	})
 }
 
 // Renamed updates a user's rules after a folder and its children were renamed.
@@ -241,13 +250,15 @@ func read[T interface{ version() int }](s *Store, key string) (T, error) {
 }
 
 func (s *Store) write(ctx context.Context, m mesh.MailboxID, key string, none bool, x any) error {
-	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
-		if none {
-			t.Delete(key)
-			return nil
-		}
-		b, err := json.Marshal(x)
-		t.Put(key, b)
-		return err
-	})
+	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error { return putJSON(t, key, none, x) })
+}
+
+func putJSON(t *rows.Tx, key string, none bool, x any) error {
+	if none {
+		t.Delete(key)
+		return nil
+	}
+	b, err := json.Marshal(x)
+	t.Put(key, b)
+	return err
 }

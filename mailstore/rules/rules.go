@@ -399,6 +399,7 @@ func (o *Outcome) place(p *mailstore.Place) {
 	if o.Flag {
 		p.Flags = append(p.Flags, mailstore.Flagged)
 	}
+	p.Flags = append(p.Flags, o.Labels...)
 }
 
 // forward is an address to which a message is forwarded.

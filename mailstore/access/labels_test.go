@@ -1,0 +1,70 @@
+package access
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
+	"posthouse/mailstore/rows"
+)
+
+func wantLabels(t *testing.T, mail Mail, want string) {
+	t.Helper()
+	var titles []string
+	for _, l := range OwnLabels(valueOf(mail.Folders(t.Context()))).Listed() {
+		titles = append(titles, l.Title("en"))
+	}
+	if got := fmt.Sprint(titles); got != want {
+		t.Errorf("the labels are %s, want %s", got, want)
+	}
+}
+
+func TestLabelsAtAnotherOffice(t *testing.T) {
+	ctx := t.Context()
+	m := newMarkedMailbox(t)
+	m.s.d.LabelRows = m.rows
+	h := newHome(t, 1<<20)
+	h.serve(m.Mailbox)
+	remote := h.client()
+
+	inInbox := addMessage(t, m, inbox, simple("a"), testDate, "vip", "NonJunk").ID
+	inTrash := addMessage(t, m, `\Trash`, simple("b"), testDate, "VIP", "$label3").ID
+	wantLabels(t, remote, "[Personal VIP]")
+
+	state := valueOf(m.Wait(ctx, 0))
+	l := valueOf(remote.ChangeLabel(ctx, "", labels.Label{Keyword: "vip", Name: "Zákazník", Color: 3}))
+	row := string(valueOf(m.rows.Get("rules/" + m.Box.ID().String() + "/webmail/labels")))
+	if row != `[{"keyword":"vip","name":"Zákazník","color":3}]` || valueOf(m.Wait(ctx, 0)) != state {
+		t.Errorf("renaming changed a folder, or stored %s", row)
+	}
+	if _, err := remote.ChangeLabel(ctx, "", labels.Label{Keyword: "vip", Name: "Personal"}); !errors.Is(err, labels.ErrExists) {
+		t.Errorf("taking another label's name: %v", err)
+	}
+
+	granted := m.WithGrants(func() []Grant { return []Grant{{Folder: inInbox.Folder, CanWrite: true}} })
+	wantLabels(t, granted, "[Zákazník]")
+	l.IsDeleted = true
+	for _, mail := range []Mail{granted, ReadOnly(m)} {
+		if _, err := mail.ChangeLabel(ctx, inbox, l); !errors.Is(err, ErrForbidden) {
+			t.Errorf("%T deletes a label: %v", mail, err)
+		}
+	}
+
+	valueOf(remote.ChangeLabel(ctx, "", l))
+	m.wantFlags(inInbox, "NonJunk")
+	m.wantFlags(inTrash, "$label3")
+	wantLabels(t, remote, "[Personal]")
+
+	backup := DecodeLabels([]byte(`[{"keyword":"VIP"},{"keyword":"\\Deleted"},{"keyword":"x","name":"Lost"}]`))
+	must(t, m.rows.Update(ctx, markSpace, func(tx *rows.Tx) error { return MergeLabels(tx, m.Box.ID(), backup, false) }))
+	wantLabels(t, remote, "[Lost Personal]")
+}
+
+func TestEditedDraftKeepsItsLabels(t *testing.T) {
+	m := newMarkedMailbox(t)
+	first := valueOf(m.SaveDraft(t.Context(), newMessage(simple("a"), "VIP"), ID{}))
+	second := valueOf(m.SaveDraft(t.Context(), newMessage(simple("b")), first))
+	m.wantFlags(second, mailstore.Seen, mailstore.Draft, "VIP")
+}

@@ -1,0 +1,38 @@
+package rules_test
+
+import (
+	"testing"
+
+	"posthouse/mailstore/rows"
+	"posthouse/mailstore/rules"
+	"posthouse/transport"
+)
+
+func TestLabelsOfRulesSurviveAnOlderRelease(t *testing.T) {
+	o := openOffice(t)
+	wantDelivery := func(want string) {
+		t.Helper()
+		if got := o.delivers(transport.Envelope{}, letter("eva@x.test", "order")); got != want {
+			t.Errorf("delivered as %s, want %s", got, want)
+		}
+	}
+	list := []rules.Rule{
+		{If: []rules.Condition{{What: rules.From, Text: "eva@x.test"}}, Then: rules.Action{Label: "VIP"}},
+		{If: []rules.Condition{{What: rules.Subject, Text: "order"}}, Then: rules.Action{Label: "$label2"}},
+	}
+	o.must(o.SetList(t.Context(), petr, list))
+	wantDelivery("INBOX [VIP $label2]")
+
+	// The older release has reordered the rules, added an action and followed a rename.
+	space := "rules/" + petr.String() + "/"
+	o.must(o.rows.Update(t.Context(), space, func(tx *rows.Tx) error {
+		tx.Put(space+"list/set", []byte(`{"version":1,"rules":[{"if":[{"what":"subject","text":"order"}],"then":{"read":true}},
+			{"if":[{"what":"from","text":"eve@x.test","former":["eva@x.test"]}],"then":{}}]}`))
+		return nil
+	}))
+	wantDelivery(`INBOX [\Seen VIP $label2]`)
+
+	list[0].Then = rules.Action{Flag: true}
+	o.must(o.SetList(t.Context(), petr, list[:1]))
+	wantDelivery(`INBOX [\Flagged]`)
+}
