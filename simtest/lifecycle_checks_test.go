@@ -36,6 +36,7 @@ func (l *lifecycle) check() {
 	l.checkCalendarAccess()
 	l.checkNewcomers()
 	l.checkTemplates()
+	l.checkLabels()
 	l.checkLogo()
 	l.checkAuditLog()
 	l.checkRetention()

@@ -129,6 +129,7 @@ func (l *lifecycle) fillMailboxes() {
 	l.submitForm(l.eva, "/webmail/pictures", url.Values{"conversations": {"off"}, "back": {"/webmail"}})
 	l.writeDrafts()
 	l.saveTemplates()
+	l.createLabels()
 	l.uploadLogo()
 	l.addAuditEntries()
 	l.snoozeMail()

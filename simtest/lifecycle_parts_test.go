@@ -37,7 +37,7 @@ var coveredParts = map[string]string{
 	"retention":     "rules for the company, her domain and herself, and a message in Trash",
 	"snooze":        "a snoozed message",
 	"signatures":    "signatures with a logo for her address, an alias, a colleague's address and a shared mailbox",
-	"webmail":       "two drafts, a scheduled message, a sender whose images are always shown, conversations turned off",
+	"webmail":       "two drafts, a scheduled message, a sender whose images are always shown, conversations turned off, a label",
 }
 
 // officeRows lists the prefixes of rows that name a mailbox but belong to an office, and so do not

@@ -33,12 +33,13 @@ func (l *lifecycle) addListRule() {
 	eva, subject := l.imap(l.eva), testSubject+"old-"+listProbe
 	defer eva.Close()
 	l.appendMail(eva, "Lists", listField+text(customerAddress, l.address(l.eva), subject))
-	l.addRule(l.eva, url.Values{"what": {"body", "list"}, "text": {listProbe, "<talk."}, "flag": {"on"}, "forward": {accountantAddress}})
+	l.addRule(l.eva, url.Values{"what": {"body", "list"}, "text": {listProbe, "<talk."}, "flag": {"on"}, "forward": {accountantAddress},
+		"label": {labelKeyword}})
 	seen := l.find(`name="seen" value="(\w+)"`, l.page(l.eva, "/me/rules?apply=1"))
 	l.submitForm(l.eva, "/me/rules/change", url.Values{"do": {"count"}, "n": {"1"}, "seen": {seen}, "folder": {"Lists"}})
 	l.submitForm(l.eva, "/me/rules/change", url.Values{"do": {"confirm"}, "job": {l.waitForRuleJob("Matching messages: 1 of 1")}})
 	l.waitForRuleJob("1 message flagged")
-	l.eva.store("Lists", subject+` \Flagged`) // and the model expects no forwarded copy
+	l.eva.store("Lists", subject+` \Flagged `+labelKeyword) // and the model expects no forwarded copy
 }
 
 // probeListRule sends Eva one message that her list rule matches.
@@ -50,7 +51,7 @@ func (l *lifecycle) probeListRule() {
 	if code := l.send("hq", nil, customerAddress, to, listField+bulkText(customerAddress, to, subject)); code != 250 {
 		l.t.Errorf("list mail for Eva is refused: %d", code)
 	}
-	l.eva.store("INBOX", subject+` \Flagged`)
+	l.eva.store("INBOX", subject+` \Flagged `+labelKeyword)
 	l.wantOutside = append(l.wantOutside, delivery{subject, privateAddress}, delivery{subject, accountantAddress})
 }
 

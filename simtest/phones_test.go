@@ -204,6 +204,7 @@ func TestPhoneReadsAndSendsMail(t *testing.T) {
 
 		s.want(p.Do(`<Find:Find><SearchId>1</><ExecuteSearch><MailBoxSearchCriterion><Query><AirSync:CollectionId>%s</>
 			<FreeText>to:"jitka" OR from:"jitka" OR "zzz"</></><Options><Range>0-9</></></></></>`, inbox.ID), id, "<Total>1<", "<Preview>The list")
+		s.checkPhoneCategories(p, id)
 		s.checkPhoneFolders(p, id)
 		s.checkPhoneSettings(p)
 	})

@@ -66,6 +66,7 @@ func userPages() []userPage {
 		{"webmail/write", "", "/webmail/write?to=petra@example.net,david", nil, "#letter.compose-live [data-state=invalid]"},
 		{"webmail/mail", "sent", "/webmail/write?subject=Mistake&to=petra@example.net,{colleague}", sendMessage, "#list"},
 		{"webmail/folders", "", "/webmail/folders?folder=Customers", nil, "[value=remove]"},
+		{"webmail/labels", "", "/webmail?panel=labels", nil, ".label-colors"},
 		{"webmail/share", "", "/webmail/share?folder=Customers", nil, ".readers"},
 		{"webmail/error", "", "/webmail/file?id=none", nil, "main [role=alert]"},
 

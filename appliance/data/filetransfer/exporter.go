@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/webapp/signatures"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore"
+	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh/domain"
@@ -134,6 +135,12 @@ type folderListing struct {
 
 // writeMail lists all folders first. Otherwise a message that is moved to a finished folder would be missed without notice.
 func (e *exporter) writeMail(ctx context.Context) error {
+	stored, err := access.StoredLabels(e.s.h.Store.Rows(), e.box.ID())
+	if err != nil {
+		return err
+	}
+	e.manifest.Labels = stored.Listed()
+
 	var listings []folderListing
 	for _, info := range e.box.Folders() {
 		folder, messages, err := listFolder(e.box, info.Name)

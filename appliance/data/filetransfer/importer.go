@@ -9,7 +9,10 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/mailstore"
+	"posthouse/mailstore/access"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/log"
+	"posthouse/mailstore/rows"
 )
 
 const maxListedItems = 1000
@@ -66,11 +69,22 @@ func (im *importer) run(ctx context.Context, files []archive.File) error {
 	}
 	if err != nil {
 		return err
+	} else if err := im.importLabels(ctx, contents.Labels); err != nil {
+		return err
 	} else if err := im.importMail(ctx, mail); err != nil {
 		return err
 	}
 	im.update(func(f *apitypes.FileImport) { f.Percent = 100 })
 	return nil
+}
+
+// importLabels stores the names and colors of the keywords for which the mailbox has none.
+func (im *importer) importLabels(ctx context.Context, set labels.Set) error {
+	if im.isPreview || len(set) == 0 {
+		return nil
+	}
+	m := im.box.ID()
+	return im.store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error { return access.MergeLabels(t, m, set, false) })
 }
 
 func (im *importer) leaveOut(file, item string, reason *apitypes.Error) {

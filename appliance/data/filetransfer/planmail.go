@@ -121,6 +121,9 @@ func (m *mailImporter) add(ctx context.Context, source *archive.Source, f *archi
 	if planned.received = message.Received.Unix(); message.Received.IsZero() {
 		planned.received = cmp.Or(header.Envelope.Date, f.Modified, m.now).Unix()
 	}
+	if source.Folder == nil { // an export has the labels that the user has kept
+		message.Flags = append(message.Flags, message.Categories...)
+	}
 	key, names := copyKey{sum: planned.sum}, [][]string{source.Levels}
 	if source.Folder != nil {
 		key.number = m.occurrences[key.sum]

@@ -24,11 +24,11 @@ import (
 
 func isDraftID(id string) bool { return !strings.Contains(id, "-") }
 
-func messageVersion(id string, m *access.Message) string {
+func (r *request) messageVersion(id string, m *access.Message) string {
 	if isDraftID(id) {
-		return flagVersion(m.Flags) + m.ID.String()
+		return r.flagVersion(m.Flags) + m.ID.String()
 	}
-	return flagVersion(m.Flags)
+	return r.flagVersion(m.Flags)
 }
 
 // loadDrafts fills r.drafts with the messages in Drafts, by ServerId.
@@ -56,7 +56,7 @@ func (r *request) listDrafts() (list []listed, err error) {
 	r.drafts = nil
 	err = r.loadDrafts()
 	for id, m := range r.drafts {
-		list = append(list, listed{id, messageVersion(id, &m)})
+		list = append(list, listed{id, r.messageVersion(id, &m)})
 	}
 	slices.SortFunc(list, func(a, b listed) int { return cmp.Compare(r.drafts[b.id].ID.UID, r.drafts[a.id].ID.UID) })
 	return list, err
@@ -111,7 +111,7 @@ func (r *request) applyDraft(e *edit) error {
 	}
 	r.drafts[digest(messageID)] = *saved
 	if e.id == digest(messageID) {
-		e.known = &entry{Version: messageVersion(e.id, saved)}
+		e.known = &entry{Version: r.messageVersion(e.id, saved)}
 	}
 	if !e.Has("Send") {
 		return nil

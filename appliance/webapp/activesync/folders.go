@@ -103,10 +103,12 @@ func (all folders) list() (list []listed) {
 func mailFolderID(validity uint32) string { return fmt.Sprint("m", mailstore.FolderNumber(validity)) }
 
 func (r *request) listFolders() (all folders, err error) {
-	mailFolders, err := r.mail.Folders(r.ctx)
+	mailFolders, err := r.loadMailFolders()
 	if err != nil {
 		return nil, err
 	}
+	labelStamp := digest(fmt.Sprint(r.labels), r.language)
+
 	view := fmt.Sprint(" ", r.now.Format(time.DateOnly), " ", r.version, " ")
 	kinds := map[mailstore.SpecialUse]int{mailstore.Drafts: draftsType, mailstore.Trash: trashType, mailstore.Sent: sentType}
 	ids := map[string]string{}
@@ -115,7 +117,7 @@ func (r *request) listFolders() (all folders, err error) {
 			continue
 		}
 		f := &folder{id: mailFolderID(m.UIDValidity), parentID: rootID, displayName: m.Name, class: mailClass, name: m.Name,
-			kind: cmp.Or(kinds[m.Use], mailType), stamp: fmt.Sprint(view, m.UIDValidity, m.ModSeq)}
+			kind: cmp.Or(kinds[m.Use], mailType), stamp: fmt.Sprint(view, m.UIDValidity, m.ModSeq, labelStamp)}
 		delete(kinds, m.Use)
 		for i, c := range m.Name {
 			if c == '/' && ids[m.Name[:i]] != "" {

@@ -121,6 +121,8 @@ func translateTerm(term string) string {
 		return groupTerms([]string{"from:" + value, "to:" + value, "bcc:" + value}, " OR ")
 	case "recipients":
 		return groupTerms([]string{"to:" + value, "bcc:" + value}, " OR ")
+	case "category":
+		return "label:" + value
 	case "attachmentnames":
 		return "filename:" + value
 	case "hasattachment", "hasattachments", "isread", "isflagged":

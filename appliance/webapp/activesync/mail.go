@@ -16,14 +16,14 @@ const maxMessages = 10_000
 // syncedFlags are the flags that a device knows. The version of a message has a digit for each.
 var syncedFlags = []mailstore.Flag{mailstore.Seen, mailstore.Flagged, mailstore.Answered, outbox.ForwardedFlag}
 
-func flagVersion(flags []mailstore.Flag) string {
+func (r *request) flagVersion(flags []mailstore.Flag) string {
 	digits := []byte("0000")
 	for i, flag := range syncedFlags {
 		if access.HasFlag(flags, flag) {
 			digits[i] = '1'
 		}
 	}
-	return string(digits)
+	return string(digits) + categoryVersion(r.categoriesOf(flags)...)
 }
 
 func undeleted() access.Query { return access.Query{WithoutFlags: []mailstore.Flag{mailstore.Deleted}} }
@@ -50,7 +50,7 @@ func (s *mailSource) list() (list []listed, err error) {
 		found, err = s.withConversations(found)
 	}
 	for _, e := range found {
-		list = append(list, listed{e.ID.String(), flagVersion(e.Flags)})
+		list = append(list, listed{e.ID.String(), s.flagVersion(e.Flags)})
 	}
 	return list, err
 }
@@ -84,9 +84,9 @@ func (s *mailSource) render(id string, isUpdate bool) (*wbxml.Node, *entry, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	known := &entry{Version: messageVersion(id, m)}
+	known := &entry{Version: s.messageVersion(id, m)}
 	if isUpdate && !isDraftID(id) {
-		return renderFlags(wbxml.New("Email:"), m), known, nil
+		return s.renderFlags(wbxml.New("Email:"), m), known, nil
 	}
 	return s.renderMessage(id, m, s.options), known, nil
 }
@@ -103,6 +103,9 @@ func (s *mailSource) apply(e *edit) error {
 		if saved, ok := s.drafts[e.id]; ok && err == nil && e.Name == "Add" { // MS-ASEMAIL section 2.2.2.21
 			e.reply = wbxml.New("Email:", e.reply.Elements()...).Add(renderConversation(&saved)...)
 		}
+		if saved, ok := s.drafts[e.id]; ok && err == nil && !e.Has("Send") {
+			err = s.applyCategories(e, &saved)
+		}
 		return err
 	case e.Name == "Add":
 		return syncBadItem
@@ -113,6 +116,9 @@ func (s *mailSource) apply(e *edit) error {
 	}
 	if err == nil && data.Has("Flag") {
 		err = s.setFlag(e, m, mailstore.Flagged, data.Text("Flag", "Status") == activeFlag)
+	}
+	if err == nil {
+		err = s.applyCategories(e, m)
 	}
 	return err
 }

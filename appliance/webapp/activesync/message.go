@@ -71,13 +71,13 @@ func importanceOf(m *access.Message) int {
 }
 
 // renderFlags adds the fields that can change.
-func renderFlags(n *wbxml.Node, m *access.Message) *wbxml.Node {
+func (r *request) renderFlags(n *wbxml.Node, m *access.Message) *wbxml.Node {
 	const replied, forwarded = 1, 3
 	flag := wbxml.New("Flag")
 	if m.HasFlag(mailstore.Flagged) {
 		flag.Add(wbxml.Text("Status", activeFlag), wbxml.Text("FlagType", "Follow up"))
 	}
-	n.Add(wbxml.Bool("Read", m.HasFlag(mailstore.Seen)), flag)
+	n.Add(wbxml.Bool("Read", m.HasFlag(mailstore.Seen)), flag, r.renderCategories(m))
 	if m.HasFlag(mailstore.Answered) {
 		n.Add(wbxml.Int("Email2:LastVerbExecuted", replied))
 	} else if m.HasFlag(outbox.ForwardedFlag) {
@@ -93,7 +93,7 @@ func (r *request) renderMessage(id string, m *access.Message, o options) *wbxml.
 	n.Add(wbxml.Optional("From", formatAddresses(e.From)), wbxml.Text("Subject", e.Subject))
 	n.Add(wbxml.Optional("ReplyTo", formatAddresses(e.ReplyTo)), wbxml.Text("DateReceived", items.FormatTime(m.Received)))
 	n.Add(wbxml.Optional("DisplayTo", displayNames(e.To)), wbxml.Int("Importance", importanceOf(m)))
-	renderFlags(n, m)
+	r.renderFlags(n, m)
 	if err := r.renderContent(n, id, m, o); err != nil {
 		r.h.Log.Warn("cannot read a message for a phone", "user", r.who.Address, "item", id, "err", err)
 		text := r.h.Notify.Language(r.who.Mailbox).Translate("The text of this message cannot be read. Try the webmail.")

@@ -24,6 +24,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/rows"
 )
 
@@ -115,6 +116,10 @@ type request struct {
 	parts   []string                  // of a multipart response, after the WBXML
 	isLarge bool                      // the request holds a token of session.large
 	spools  []*spooled
+
+	// These are set by loadMailFolders.
+	labels   labels.Set
+	language string // of the labels' titles
 }
 
 // parseRequest reads the query and the header (MS-ASHTTP section 2.2.1). The result is never nil.

@@ -127,7 +127,7 @@ func (r *request) parseQuery(query *wbxml.Node, isDeep bool) (q access.Query, na
 		return q, nil, searchInvalid
 	}
 
-	all, err := r.mail.Folders(r.ctx)
+	all, err := r.loadMailFolders()
 	if err != nil {
 		return q, nil, err
 	}

@@ -80,6 +80,14 @@ func (s *Service) Part() part.Part {
 		HandoverRules: []part.HandoverRule{{
 			Prefix: func(m mesh.MailboxID) string { _, prefix := markRows(m); return access.UserMarkPrefix(prefix) },
 			Apply:  func(t *rows.Tx, c part.RowChange) error { return access.MergeUserMarks(t, c.Key, c.Theirs) },
+		}, {
+			Prefix: access.LabelsKey,
+			Apply: func(t *rows.Tx, c part.RowChange) error {
+				return access.MergeLabels(t, c.Mailbox, access.DecodeLabels(c.Theirs), !c.IsConflict)
+			},
+			Reconcile: func(t *rows.Tx, c part.RowChange) error {
+				return access.MergeLabels(t, c.Mailbox, access.DecodeLabels(c.Theirs), false)
+			},
 		}},
 	}
 	for path, h := range handlers { // each checks the user itself, and reports a refusal in its own protocol
@@ -94,7 +102,7 @@ func (s *Service) register() {
 	s.listings = listing.New(listing.Config{FS: s.h.Env.Disk, Dir: s.d.ListingDir, Mail: mail, FreeBytes: journal.View().Free, Log: s.h.Log})
 	s.local = access.New(access.Deps{
 		OpenMailbox: mail.Mailbox, NewDraft: journal.NewDraft, WaitForSpace: journal.Admit, Index: index, Listings: s.listings,
-		OnJunkMove: s.d.OnJunkMove,
+		OnJunkMove: s.d.OnJunkMove, LabelRows: s.h.Store.Rows(),
 		Marks: &access.MarkDeps{
 			Rows: s.h.Store.Rows(), Mail: mail, Location: markRows, Bind: binder.Bind, Follow: binder.Follow, Now: s.h.Now, Log: s.h.Log,
 		},

@@ -47,7 +47,8 @@ func isInProgress(body any) bool {
 
 // appliesToExistingMail reports whether a rule has an action for messages that have already been delivered.
 func appliesToExistingMail(r rules.Rule) bool {
-	return isEditable(r) && (r.Then.Folder != "" || r.Then.Trash || r.Then.Read || r.Then.Flag)
+	marks := r.Then.Read || r.Then.Flag || r.Then.Label != ""
+	return isEditable(r) && (r.Then.Folder != "" || r.Then.Trash || marks)
 }
 
 // canApplyIn reports whether rules can be applied in a folder. Moving a scheduled message would cancel it.

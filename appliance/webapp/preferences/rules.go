@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/labels"
 	"posthouse/mailstore/rules"
 )
 
@@ -37,7 +38,7 @@ func isEditable(r rules.Rule) bool { return ruleform.UserConditions.Covers(r.If)
 const newerRule = i18n.Text("This rule was created by a newer version of Posthouse and is ignored.")
 
 // sentence describes a rule in words.
-func sentence(l *i18n.Language, r rules.Rule, folders []target) (when, then string) {
+func sentence(l *i18n.Language, r rules.Rule, folders, labelChoices []target) (when, then string) {
 	if !isEditable(r) {
 		return l.T(newerRule), ""
 	}
@@ -49,6 +50,7 @@ func sentence(l *i18n.Language, r rules.Rule, folders []target) (when, then stri
 	}{
 		{r.Then.Folder != "", l.T("move to %s", titleOf(folders, r.Then.Folder))}, {r.Then.Trash, l.T("delete")},
 		{r.Then.Read, l.T("mark as read")}, {r.Then.Flag, l.T("flag")},
+		{r.Then.Label != "", l.T("add the label “%s”", titleOf(labelChoices, string(r.Then.Label)))},
 		{r.Then.Forward != "", l.T("forward a copy to %s", ruleform.ShownAddress(l, r.Then.Forward))},
 		{r.Then.Stop, l.T("stop processing more rules")},
 	} {
@@ -59,7 +61,7 @@ func sentence(l *i18n.Language, r rules.Rule, folders []target) (when, then stri
 	return when, strings.Join(all, ", ")
 }
 
-// target is a folder that mail can be moved to.
+// target is a folder that mail can be moved to, or a label with its keyword as the name.
 type target struct{ Name, Title string }
 
 func titleOf(folders []target, name string) string {
@@ -69,15 +71,26 @@ func titleOf(folders []target, name string) string {
 	return name
 }
 
-// targets lists the folders that mail is sorted into.
-func (p *Preferences) targets(ctx context.Context, l *i18n.Language, mail access.Mail) (out []target, err error) {
-	folders, err := mail.Folders(ctx)
+// folderTargets lists the folders that mail is sorted into.
+func folderTargets(l *i18n.Language, folders []access.Folder) (out []target) {
 	for _, f := range folders {
 		if !f.NoSelect && f.Name != inbox && !slices.Contains([]mailstore.SpecialUse{mailstore.Drafts, mailstore.Sent, mailstore.Trash}, f.Use) {
 			out = append(out, target{f.Name, l.FolderName(f.Name, string(f.Use))})
 		}
 	}
-	return out, err
+	return out
+}
+
+// labelTargets lists the mailbox's labels, and a rule's current one even if the mailbox no longer lists it.
+func labelTargets(l *i18n.Language, folders []access.Folder, current mailstore.Flag) (out []target) {
+	all := access.OwnLabels(folders)
+	chosen, _ := all.Find(current)
+	chosen.Keyword = current // in the rule's spelling
+	for _, label := range labels.Merge(labels.Set{chosen}, all.Listed()) {
+		out = append(out, target{string(label.Keyword), label.Title(l.Code)})
+	}
+	slices.SortFunc(out, func(a, b target) int { return strings.Compare(access.Fold(a.Title), access.Fold(b.Title)) })
+	return out
 }
 
 // hashRules returns a hash of the rules, so that an outdated page cannot change them.
@@ -115,10 +128,11 @@ func (p *Preferences) lines(ctx context.Context, l *i18n.Language, who portal.Us
 	if err != nil {
 		return nil, err
 	}
-	folders, err := p.targets(ctx, l, mail)
+	all, err := mail.Folders(ctx)
+	folders := folderTargets(l, all)
 	for i, r := range list {
 		x := ruleLine{Index: i, First: i == 0, Last: i == len(list)-1, CanEdit: isEditable(r), CanApply: appliesToExistingMail(r)}
-		x.When, x.Then = sentence(l, r, folders)
+		x.When, x.Then = sentence(l, r, folders, labelTargets(l, all, r.Then.Label))
 		x.IsBlocked = p.d.Forwarding.Blocks(r.Then.Forward)
 		if to := r.Then.Folder; to != "" && !slices.ContainsFunc(folders, func(f target) bool { return f.Name == to }) {
 			x.MissingFolder = to
@@ -245,6 +259,7 @@ type editBody struct {
 	Then        rules.Action
 	Conditions  ruleform.Options
 	Folders     []target
+	Labels      []target
 	Error       string
 	Tested      bool
 	TestedCount int // number of messages the rule was tested on
@@ -296,7 +311,10 @@ func (p *Preferences) editPage(w http.ResponseWriter, r *http.Request, who porta
 	l := i18n.FromRequest(r)
 	mail, err := p.d.Mail.Open(r.Context(), who.ID, who.Mailbox)
 	if err == nil {
-		b.Folders, err = p.targets(r.Context(), l, mail)
+		var all []access.Folder
+		all, err = mail.Folders(r.Context())
+		b.Folders = folderTargets(l, all)
+		b.Labels = labelTargets(l, all, b.Then.Label)
 	}
 	if err != nil {
 		p.failed(w, r, who, "cannot list folders", err, "/me/rules")
@@ -332,6 +350,9 @@ func readRule(form url.Values) (b editBody, rule rules.Rule, wrong string) {
 		b.Then.Trash = true
 	} else {
 		b.Then.Folder = to
+	}
+	if keyword := mailstore.Flag(form.Get("label")); labels.IsUsable(keyword) {
+		b.Then.Label = keyword
 	}
 	rule.Then = b.Then
 	switch {
@@ -464,6 +485,9 @@ func (p *Preferences) apply(w http.ResponseWriter, r *http.Request, who portal.U
 	if rule.Then.Flag {
 		flags = append(flags, mailstore.Flagged)
 	}
+	if rule.Then.Label != "" {
+		flags = append(flags, rule.Then.Label)
+	}
 	if err == nil && len(flags) > 0 && len(ids) > 0 {
 		err = mail.SetFlags(ctx, ids, mailstore.FlagsAdd, flags...)
 	}
@@ -473,7 +497,8 @@ func (p *Preferences) apply(w http.ResponseWriter, r *http.Request, who portal.U
 		to = string(mailstore.Trash)
 	}
 	if err == nil && to != "" && len(ids) > 0 {
-		folders, failed := p.targets(ctx, l, mail)
+		all, failed := mail.Folders(ctx)
+		folders := folderTargets(l, all)
 		if err = failed; rule.Then.Trash || slices.ContainsFunc(folders, func(f target) bool { return f.Name == to }) {
 			var moved []access.ID
 			moved, err = mail.Move(ctx, ids, to)

@@ -42,6 +42,8 @@ const (
 	StoppedByUser StopReason = "user"
 	// TargetMissing means that the folder to which the rule moves messages no longer exists.
 	TargetMissing StopReason = "target"
+	// TooManyLabels means that the source folder has mailstore.MaxKeywords other keywords.
+	TooManyLabels StopReason = "labels"
 )
 
 // Job is the stored state of applying one mail rule to the existing messages of a folder.
@@ -50,8 +52,8 @@ type Job struct {
 	ID int64 `json:"id"`
 	// Phase is the stage that the job has reached.
 	Phase Phase `json:"phase"`
-	// Rule is the mail rule, reduced to the actions that the job performs: moving, marking as read
-	// and flagging.
+	// Rule is the mail rule, reduced to the actions that the job performs: moving, marking as read,
+	// flagging and labeling.
 	Rule rules.Rule `json:"rule"`
 	// Source identifies the folder whose messages are checked; see mailstore.FolderNumber.
 	Source uint32 `json:"source"`
@@ -87,6 +89,8 @@ type Job struct {
 	Read int `json:"read,omitempty"`
 	// Flagged is the number of messages that the job has flagged.
 	Flagged int `json:"flagged,omitempty"`
+	// Labeled is the number of messages that the job has labeled.
+	Labeled int `json:"labeled,omitempty"`
 	// Restored is the number of messages that an undo has returned to their earlier state.
 	Restored int `json:"restored,omitempty"`
 
@@ -101,7 +105,7 @@ func (j *Job) IsStopped() bool {
 
 // CanUndo reports whether the job may have changed messages that Service.Undo would restore.
 func (j *Job) CanUndo() bool {
-	return !j.IsRunning && (j.Phase == Applying || j.Phase == Undoing || j.Phase == Applied && j.Moved+j.Read+j.Flagged > 0)
+	return !j.IsRunning && (j.Phase == Applying || j.Phase == Undoing || j.Phase == Applied && j.Moved+j.Read+j.Flagged+j.Labeled > 0)
 }
 
 // Percent returns the progress of the current phase, from 0 to 100.
@@ -115,12 +119,15 @@ func (j *Job) Percent() int {
 	return 100 * j.NextBatch / max(j.Batches, 1)
 }
 
+// MaxKeywords returns the limit that TooManyLabels refers to.
+func (*Job) MaxKeywords() int { return mailstore.MaxKeywords }
+
 func (j *Job) moves() bool { return j.Rule.Then.Trash || j.Rule.Then.Folder != "" }
 
 // batch holds matching messages that are changed together.
 type batch struct {
 	Changes []change `json:"changes"`
-	// HasBegun is set before the first message is changed. Read, Flag and FirstUID are valid from then on.
+	// HasBegun is set before the first message is changed. Read, Flag, Label and FirstUID are valid from then on.
 	HasBegun bool `json:"begun,omitempty"`
 	// FirstUID was the destination's next UID. It tells moved messages from copies that were there before.
 	FirstUID mailstore.UID `json:"firstUID,omitempty"`
@@ -128,9 +135,10 @@ type batch struct {
 
 // change is a message and the flags that the job adds to it.
 type change struct {
-	Ref  access.Ref `json:"ref"`
-	Read bool       `json:"read,omitempty"`
-	Flag bool       `json:"flag,omitempty"`
+	Ref   access.Ref `json:"ref"`
+	Read  bool       `json:"read,omitempty"`
+	Flag  bool       `json:"flag,omitempty"`
+	Label bool       `json:"label,omitempty"`
 }
 
 func rowPrefix(m mesh.MailboxID) string { return part.SettingsRows(m) + "rulejob/" }

@@ -128,6 +128,7 @@ func newJob(rule rules.Rule, folders []access.Folder, name string) (*Job, error)
 	j := &Job{Phase: Counting, Rule: rule, Source: mailstore.FolderNumber(source.UIDValidity), SourceName: name, SourceUse: source.Use,
 		Total: source.Messages}
 	j.Rule.Then = rules.Action{Read: rule.Then.Read, Flag: rule.Then.Flag, Trash: rule.Then.Trash && source.Use != mailstore.Trash}
+	j.Rule.Then.Label = rule.Then.Label
 	if to := rule.Then.Folder; to != "" && to != name && !rule.Then.Trash {
 		target := findFolder(folders, func(f *access.Folder) bool { return f.Name == to })
 		if target == nil {

@@ -38,6 +38,8 @@ func (r *run) finishPhase(ctx context.Context, stop <-chan struct{}) error {
 		}
 		if err := r.step(ctx); errors.Is(err, ErrNoTarget) {
 			return r.recordStop(ctx, TargetMissing)
+		} else if errors.Is(err, mailstore.ErrTooMany) && r.job.Rule.Then.Label != "" {
+			return r.recordStop(ctx, TooManyLabels)
 		} else if err != nil {
 			return err
 		}
@@ -202,13 +204,18 @@ func selectIDs(messages []located, keep func(located) bool) (ids []access.ID) {
 }
 
 // setFlags adds or removes the flags that the job adds, and returns the numbers of messages for each.
-func (r *run) setFlags(ctx context.Context, messages []located, op mailstore.FlagOp) (read, flagged int, err error) {
+func (r *run) setFlags(ctx context.Context, messages []located, op mailstore.FlagOp) (read, flagged, labeled int, err error) {
+	toLabel := selectIDs(messages, func(m located) bool { return m.Label })
+	if err := r.mail.SetFlags(ctx, toLabel, op, r.job.Rule.Then.Label); err != nil {
+		return 0, 0, 0, err
+	}
+
 	toRead := selectIDs(messages, func(m located) bool { return m.Read })
 	toFlag := selectIDs(messages, func(m located) bool { return m.Flag })
 	if err := r.mail.SetFlags(ctx, toRead, op, mailstore.Seen); err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
-	return len(toRead), len(toFlag), r.mail.SetFlags(ctx, toFlag, op, mailstore.Flagged)
+	return len(toRead), len(toFlag), len(toLabel), r.mail.SetFlags(ctx, toFlag, op, mailstore.Flagged)
 }
 
 func (r *run) applyBatch(ctx context.Context, b *batch) error {
@@ -223,6 +230,7 @@ func (r *run) applyBatch(ctx context.Context, b *batch) error {
 	if !b.HasBegun {
 		for _, m := range messages {
 			m.Read, m.Flag = then.Read && !m.entry.HasFlag(mailstore.Seen), then.Flag && !m.entry.HasFlag(mailstore.Flagged)
+			m.Label = then.Label != "" && !m.entry.HasFlag(then.Label)
 		}
 		if b.HasBegun = true; r.target != nil {
 			b.FirstUID = r.target.UIDNext
@@ -231,7 +239,7 @@ func (r *run) applyBatch(ctx context.Context, b *batch) error {
 			return err
 		}
 	}
-	read, flagged, err := r.setFlags(ctx, messages, mailstore.FlagsAdd)
+	read, flagged, labeled, err := r.setFlags(ctx, messages, mailstore.FlagsAdd)
 	if err != nil {
 		return err
 	}
@@ -243,6 +251,7 @@ func (r *run) applyBatch(ctx context.Context, b *batch) error {
 	}
 	j.Processed, j.Skipped = j.Processed+len(b.Changes), j.Skipped+len(b.Changes)-len(messages)
 	j.Read, j.Flagged = j.Read+read, j.Flagged+flagged
+	j.Labeled += labeled
 	return nil
 }
 
@@ -272,7 +281,7 @@ func (r *run) undoBatch(ctx context.Context, b *batch) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err := r.setFlags(ctx, messages, mailstore.FlagsRemove); err != nil {
+	if _, _, _, err := r.setFlags(ctx, messages, mailstore.FlagsRemove); err != nil {
 		return err
 	}
 	if moved := selectIDs(messages, func(m located) bool { return m.isMoved }); len(moved) > 0 {
@@ -287,6 +296,6 @@ func (r *run) undoBatch(ctx context.Context, b *batch) error {
 			return err
 		}
 	}
-	r.job.Restored += len(selectIDs(messages, func(m located) bool { return r.job.moves() || m.Read || m.Flag }))
+	r.job.Restored += len(selectIDs(messages, func(m located) bool { return r.job.moves() || m.Read || m.Flag || m.Label }))
 	return nil
 }

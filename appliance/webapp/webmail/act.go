@@ -78,6 +78,8 @@ func (s *Webmail) act(v *request) error {
 		return s.listSender(v, back, rules.Blocked)
 	case "allow":
 		return s.listSender(v, back, rules.Allowed)
+	case "savelabel", "deletelabel":
+		return s.changeLabel(v, action == "deletelabel")
 	case "end-auto-reply":
 		return s.turnOffAutoReply(v, back)
 	}
@@ -96,6 +98,12 @@ func (s *Webmail) act(v *request) error {
 	}
 	if action == "attach" {
 		return s.forwardSelection(v, sel, back)
+	}
+	if action == newLabelAction && len(sel.messages) > 0 {
+		action, err = s.createLabelFor(v, sel, back)
+		if action == "" {
+			return err
+		}
 	}
 	if page := sel.folderQuestion(v, s.d.Directory.SharedMailboxes(v.User), back, action); page != nil {
 		return s.render(v, http.StatusOK, "several.html", frame{Title: v.Lang.T("Select folders"), User: v.User, Body: page})
@@ -148,6 +156,9 @@ func (s *Webmail) apply(v *request, result *actionResult, action string, sel *se
 	}
 	if _, ok := moveActions[action]; ok {
 		return applyMove(v, result, action, sel)
+	}
+	if isLabelAction(action) {
+		return applyLabel(v, result, action, sel)
 	}
 	if a, ok := answers[action]; ok {
 		result.Text = a.text

@@ -63,6 +63,7 @@ type row struct {
 	Time           string
 	Size           int64  // bytes; 0 unless the list is sorted by size
 	Folders        string // titles, if the list spans several folders
+	Labels         []shownLabel
 	handling
 
 	IsOpen, IsUnread, IsFlagged, IsAnswered, IsForwarded, IsExternal, IsInvitation bool
@@ -173,6 +174,7 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 		r.IsExternal = !s.isOutgoing(p, full) && s.sender(full).IsExternal
 	}
 	_, r.Avatar = s.correspondent(v, p, lead, r.Count)
+	r.Labels = p.threadLabels(t)
 
 	box := s.sharedMailbox(v.User, lead.ID.SharedNumber)
 	var names, folders []string

@@ -31,7 +31,7 @@ type newFolderPage struct {
 // Otherwise it makes the name the destination of the form. applyMove creates the folder.
 func (s *Webmail) askFolderName(v *request, back string) (hasResponded bool, err error) {
 	form := v.PostForm
-	p := newFolderPage{Name: strings.Join(strings.Fields(form.Get(newFolderField)), " "), Fields: url.Values{}, Back: mailPage(back).String()}
+	p := newFolderPage{Name: strings.Join(strings.Fields(form.Get(newFolderField)), " "), Back: mailPage(back).String()}
 	p.Error = s.validateFolderName(v, &foldersPage{Name: p.Name})
 	name, err := mailstore.FolderName(p.Name)
 	if p.Error == "" && (err != nil || strings.HasPrefix(name, `\`)) { // a backslash starts the name of a special use
@@ -43,9 +43,7 @@ func (s *Webmail) askFolderName(v *request, back string) (hasResponded bool, err
 		form.Del(snoozeField)
 		return false, nil
 	}
-	for _, name := range []string{"id", "page", "all", "back", "next", "rendered"} {
-		p.Fields[name] = form[name]
-	}
+	p.Fields = selectionFields(form)
 	code := http.StatusUnprocessableEntity
 	if p.Name == "" { // the button was pressed first, so the page is a question
 		code, p.Error = http.StatusOK, ""

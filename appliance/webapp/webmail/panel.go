@@ -19,6 +19,8 @@ func (s *Webmail) showPage(v *request) error {
 		return s.showShortcuts(v)
 	case "unsubscribe":
 		return s.confirmUnsubscribe(v)
+	case "labels":
+		return s.showLabelsPage(v)
 	case "print":
 		return s.showPrintView(v)
 	case "recall":
@@ -66,6 +68,7 @@ func shortcutGroups() []shortcutGroup {
 			entry(i18n.Text("Archive"), "e"),
 			entry(i18n.Text("Delete"), "#", "Del"),
 			entry(i18n.Text("Move to…"), "v"),
+			entry(i18n.Text("Labels"), "l"),
 			entry(i18n.Text("Snooze"), "b"),
 			entry(i18n.Text("Flag"), "s"),
 			entry(i18n.Text("Mark as read"), "Shift+I"),

@@ -20,7 +20,9 @@ func (s *Webmail) SenderName(who portal.User, address string) string {
 func (s *Webmail) ParseSearch(who portal.User, lang *i18n.Language, now time.Time, folders []access.Folder, text string) (
 	_ access.Query, names []string, ok bool) {
 	v := &request{User: who, Lang: lang, Now: now}
-	q := s.searchParser(v).parse(text)
+	known := func() []access.Folder { return folders }
+	q := s.searchParserIn(v, known, inbox).parse(text)
+	q.Query = bindLabels(q.Query, lang, known, inbox)
 	if q.refusal != "" || q.In == "" {
 		return q.Query, nil, q.refusal == ""
 	}

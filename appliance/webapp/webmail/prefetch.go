@@ -19,6 +19,7 @@ func (s *Webmail) prefetchPage(v *request, p *readPage, withConversation bool) {
 		folders, _ = v.Mail.Folders(v.Context())
 	}
 	q.Order = at.Sort.searchOrder(folders.named(at.Folder).Use)
+	q.Query = bindLabels(q.Query, v.Lang, v.knownFolders, at.searchedFolder())
 	view := access.View{Folder: at.searchedFolder(), Query: q.Query, Skip: at.Offset, Limit: pageSize,
 		HasSummaries: p.IsThreaded && !at.IsSearch()}
 	if ref, err := access.ParseRef(at.Open); err == nil && withConversation {

@@ -30,7 +30,7 @@ const (
 var operatorExamples = map[string]string{
 	"from": "anna", "to": "me", "cc": "anna", "bcc": "anna", "deliveredto": "info@", "list": "news.example.net", "subject": "offer",
 	"body": "offer", "rfc822msgid": "1234@example.net", "filename": "pdf", "attachment": "pdf", "file": "pdf",
-	"has": "attachment", "hasattachment": "yes", "hasattachments": "yes", "is": "unread", "in": "sent", "folder": "sent", "label": "sent",
+	"has": "attachment", "hasattachment": "yes", "hasattachments": "yes", "is": "unread", "in": "sent", "folder": "sent", "label": "work",
 	"larger": "5M", "size": "5M", "smaller": "200k", "older_than": "1y", "newer_than": "7d",
 	"after": exampleDate, "newer": exampleDate, "since": exampleDate, "before": exampleDate, "older": exampleDate, "until": exampleDate,
 	"on": exampleDate, "date": exampleDate, "received": exampleDate, "sent": exampleDate,
@@ -62,10 +62,18 @@ type searchParser struct {
 	now  time.Time
 	lang *i18n.Language
 	me   []string // the user's addresses
+	// isLabel reports whether the value of "label:" names a label.
+	isLabel func(value string) bool
 }
 
 func (s *Webmail) searchParser(v *request) searchParser {
-	return searchParser{v.Now, v.Lang, s.personalAddresses(v.User)}
+	return s.searchParserIn(v, v.knownFolders, inbox)
+}
+
+// searchParserIn returns the parser for a search that begins in a mailbox. Only "label:" makes it call folders.
+func (s *Webmail) searchParserIn(v *request, folders func() []access.Folder, mailbox string) searchParser {
+	isLabel := func(value string) bool { return namesLabel(v, folders(), mailbox, value) }
+	return searchParser{v.Now, v.Lang, s.personalAddresses(v.User), isLabel}
 }
 
 // parse parses a search. All terms must match, except that one of the terms joined by OR is enough.
@@ -179,6 +187,8 @@ func (b *queryBuilder) operator(name, value string) (q access.Query, ok bool) {
 	ago, isAgo := parseAge(lower, b.now)
 	isState := name == "is" || name == "label" || name == "in"
 	switch {
+	case name == "label" && b.isLabel(value):
+		q.WithFlags = []mailstore.Flag{mailstore.Flag(labelPlaceholder + value)}
 	case name == "from":
 		q = b.participant(value, "From")
 	case name == "to":

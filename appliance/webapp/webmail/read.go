@@ -30,6 +30,7 @@ type readPage struct {
 	Folders []folder // the inbox and the special-use folders
 	Own     []folder // created by the user
 	Shared  []folder // in shared mailboxes
+	Labels  []shownLabel
 	Storage storageUsage
 	// AutoReplyNotice is the text of the banner, or "" while the automatic reply is off.
 	AutoReplyNotice string
@@ -58,6 +59,8 @@ type readPage struct {
 	lang    *i18n.Language
 	user    identity
 	shared  mailboxes
+	labels  mailboxLabels
+	parser  searchParser
 	folders map[string]access.Folder // by name
 	titles  map[string]string        // translated folder titles, by name
 	places  map[folderKey]string     // folder names
@@ -102,6 +105,8 @@ func (s *Webmail) read(v *request) error {
 		return err
 	}
 	p.indexFolders(v, folders)
+	p.labels = labelsIn(folders)
+	p.parser = s.searchParserIn(v, v.knownFolders, p.mailbox())
 
 	// The conversation comes first, so that the list and the counts show it as read.
 	if ref, err := access.ParseRef(p.Open); err == nil {
@@ -130,6 +135,7 @@ func (s *Webmail) read(v *request) error {
 		}
 	}
 	s.arrangeSidebar(v, p, folders)
+	p.arrangeLabels()
 	p.Done = s.lastAction(v)
 	p.Storage = s.storageUsage(v)
 	p.AutoReplyNotice = s.autoReplyNotice(v)

@@ -58,7 +58,8 @@ func (s *Webmail) showReplica(v *request) error {
 	query := v.URL.Query()
 	panel := query.Get(panelParam)
 	shared := mailboxes(s.d.Directory.SharedMailboxes(v.User))
-	if panel == "unsubscribe" || panel == "recall" || shared.containing(parseLocation(query).mailbox()) != nil {
+	isForChanges := panel == "unsubscribe" || panel == "recall" || panel == "labels"
+	if isForChanges || shared.containing(parseLocation(query).mailbox()) != nil {
 		return refuseOnReplica(v)
 	}
 	return s.showPage(v)

@@ -22,7 +22,7 @@ import (
 
 func testParser(language string) searchParser {
 	return searchParser{time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC), i18n.ByCode(language),
-		[]string{"anna@company.test", "info@company.test"}}
+		[]string{"anna@company.test", "info@company.test"}, func(string) bool { return false }}
 }
 
 func TestGmailOperators(t *testing.T) {

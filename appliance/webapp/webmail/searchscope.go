@@ -52,7 +52,7 @@ func (all mailboxes) placeTitle(v *request, f access.Folder) string {
 
 // query parses the search of p. If the search names a folder or "anywhere", that replaces the scope of p.
 func (s *Webmail) query(v *request, p *location) (query, error) {
-	q := s.searchParser(v).parse(p.Search)
+	q := s.searchParserIn(v, v.knownFolders, p.mailbox()).parse(p.Search)
 	if q.refusal != "" {
 		return q, &userError{http.StatusUnprocessableEntity, q.refusal}
 	}
@@ -115,6 +115,7 @@ func (s *Webmail) search(v *request, p *readPage, q access.Query) (access.Page, 
 		slots <- struct{}{}
 		wg.Go(func() {
 			errs[i] = panics.Catch(s.h.Log, "search", func() (err error) {
+				q := bindLabels(q, v.Lang, v.knownFolders, name)
 				if p.shared.containing(name) == nil {
 					pages[i], err = v.Mail.Search(v.Context(), name, q, skip, limit)
 				} else {
@@ -224,7 +225,7 @@ func (p *readPage) searchLabel() string {
 // ScopeLinks returns the links that repeat the search in the folder where it began, in a mailbox, or everywhere.
 func (p *readPage) ScopeLinks() (links []filter) {
 	terms := slices.DeleteFunc(splitTerms(p.Search), func(term string) bool {
-		return p.namesScope && searchParser{now: p.now, lang: p.lang}.parse(term).In != ""
+		return p.namesScope && p.parser.parse(term).In != ""
 	})
 	add := func(title, folder, scope string, isActive bool) {
 		at := location{Folder: folder, Scope: scope, Search: strings.Join(terms, " "), Sort: p.Sort}

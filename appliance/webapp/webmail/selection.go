@@ -85,7 +85,8 @@ func (s *Webmail) selectAll(v *request, sel *selection, back string, rendered ti
 		return err
 	}
 	for _, name := range names {
-		found, err := v.Mail.SearchIDs(v.Context(), name, q.Query, maxSelectAll+1-len(sel.messages))
+		bound := bindLabels(q.Query, v.Lang, v.knownFolders, name)
+		found, err := v.Mail.SearchIDs(v.Context(), name, bound, maxSelectAll+1-len(sel.messages))
 		if err != nil {
 			return err
 		}
@@ -120,6 +121,15 @@ func namedMessages(form url.Values, action string) (refs []access.Ref) {
 		}
 	}
 	return refs
+}
+
+// selectionFields returns the fields with which a page that asks a question passes a form's selection on.
+func selectionFields(form url.Values) url.Values {
+	fields := url.Values{}
+	for _, name := range []string{"id", "page", "all", "back", "next", "rendered"} {
+		fields[name] = form[name]
+	}
+	return fields
 }
 
 // acceptCopy decides whether a message that is not where ref says is the one that ref meant. All

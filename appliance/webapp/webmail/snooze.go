@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -35,12 +34,9 @@ func (s *Webmail) askSnoozeTime(v *request, back string) (hasResponded bool, err
 	if form.Get(snoozeField) == implicitSubmit && date == "" { // Enter was pressed on a checkbox
 		return true, s.redirect(v, back, "")
 	}
-	p := timePage{Picker: newTimePicker(v.Lang, v.Now, snoozeField, v.Lang.T("Snooze")), Fields: url.Values{},
+	p := timePage{Picker: newTimePicker(v.Lang, v.Now, snoozeField, v.Lang.T("Snooze")), Fields: selectionFields(form),
 		Back: mailPage(back).String()}
 	p.Picker.Date, p.Picker.Time = date, cmp.Or(form.Get(snoozeField+"-time"), p.Picker.Time)
-	for _, name := range []string{"id", "page", "all", "back", "next", "rendered"} {
-		p.Fields[name] = form[name]
-	}
 	code := http.StatusOK
 	if form.Has(snoozeField) {
 		code, p.Error = http.StatusUnprocessableEntity, problem.Error()

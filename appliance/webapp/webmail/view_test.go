@@ -36,6 +36,7 @@ import (
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
+	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 )
 
@@ -84,6 +85,7 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*fakes))
 	j := disk.Open(t)
 	boxes := mailstore.New(j, mailstore.Options{Quota: func(mesh.MailboxID) int64 { return 1 << 30 }})
 	kept = rows.New(j, time.Now)
+	ruleStore := rules.New(rules.Deps{Rows: kept})
 	if err := j.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +94,8 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*fakes))
 	if err := boxes.Create(t.Context(), anna.Mailbox, 0); err != nil {
 		t.Fatal(err)
 	}
-	mail, err := access.New(access.Deps{OpenMailbox: boxes.Mailbox, NewDraft: j.NewDraft, WaitForSpace: j.Admit}).Mailbox(anna.Mailbox)
+	store := access.New(access.Deps{OpenMailbox: boxes.Mailbox, NewDraft: j.NewDraft, WaitForSpace: j.Admit, LabelRows: kept})
+	mail, err := store.Mailbox(anna.Mailbox)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,6 +125,7 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*fakes))
 		Domains:    func() []string { return []string{"company.test"} },
 		Outbox:     outboxtest.New(t, kept, mail, time.Now).Outbox,
 		Snooze:     newSnooze(t, kept, mail),
+		Rules:      func() *rules.Store { return ruleStore },
 	}
 	for _, option := range options {
 		option(&deps)

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/data/filetransfer/mailfile"
 	"posthouse/mailstore"
+	"posthouse/mailstore/labels"
 )
 
 // Format is the format of the files of a Source.
@@ -90,6 +91,7 @@ type Contents struct {
 	Sources []*Source // the mail folders, calendar files and contact files
 	// Collections lists the calendars and address books that manifests describe, including empty ones.
 	Collections []*Collection
+	Labels      labels.Set // those that manifests describe
 }
 
 type scanner struct {
@@ -325,6 +327,7 @@ func (s *scanner) readManifest(f *File) bool {
 		m.Version != ManifestVersion || len(m.Folders) > maxFolders || len(m.Collections) > maxCollections {
 		return false
 	}
+	s.Labels = labels.Merge(s.Labels, m.Labels.Listed())
 	sources := map[string]*Source{}
 	for _, source := range s.Sources {
 		sources[source.Path] = source

@@ -1,6 +1,10 @@
 package archive
 
-import "time"
+import (
+	"time"
+
+	"posthouse/mailstore/labels"
+)
 
 // The files at the top of an export.
 const (
@@ -25,6 +29,8 @@ type Manifest struct {
 	Created     time.Time    `json:"created"` // when the export started
 	Folders     []Folder     `json:"folders"`
 	Collections []Collection `json:"collections"` // calendars, task lists and address books
+	// Labels has the names and colors of the keywords.
+	Labels labels.Set `json:"labels,omitempty"`
 	// LeftOut describes, in English, each item that could not be exported.
 	LeftOut []string `json:"left_out,omitempty"`
 }

@@ -39,6 +39,8 @@ type Message struct {
 	// Text yields the message with CRLF line endings.
 	Text  io.Reader
 	Flags []string // IMAP system flags and keywords
+	// Categories has the keywords for the Outlook categories in the header.
+	Categories []string
 	// HasStatus reports whether the file records the message's read or unread state.
 	HasStatus bool
 	// Received is when the message was received, or zero if the file has no usable date.

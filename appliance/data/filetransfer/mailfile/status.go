@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"posthouse/mailstore/labels"
 )
 
 // statusFields are the header fields in which programs keep their own data in an mbox file. They are not part of the message.
@@ -37,6 +39,10 @@ func (m *Message) setFlag(flag string, isSet bool) {
 }
 
 func (m *Message) readStatus(h *header) {
+	for _, keyword := range labels.Categories(h.all) {
+		m.Categories = append(m.Categories, string(keyword))
+	}
+
 	keywords := h.fields["x-keywords"]
 	if bits, err := strconv.ParseUint(h.fields["x-mozilla-status"], 16, 16); err == nil {
 		moreBits, _ := strconv.ParseUint(h.fields["x-mozilla-status2"], 16, 32)

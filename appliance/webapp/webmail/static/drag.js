@@ -1,4 +1,4 @@
-// Dragging a row, or all selected rows, to a folder in the sidebar. It uses pointer events, because the
+// Dragging a row, or all selected rows, to a folder or label in the sidebar. It uses pointer events, because the
 // browser's own drag and drop ends when an update of the list replaces the row.
 
 // All distances are in pixels.
@@ -16,7 +16,7 @@ let hasDragged = false;
 
 const pressedRow = () => document.getElementById(press?.rowID ?? "");
 const isSelected = () => Boolean(pressedRow()?.querySelector(":checked"));
-const dropTarget = () => press && document.elementFromPoint(press.x, press.y)?.closest("#folders > [data-drop]");
+const dropTarget = () => press && document.elementFromPoint(press.x, press.y)?.closest("#folders > :is([data-drop], [data-label])");
 
 function createImage() {
   const element = Object.assign(document.createElement("div"), { className: "drag-image" });
@@ -81,7 +81,8 @@ export function start(act) {
     if (row?.contains(document.elementFromPoint(press.x, press.y))) hasDragged = false;
     end();
     if (!row || !(target instanceof HTMLAnchorElement)) return;
-    act(row, { into: new URL(target.href).searchParams.get("in") ?? "INBOX" }, withSelection);
+    if (target.dataset.label) act(row, { do: `label ${target.dataset.label}` }, withSelection);
+    else act(row, { into: new URL(target.href).searchParams.get("in") ?? "INBOX" }, withSelection);
   });
   addEventListener("click", (event) => {
     if (!hasDragged || event.detail === 0) return;

@@ -132,7 +132,9 @@ function patchConversation(page) {
     else if (!version?.querySelector(".scheduled")) bar.remove();
   }
   htmx.process(messages);
-  for (const id of ["arrived", "replying", "stepper"]) patchChildren(document.getElementById(id), page.getElementById(id));
+  for (const id of ["arrived", "replying", "stepper", "labels", "label-menu"]) {
+    patchChildren(document.getElementById(id), page.getElementById(id));
+  }
 }
 
 /**

@@ -138,7 +138,7 @@ function post(fields, done) {
 export function act(row, fields, withSelection = false) {
   const boxes = withSelection ? inputs("#list :checked:is([name=id], [name=all])") : [...row.querySelectorAll("input")];
   const named = [...Object.entries(fields), ...boxes.map(({ name, value }) => [name, value]), ["rendered", listField("rendered")]];
-  const back = listField("back"), isRemoval = !["flag", "unflag"].includes(fields.do);
+  const back = listField("back"), isRemoval = !/^(flag|unflag|label .+)$/.test(fields.do);
   if (isRemoval || withSelection) for (const box of [...boxes, ...inputs(".filters > :checked, #list [name=all]")]) box.checked = false;
 
   // A message that is moved still matches a search of all folders, unless it goes to Trash.
