@@ -27,14 +27,14 @@ func TestFailedMultiappendStoresNothing(t *testing.T) {
 	eachKindOfFolder(t, func(t *testing.T, c, other *client, name string, _ uint32) {
 		evil := literalOf("\r\nz CREATE pwned\r\n")
 		for rest, want := range map[string]string{
-			" {0+}\r\n":                                 "NO [CANNOT]",
-			" {0+}\r\n" + evil + evil:                   "NO [CANNOT]",
-			` "yesterday"` + evil + evil:                "BAD",
-			" (" + strings.Repeat("x", 65) + ")" + evil: "NO [LIMIT]",
-			" trailing":                                 "BAD",
-			" {99999999}":                               "NO [TOOBIG]",
-			" (a%b)" + evil + " {5}":                    "BAD",
-			" (\xff)" + evil:                            "BAD",
+			" {0+}\r\n":                                  "NO [CANNOT]",
+			" {0+}\r\n" + evil + evil:                    "NO [CANNOT]",
+			` "yesterday"` + evil + evil:                 "BAD",
+			" (" + strings.Repeat("x", 129) + ")" + evil: "NO [LIMIT]",
+			" trailing":                                  "BAD",
+			" {99999999}":                                "NO [TOOBIG]",
+			" (a%b)" + evil + " {5}":                     "BAD",
+			" (\xff)" + evil:                             "BAD",
 		} {
 			c.exactly("APPEND "+name+literalOf(simple)+rest, want)
 			other.has("STATUS INBOX (MESSAGES)", "(MESSAGES 4)")
