@@ -39,6 +39,8 @@ type Property struct {
 	Value string
 	// line is the original line, unfolded, or "" once the property has been changed.
 	line string
+	// digest caches the hash of a file's Value, or is 0; see ContentID.
+	digest uint64
 }
 
 // Param is a parameter of a property with its values, unquoted.
@@ -66,6 +68,10 @@ func parse(b []byte, kind string, forgiving bool) (*Component, error) {
 	if len(b) > MaxSize {
 		return nil, bad("the data is larger than %d bytes", MaxSize)
 	}
+	return parseAnySize(b, kind, forgiving)
+}
+
+func parseAnySize(b []byte, kind string, forgiving bool) (*Component, error) {
 	if b = Clean(b); !utf8.Valid(b) {
 		return nil, bad("the encoding is not UTF-8")
 	}
@@ -109,6 +115,9 @@ func parse(b []byte, kind string, forgiving bool) (*Component, error) {
 			}
 			if len(open) == 0 {
 				return nil, bad("%.40q is outside the calendar", line)
+			}
+			if p.HasContent() {
+				p.digest = digestOf(p.Value)
 			}
 			in := open[len(open)-1]
 			in.Props = append(in.Props, p)

@@ -377,6 +377,7 @@ func (c *Component) Length(e *Component, home *time.Location) time.Duration {
 // Single returns an override for one occurrence that repeats the values of its series.
 func (c *Component) Single(series *Component, date Stamp) *Component {
 	e := series.Clone()
+	e.OmitContent()
 	e.Del("RRULE", "RDATE", "EXDATE", "RECURRENCE-ID", "DURATION")
 	start := series.Get("DTSTART")
 	s, ok := c.begins(series, date.Zone)

@@ -55,6 +55,7 @@ func (c *Component) ForColleagues() (*Component, bool) {
 			e.redact()
 		}
 	}
+	out.PackFiles(c) // a private date may have held the content of a public date's file
 	return out, true
 }
 

@@ -94,6 +94,9 @@ func hasOwnValues(override, series *ical.Component) bool {
 
 // userText returns the values of a property, except for a location that the server wrote.
 func userText(event *ical.Component, name string) (text string) {
+	if name == "ATTACH" {
+		return attachmentIDs(event, anyAttachment)
+	}
 	for _, p := range event.All(name) {
 		if p.Param(placedParam) == "" {
 			text += strings.TrimSpace(p.Text())
@@ -113,7 +116,7 @@ func copyProperty(to, from *ical.Component, name string) {
 func (c *Calendar) inherit(override, oldSeries, newSeries *ical.Component) {
 	for _, name := range inherited {
 		oldText := userText(oldSeries, name)
-		isChanged := userText(newSeries, name) != oldText && newSeries.Text(name) != oldSeries.Text(name)
+		isChanged := userText(newSeries, name) != oldText && (name == "ATTACH" || newSeries.Text(name) != oldSeries.Text(name))
 		if isChanged && userText(override, name) == oldText {
 			copyProperty(override, newSeries, name)
 		}

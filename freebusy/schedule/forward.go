@@ -21,5 +21,6 @@ func Forward(object *ical.Component, events []*ical.Component, now time.Time) *i
 		}
 		copies = append(copies, event)
 	}
+	ical.New("", copies...).PackFiles(object)
 	return message(method, "", object, copies...).Data
 }

@@ -103,6 +103,7 @@ func (c *Calendar) merge(oldObject, msg *ical.Component, ledger *Ledger) (newObj
 	}
 	for _, date := range asked.keys() {
 		event := asked[date]
+		withholdFromRoom(event)
 		event.Del(earlierTimeProperty, "TRANSP") // the organizer may be free at that time, but the room is not
 		if isCancellation || isCanceled(event) || c.invited(event) == nil {
 			leaveOut(newObject, stored, date, event.Get("RECURRENCE-ID"))

@@ -19,7 +19,11 @@ func (c *Calendar) changedDates(oldObject, newObject *ical.Component, oldView, n
 	for date, newEvent := range newView {
 		oldEvent := oldView[date]
 		hasSameDetails := oldEvent != nil && notableDetails(oldEvent, allDetails) == notableDetails(newEvent, allDetails)
-		if !hasSameDetails || !c.sameDates(oldObject, oldEvent, newObject, newEvent) {
+		hasSameContent := heldContent(oldEvent) == heldContent(newEvent)
+		if !hasSameContent && newView.series().Get("EXDATE") != nil {
+			return newView // the guest's copy keeps canceled dates and their files until it gets the series again
+		}
+		if !hasSameDetails || !hasSameContent || !c.sameDates(oldObject, oldEvent, newObject, newEvent) {
 			changed[date] = newEvent
 		}
 	}

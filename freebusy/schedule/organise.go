@@ -38,10 +38,11 @@ func (c *Calendar) Organize(oldObject, newObject *ical.Component) []Message {
 		c.keepSequence(oldObject, newObject, renumbered)
 	}
 	newDates := c.dates(newObject)
+	addsMinutes := isOver && hasNewFile(oldObject, newObject)
 	var out []Message
 	built := map[string][]Message{} // by the dates to which an attendee was and is invited
 	for _, to := range c.attendees(oldObject, newObject) {
-		key := fmt.Sprintf("%q %q %t", c.invitedTo(to, oldDates), c.invitedTo(to, newDates), c.Ours(to))
+		key := fmt.Sprintf("%q %q %t %t", c.invitedTo(to, oldDates), c.invitedTo(to, newDates), c.Ours(to), c.isBookable(to))
 		messages, isBuilt := built[key]
 		if !isBuilt {
 			messages = c.messagesTo(to, oldObject, newObject, renumbered, stamp)
@@ -49,6 +50,9 @@ func (c *Calendar) Organize(oldObject, newObject *ical.Component) []Message {
 		}
 		for _, m := range c.tellResource(to, oldObject, newObject, messages, stamp) {
 			m.To = to
+			if addsMinutes && m.Change && c.Ours(to) && !c.isBookable(to) {
+				m.Quiet = true
+			}
 			if m.Quiet || !isOver {
 				out = append(out, m)
 			}
@@ -164,8 +168,13 @@ func (c *Calendar) view(to string, object *ical.Component) dates {
 		if c.attendee(event, to) != nil {
 			view[date] = forOthers(event)
 			c.spellID(object.Series(c.Zone), object, view[date])
+			if c.isBookable(to) {
+				withholdFromRoom(view[date])
+			}
 		}
 	}
+	ical.New("", view.events()...).PackFiles(object)
+
 	series := view.series()
 	if series == nil {
 		for date, event := range view {
@@ -185,7 +194,7 @@ func (c *Calendar) view(to string, object *ical.Component) dates {
 }
 
 // messagesTo returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
-// and on whether the attendee is a colleague. renumbered has the dates whose new SEQUENCE every guest must get.
+// and on whether the attendee is a colleague or a room. renumbered has the dates whose new SEQUENCE every guest must get.
 func (c *Calendar) messagesTo(to string, oldObject, newObject *ical.Component, renumbered dates, stamp string) (out []Message) {
 	oldView := c.view(to, oldObject)
 	newView := c.view(to, newObject)
@@ -242,6 +251,9 @@ func (c *Calendar) requestTo(to string, oldObject, newObject *ical.Component, ol
 		sent = c.changedDates(oldObject, newObject, oldView, newView)
 	}
 	request := message("REQUEST", to, newObject, sent.events()...)
+	if !isColleague { // only our calendars find a date's file in an earlier message
+		request.Data.PackFiles(newObject)
+	}
 	request.Quiet = !notifies
 	request.Change = len(oldView) > 0
 	if request.Change && notifies {
@@ -301,6 +313,7 @@ func (c *Calendar) cancel(to string, object *ical.Component, canceled dates, sta
 	var events []*ical.Component
 	for _, event := range canceled.events() {
 		event = event.Clone()
+		event.Del("ATTACH")
 		event.Set("STATUS", "CANCELLED")
 		event.Set("DTSTAMP", stamp)
 		c.comment(event)
@@ -326,7 +339,7 @@ func allCanceled(all dates) bool {
 type detailScope int
 
 const (
-	// notifyingDetails justify a notification: location, status and links for joining.
+	// notifyingDetails justify a notification: location, status, files and links for joining.
 	notifyingDetails detailScope = iota
 	// allDetails adds what only colleagues' copies receive: texts, the attendee list and a location that the server wrote.
 	allDetails
@@ -335,8 +348,7 @@ const (
 // notableDetails returns the details of an event for comparison.
 func notableDetails(event *ical.Component, scope detailScope) string {
 	var b strings.Builder
-	for _, name := range []string{"LOCATION", "STATUS", "SUMMARY", "DESCRIPTION", "URL", "CONFERENCE", "ATTACH",
-		"X-MICROSOFT-ONLINEMEETINGCONFLINK"} {
+	for _, name := range []string{"LOCATION", "STATUS", "SUMMARY", "DESCRIPTION", "URL", "CONFERENCE", "X-MICROSOFT-ONLINEMEETINGCONFLINK"} {
 		text := event.Text(name)
 		switch {
 		case scope == allDetails:
@@ -345,13 +357,14 @@ func notableDetails(event *ical.Component, scope detailScope) string {
 			b.WriteString("\n") // equal to an empty location
 		case name == "LOCATION" || name == "STATUS":
 			b.WriteString("\n" + text)
-		case name != "SUMMARY" && name != "ATTACH":
+		case name != "SUMMARY":
 			b.WriteString("\n" + strings.Join(links.FindAllString(text, -1), " "))
 		}
 	}
 	if scope != allDetails {
-		return b.String()
+		return b.String() + "\n" + attachmentIDs(event, (*ical.Property).IsFile)
 	}
+	b.WriteString("\n" + attachmentIDs(event, anyAttachment))
 	var guests []string
 	for _, guest := range event.All("ATTENDEE") {
 		entry := ical.Address(guest)

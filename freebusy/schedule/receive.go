@@ -126,6 +126,7 @@ func (c *Calendar) applyInvitation(oldObject, msg *ical.Component, quiet bool) R
 	}
 	newObject := newObjectWithZones(msg, oldObject)
 	newObject.Sub = append(newObject.Sub, newDates.events()...)
+	newObject.PackFiles(oldObject)
 	return Received{Applied: true, Object: newObject, Inbox: !quiet}
 }
 
@@ -241,6 +242,9 @@ func (c *Calendar) isUndone(oldObject, newObject, msg *ical.Component) bool {
 	return true
 }
 
+// maxAnsweredBytes is the size up to which replies add overrides to an object. The rest is left for the other replies.
+const maxAnsweredBytes = ical.MaxSize - 64<<10
+
 // applyReply records an attendee's reply in the organizer's event.
 func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) bool) Received {
 	if oldObject == nil || !c.IsOrganizer(oldObject) {
@@ -305,6 +309,9 @@ func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) 
 	if respondent == "" {
 		return Received{Applied: isFromGuest}
 	}
+	if len(newObject.Sub) > len(oldObject.Sub) && len(newObject.Bytes()) > maxAnsweredBytes {
+		return Received{}
+	}
 	return Received{Applied: true, Object: newObject, Inbox: true, Answer: respondent}
 }
 
@@ -345,7 +352,8 @@ const MaxSharing = 50
 func (c *Calendar) ShareAnswers(object *ical.Component, answered []string) (out []Message) {
 	recipients := c.attendees(object)
 	isRoom := func(address string) bool { return c.room(address) != "" }
-	if len(recipients) > MaxSharing && !slices.ContainsFunc(answered, isRoom) {
+	isLarge := len(recipients) > MaxSharing || len(recipients)*object.FileBytes() > maxSharedFileBytes
+	if isLarge && !slices.ContainsFunc(answered, isRoom) {
 		return nil
 	}
 	respondents := map[string]bool{}
@@ -370,7 +378,7 @@ func (c *Calendar) ShareAnswers(object *ical.Component, answered []string) (out 
 	all := c.dates(object)
 	built := map[string]Message{} // by the dates to which an attendee is invited
 	for _, to := range recipients {
-		key := fmt.Sprintf("%q", c.invitedTo(to, all))
+		key := fmt.Sprintf("%q %t", c.invitedTo(to, all), c.isBookable(to))
 		update, isBuilt := built[key]
 		if !isBuilt {
 			update = message("REQUEST", to, object, c.view(to, object).events()...)

@@ -103,7 +103,7 @@ func (s *Store) Published(m mesh.MailboxID, secret string) (*Published, error) {
 
 const (
 	// publishedForm must be incremented when File's output for the same events changes.
-	publishedForm = 2
+	publishedForm = 3
 	// publishedPast is how far back the events of a link with details reach.
 	publishedPast = 366 * 24 * time.Hour
 	maxPublished  = 32 << 20 // bytes
@@ -197,6 +197,7 @@ func (x *Published) details(out *bytes.Buffer, busy string) error {
 			if e.Private() {
 				e.SetText("SUMMARY", busy)
 			}
+			e.RemoveCalls()
 			e.Sub = nil
 			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return !slices.Contains(publishedProps, p.Name) })
 			for _, p := range e.Props {

@@ -138,7 +138,7 @@ func addressed(id transport.MessageID, from, to string, text []byte) []byte {
 		from[strings.LastIndexByte(from, '@')+1:]), text...)
 }
 
-// invitation renders a scheduling message as mail (RFC 6047), with a text part and a calendar part.
+// invitation renders a scheduling message as mail (RFC 6047), with a text part, a calendar part and the event's files.
 func (x *change) invitation(m schedule.Message, in Words) []byte {
 	e := m.Data.Events()[0]
 	subject, says := x.summarize(m, in)
@@ -146,11 +146,14 @@ func (x *change) invitation(m schedule.Message, in Words) []byte {
 		says += "\r\n" + in.T("Sent by %s on behalf of %s.", x.sender.Name, x.p.Name)
 	}
 	const part = "posthouse-calendar"
-	var b bytes.Buffer
-	b.WriteString("Subject: " + mime.QEncoding.Encode("utf-8", subject) + "\r\n")
+	header := "Subject: " + mime.QEncoding.Encode("utf-8", subject) + "\r\n"
+	files := m.Data.Files()
 	if m.Quiet {
-		b.WriteString(QuietField + ": yes\r\n")
+		header += QuietField + ": yes\r\n"
+		files = nil // nobody reads the message
 	}
+
+	var b bytes.Buffer
 	fmt.Fprintf(&b, "Content-Type: multipart/alternative; boundary=%q\r\n\r\n--%s\r\n", part, part)
 	writeText(&b, says+"\r\n\r\n"+x.describe(m.Data, e, in)+x.before(m, in)+comment(m, e, in)+x.invited(m, e, in)+notes(m, e))
 	fmt.Fprintf(&b, "\r\n--%s\r\nContent-Type: text/calendar; charset=utf-8; method=%s\r\nContent-Transfer-Encoding: base64\r\n\r\n",
@@ -158,10 +161,12 @@ func (x *change) invitation(m schedule.Message, in Words) []byte {
 	data := m.Data
 	if x.d.Ours(m.To) {
 		data = x.identify(data)
+	} else if len(files) > 0 {
+		data = withoutContent(data) // the references name the parts, as in Outlook's invitations
 	}
 	writeBase64(&b, data.Bytes())
 	fmt.Fprintf(&b, "--%s--\r\n", part)
-	return b.Bytes()
+	return append([]byte(header), withFiles(b.Bytes(), files)...)
 }
 
 // text renders a plain text message.

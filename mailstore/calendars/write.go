@@ -34,6 +34,8 @@ type Write struct {
 	// Organizer is set if a colleague writes a meeting into another user's calendar as its organizer. Replies may then
 	// arrive at that colleague's home.
 	Organizer Member
+	// OmitsAttachments is true for a client that drops an event's files although the user has not removed them.
+	OmitsAttachments bool
 	// Quiet deletes an invitation without declining it (Schedule-Reply: F).
 	Quiet bool
 	// Comment is sent with the resulting reply or cancellation, if any. For CommentOn, see schedule.Calendar.
@@ -244,6 +246,10 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 	if other && (x.p.Room != nil || who.IsOrganizer(data)) {
 		return out, conflict
 	}
+	if w.OmitsAttachments {
+		who.KeepAttachments(old, data)
+	}
+	data.PackFiles(old)
 	var tell []schedule.Message
 	var hasResponded bool
 	actingUser := who.ActingUser(old)
@@ -278,10 +284,14 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 		actingUser = x.sentBy()
 	}
 	who.SetActingUser(data, actingUser)
+	data.PackFiles(old) // scheduling may have added or changed overrides
 	if changed := data.Bytes(); string(changed) == string(first) {
 		out.Kept = asItCame
 	} else {
 		o.Data = changed
+	}
+	if len(o.Data) > ical.MaxSize {
+		return out, ErrTooLarge
 	}
 	o.ScheduleTag = c.Rev + 1
 	x.store(c, before, o)
@@ -632,6 +642,9 @@ func (x *change) received(at place, uid string, before *Object, r schedule.Recei
 		return errNothing // it is delivered only as mail
 	}
 	o := &Object{Name: at.Name, UID: uid, Data: r.Object.Bytes(), ScheduleTag: c.Rev + 1}
+	if len(o.Data) > ical.MaxSize { // it could not be read again
+		return errNothing
+	}
 	if before != nil && answers {
 		o.ScheduleTag = before.ScheduleTag
 	}
@@ -664,7 +677,7 @@ func (x *change) inbox(data *ical.Component) error {
 			return err
 		}
 	}
-	b := data.Bytes()
+	b := withoutContent(data).Bytes()
 	x.store(&c, nil, &Object{Name: hash(string(b)) + ".ics", UID: data.Events()[0].Value("UID"), Data: b})
 	return nil
 }

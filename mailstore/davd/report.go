@@ -90,6 +90,9 @@ func (s *Server) withData(me Principal, x *resource, want *element) string {
 				return escape(string(b)), true
 			}
 		}
+		if e.attrs[omitFilesAttribute] != "" {
+			return escape(string(withoutFileContent(x.obj.Data))), true
+		}
 		return escape(string(x.data(e.attrs["version"]))), true
 	})
 }
@@ -133,6 +136,7 @@ func expand(o *calendars.Object, i freebusy.Interval, zone *time.Location) ([]by
 		}
 		out.Sub = append(out.Sub, e)
 	}
+	out.PackFiles(c)
 	return out.Bytes(), true
 }
 

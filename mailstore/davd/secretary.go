@@ -57,7 +57,7 @@ func (s *Server) announce(me Principal, r *http.Request) error {
 		return nil
 	}
 	r.Header.Del(organizerField)
-	data, err := io.ReadAll(io.LimitReader(r.Body, MaxObject+1))
+	data, err := io.ReadAll(io.LimitReader(r.Body, ical.MaxSizeWithCopies+1))
 	if err != nil {
 		return refuse(http.StatusBadRequest, "")
 	}
@@ -65,7 +65,7 @@ func (s *Server) announce(me Principal, r *http.Request) error {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(bytes.NewReader(data), r.Body), r.Body}
-	uid := meetingOf(data, me, owner)
+	uid := meetingOf(ical.Shrink(data), me, owner)
 	if uid == "" {
 		return nil
 	}

@@ -51,15 +51,17 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 	if t.kind != collection || t.name == "" || t.col == nil {
 		return refuse(http.StatusConflict, "")
 	}
-	data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxObject))
+	sent, err := io.ReadAll(io.LimitReader(r.Body, ical.MaxSizeWithCopies+1))
 	if err != nil {
-		if _, large := errors.AsType[*http.MaxBytesError](err); large {
-			return refuse(http.StatusForbidden, tooLarge(t)+description("An event or contact can have at most %d bytes.", MaxObject))
-		}
 		return err
 	}
+	data := ical.Shrink(sent)
+	errTooLarge := refuse(http.StatusForbidden, tooLarge(t)+description("An event or contact can have at most %d bytes.", MaxObject))
+	if len(data) > MaxObject {
+		return errTooLarge
+	}
 	x := calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Data: data, Check: preconditions(r), Comment: comment(r),
-		CommentOn: r.Header.Get(CommentOnField), Colleague: t.colleague(), Sender: t.sender()}
+		CommentOn: r.Header.Get(CommentOnField), Colleague: t.colleague(), Sender: t.sender(), OmitsAttachments: omitsAttachments(r)}
 	if t.col.Kind == calendars.Contacts {
 		if x.UID, err = contactUID(data); err != nil {
 			return refuse(http.StatusForbidden, "<a:valid-address-data/>")
@@ -70,6 +72,9 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 	}
 	out, err := s.d.Store.Write(r.Context(), x)
 	if err != nil {
+		if errors.Is(err, calendars.ErrTooLarge) {
+			return errTooLarge
+		}
 		if errors.Is(err, ical.ErrInvalid) {
 			return refuse(http.StatusForbidden, "<c:valid-calendar-data/>"+description("%v", err))
 		}
@@ -77,7 +82,7 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 	}
 	t.obj, t.wantsCard4 = out.Object, true // the ETag is that of the version that the client sent
 	setTags(w, t)
-	if !out.Kept { // the client must fetch the object that the server has changed
+	if !out.Kept || len(data) != len(sent) { // the client must fetch the object that the server has changed
 		w.Header().Del("ETag")
 	}
 	w.WriteHeader(map[bool]int{true: http.StatusCreated, false: http.StatusNoContent}[out.Created])

@@ -55,6 +55,7 @@ func (e *Event) Bytes() []byte {
 	if len(e.object.Events()) == 0 {
 		return nil
 	}
+	e.object.PackFiles(nil)
 	return e.object.Bytes()
 }
 

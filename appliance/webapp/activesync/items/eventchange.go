@@ -413,10 +413,12 @@ func (e *Event) patch(component *ical.Component, changed fields, item *wbxml.Nod
 // attach embeds a file for other calendar clients, unless the component has it. Devices get no attachments back.
 func attach(component *ical.Component, file *wbxml.Node) {
 	data := base64.StdEncoding.EncodeToString([]byte(file.Text("Content")))
-	if slices.ContainsFunc(component.All("ATTACH"), func(p *ical.Property) bool { return p.Value == data }) {
+	p := &ical.Property{Name: "ATTACH", Value: data}
+	id := p.ContentID()
+	if slices.ContainsFunc(component.All("ATTACH"), func(other *ical.Property) bool { return other.ContentID() == id }) {
 		return
 	}
-	p := component.Add(&ical.Property{Name: "ATTACH", Value: data})
+	component.Add(p)
 	p.SetParam("ENCODING", "BASE64")
 	p.SetParam("VALUE", "BINARY")
 	p.SetParam("FILENAME", oneLine(file.Text("DisplayName")))
