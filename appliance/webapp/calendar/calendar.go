@@ -159,7 +159,7 @@ func New(d Deps) (*Pages, error) {
 		"hour": func(t time.Time) string { return t.Format("15:04") },
 		"file": staticURLFunc(),
 	})
-	return &Pages{d: d, pages: ps, undo: undo.Store[done]{MaxActions: maxUndos}}, err
+	return &Pages{d: d, pages: ps, undo: undo.Store[done]{MaxActions: maxUndos, MaxSize: maxUndoBytes}}, err
 }
 
 // staticURLFunc returns a function that builds the URL of a style sheet or script. The URLs change
@@ -244,9 +244,8 @@ func (v *visit) zone() *time.Location { return v.Now.Location() }
 // serve adapts a handler, and renders its error as a page.
 func (s *Pages) serve(page func(*visit) error) Page {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
-		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		v := &visit{ResponseWriter: w, Request: r, Who: who, Lang: i18n.FromRequest(r), Now: s.d.Now().In(layout.TimeZone(r, s.d.Zone()))}
-		err := r.ParseForm()
+		err := v.parseForm()
 		if err != nil {
 			err = &refusal{http.StatusRequestEntityTooLarge, i18n.Text("The form is too large to save. Shorten the description.")}
 		} else {

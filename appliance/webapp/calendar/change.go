@@ -24,6 +24,8 @@ type details struct {
 	Count              int       // the number of occurrences of a series, or 0
 	Reminders          []string  // see reminder.Key
 	Colour             string    // one of inEvent, or "" for the calendar's color
+	CallLink           string    // of a video call, or ""
+	Attachments        []attachment
 	Guests             []Somebody
 	Optional           []string // the addresses of the optional guests
 }
@@ -54,6 +56,7 @@ func (d *details) sameRecurrence(is *details) bool { return d.samePattern(is) &&
 // same reports whether the user has changed nothing.
 func (d *details) same(is *details) bool {
 	return d.Title == is.Title && d.Place == is.Place && d.Note == is.Note && d.Private == is.Private && d.Free == is.Free &&
+		d.CallLink == is.CallLink && slices.Equal(d.Attachments, is.Attachments) &&
 		d.Colour == is.Colour && d.sameTime(is) && d.sameRecurrence(is) &&
 		slices.Equal(d.Reminders, is.Reminders) && slices.Equal(d.Guests, is.Guests) && slices.Equal(d.Optional, is.Optional)
 }
@@ -146,6 +149,8 @@ func (c *change) applyFields(e, base *ical.Component) {
 	if c.was.Colour != c.is.Colour {
 		setValue(e, "COLOR", c.is.Colour)
 	}
+	c.applyCallLink(e, base)
+	updateAttachments(e, c.was.Attachments, c.is.Attachments)
 	updateReminders(e, c.was.Reminders, c.is.Reminders)
 	c.applyGuests(e)
 }

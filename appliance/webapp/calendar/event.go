@@ -59,6 +59,7 @@ type eventPage struct {
 	Ask         bool   // the page asks for confirmation before notifying guests of a cancellation
 	IsProposing bool   // the page is the form for proposing another time
 	Proposals   []shownProposal
+	FollowUps   followUps
 	Back        string
 	Comment     string              // for the organizer, as the user has entered it
 	Unbooked    map[string][]string // by address, the dates that a room has declined although it has accepted the series
@@ -73,6 +74,9 @@ type eventPage struct {
 	at      time.Time           // its recurrence ID; zero if the event does not repeat
 	planned []freebusy.Interval // caches dates
 	problem string              // what is wrong with the submitted time or recurrence
+
+	// These say what is wrong with the submitted call link and files.
+	linkProblem, refusedFiles string
 
 	// These cache storedTimes.
 	replaced       []freebusy.Interval
@@ -246,6 +250,8 @@ func (s *Pages) read(v *visit, p *eventPage) {
 	if p.PrivateNote = p.Calendar.privateNote(v.Lang, o, e); p.Calendar.hides(o, e) {
 		p.Title = v.Lang.T("Busy")
 	}
+	p.CallLink = eventtext.CallLink(e)
+	p.Attachments = p.storedAttachments()
 	p.Reminders, p.Colour = reminderKeys(e), colourOf(e)
 	p.Private, p.Free = o.IsPrivate(e), strings.EqualFold(e.Value("TRANSP"), "TRANSPARENT")
 	start, _ := o.Stamp(e.Get("DTSTART"), home)
@@ -322,6 +328,12 @@ func (s *Pages) event(v *visit) error {
 	if err != nil {
 		return err
 	}
+	if v.Form.Has(fileParam) {
+		return p.download(v)
+	}
+	if v.Form.Has(duplicateParam) && p.Name != "" {
+		return s.duplicate(v, p)
+	}
 	if v.Form.Has(proposeParam) {
 		return s.showProposalForm(v, http.StatusOK, p)
 	}
@@ -347,6 +359,7 @@ func (s *Pages) form(v *visit, code int, p *eventPage) error {
 		s.look(v, p)
 		s.showAvailability(v, p)
 	}
+	p.FollowUps = s.followUpsOf(v, p)
 	day := p.Start
 	if day.IsZero() {
 		day = v.Now

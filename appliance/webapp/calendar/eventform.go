@@ -45,6 +45,8 @@ func (s *Pages) typed(v *visit, p *eventPage) (d details, problem string) {
 	if d.Place == "" && p.isPlaceARoom() { // see TypedPlace
 		d.Place = was.Place
 	}
+	d.CallLink, p.linkProblem = p.submittedCallLink(f)
+	d.Attachments, p.refusedFiles = p.submittedAttachments(f)
 	p.details, p.planned = d, nil
 	return d, cmp.Or(problem, p.Lost)
 }

@@ -49,7 +49,7 @@ func startNewPart(head, rest *ical.Component, uid string) {
 	}
 }
 
-const partsQuery = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop>` +
+const partsQuery = listQuery +
 	`<c:filter><c:comp-filter name="VCALENDAR"><c:comp-filter name="VEVENT"><c:prop-filter name="%s"><c:text-match>%s</c:text-match>` +
 	`</c:prop-filter></c:comp-filter></c:comp-filter></c:filter></c:calendar-query>`
 

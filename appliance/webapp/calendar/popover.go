@@ -27,6 +27,8 @@ type popover struct {
 	Reminders                 []string
 	Location, Description     template.HTML
 	Call                      *eventtext.Call
+	Attachments               []attachment
+	FollowUps                 followUps
 	Organizer                 Somebody // zero for an event without guests
 	Sender                    string   // who has sent the invitation on behalf of the organizer, or ""
 	Guests, MoreGuests        []popoverGuest
@@ -84,6 +86,8 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 	out.Title = cmp.Or(event.Text("SUMMARY"), v.Lang.T("(no title)"))
 	out.Location = eventtext.ParsePlain(event.Text("LOCATION")).HTML(v.Lang)
 	out.Description = eventtext.Description(event).HTML(v.Lang)
+	out.Attachments = p.Attachments
+	out.FollowUps = s.followUpsOf(v, p)
 	out.Recurrence = p.RecurrenceSummary()
 	if p.Calendar.Write { // a reader is not reminded
 		out.Reminders = p.ReminderTexts()

@@ -140,11 +140,15 @@ func (p program) move(ctx context.Context, from, name, to string) error {
 	return err
 }
 
-const query = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop><c:filter>` +
+// listQuery begins a query for events without the content of their files, which must not be written back.
+const listQuery = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav">` +
+	`<d:prop><c:calendar-data posthouse-omit-files="yes"/></d:prop>`
+
+const query = listQuery + `<c:filter>` +
 	`<c:comp-filter name="VCALENDAR"><c:comp-filter name="VEVENT"><c:time-range start="%s" end="%s"/></c:comp-filter></c:comp-filter>` +
 	`</c:filter></c:calendar-query>`
 
-const everyEvent = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop>` +
+const everyEvent = listQuery +
 	`<c:filter><c:comp-filter name="VCALENDAR"><c:comp-filter name="VEVENT"/></c:comp-filter></c:filter></c:calendar-query>`
 
 // events returns a calendar's events within an interval, and possibly others.
@@ -223,6 +227,8 @@ func (a *answer) refused() error {
 		return &refusal{a.code, i18n.Text("Only the calendar's owner can change or delete a private item, or a series that includes one.")}
 	case says(davd.MarkPrivateCondition):
 		return &refusal{a.code, markPrivateText}
+	case says("max-resource-size"):
+		return &refusal{a.code, eventTooLargeText}
 	case says("need-privileges"):
 		return &refusal{a.code, i18n.Text("You can view this calendar but not edit it.")}
 	}

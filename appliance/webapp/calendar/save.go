@@ -67,6 +67,7 @@ func (s *Pages) reportConflict(v *visit, p *eventPage, action string) error {
 	}
 	s.typed(v, p)
 	p.Error = v.Lang.T("This event was changed while you were editing it. Your version is shown below. Saving it replaces the other change.")
+	p.Error = strings.TrimSpace(p.Error + " " + p.refusedFiles)
 	return s.form(v, http.StatusConflict, p)
 }
 
@@ -94,6 +95,9 @@ func (s *Pages) submit(v *visit, p *eventPage, action string) error {
 	case v.Form.Get("part") == "recurrence": // recurrence.js updates the summary
 		p.summarizeRecurrence()
 		return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "recurrence", p)
+	case p.refusedFiles != "": // whatever the button, because the form comes back without them
+		p.Error = p.refusedFiles
+		return s.form(v, http.StatusUnprocessableEntity, p)
 	case p.AtReminders:
 		return s.form(v, http.StatusOK, p)
 	case action == "time":
@@ -106,6 +110,7 @@ func (s *Pages) submit(v *visit, p *eventPage, action string) error {
 		p.Error, p.Next, p.Held = p.Lost, true, action == "enter"
 		return s.form(v, http.StatusOK, p)
 	}
+	problem = cmp.Or(problem, p.linkProblem)
 	if problem == "" {
 		s.look(v, p)
 		problem = p.conflictWarning(v.Form["told"])
@@ -199,6 +204,7 @@ func (s *Pages) write(v *visit, p *eventPage, was, is details) (*done, error) {
 		return nil, err
 	}
 	if rest != nil {
+		rest.PackFiles(p.object.Component)
 		d.meeting = meeting{calendar: in, name: series(rest).Value("UID") + ".ics"}
 		if err := d.put(v.Context(), in, d.meeting.name, rest, ""); err != nil {
 			return nil, errors.Join(err, d.back(v.Context()))
@@ -344,7 +350,7 @@ func (s *Pages) did(v *visit, d *done, day time.Time) {
 		q.Set("day", day.Format(time.DateOnly))
 	}
 	if d != nil {
-		q.Set("did", s.undo.Add(v.Who.Mailbox, d, 0))
+		q.Set("did", s.undo.Add(v.Who.Mailbox, d, d.sizeBytes()))
 	}
 	u.RawQuery = q.Encode()
 	s.redirect(v, u.String())

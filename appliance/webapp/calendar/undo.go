@@ -8,8 +8,11 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// maxUndos is how many actions are remembered for all users together.
-const maxUndos = 1000
+// These limit the actions that are remembered for all users together.
+const (
+	maxUndos     = 1000
+	maxUndoBytes = 64 << 20
+)
 
 // done records the changes of one action and the previous data.
 type done struct {
@@ -43,6 +46,7 @@ func (d *done) put(ctx context.Context, calendar, name string, o *ical.Component
 	}
 	var data []byte
 	if o != nil {
+		o.PackFiles(nil)
 		data = o.Bytes()
 	}
 	err := d.program.put(ctx, calendar, name, data, etag)
@@ -50,6 +54,14 @@ func (d *done) put(ctx context.Context, calendar, name string, o *ical.Component
 		d.before = append(d.before, old)
 	}
 	return err
+}
+
+// sizeBytes returns the size of the previous data.
+func (d *done) sizeBytes() (total int) {
+	for _, x := range d.before {
+		total += len(x.data)
+	}
+	return total
 }
 
 // move moves an object to another calendar of the same owner.

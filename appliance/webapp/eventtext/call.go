@@ -40,10 +40,6 @@ var services = []struct {
 	{"FaceTime", []string{"facetime.apple.com"}, regexp.MustCompile(`^/join`)},
 }
 
-// callProperties contain nothing but the link of a call.
-var callProperties = []string{"CONFERENCE", "X-GOOGLE-CONFERENCE", "X-MICROSOFT-SKYPETEAMSMEETINGURL",
-	"X-MICROSOFT-ONLINEMEETINGEXTERNALLINK"}
-
 // selfHosted matches the host names that companies commonly give to their own conference servers.
 var selfHosted = regexp.MustCompile(`^(meet|jitsi|bbb)\.[^.]+\.`)
 
@@ -53,25 +49,45 @@ var selfHosted = regexp.MustCompile(`^(meet|jitsi|bbb)\.[^.]+\.`)
 //  2. a known provider's meeting link in the location, URL or description
 //  3. a link in the location with a host name such as meet.example.com
 func FindCall(event *ical.Component) *Call {
-	for _, name := range callProperties {
-		for _, p := range event.All(name) {
-			if call := parseCall(strings.TrimSpace(p.Text())); call != nil && isForParticipants(p) {
-				return call
-			}
-		}
+	if call := ParseCall(CallLink(event)); call != nil {
+		return call
 	}
 	location := ParsePlain(event.Text("LOCATION")).spans
 	for _, s := range slices.Concat(location, []span{{ref: strings.TrimSpace(event.Text("URL"))}}, Description(event).spans) {
-		if call := parseCall(s.ref); call != nil && call.Service != "" {
+		if call := ParseCall(s.ref); call != nil && call.Service != "" {
 			return call
 		}
 	}
 	for _, s := range location {
-		if call := parseCall(s.ref); call != nil && selfHosted.MatchString(call.Host) {
+		if call := ParseCall(s.ref); call != nil && selfHosted.MatchString(call.Host) {
 			return call
 		}
 	}
 	return nil
+}
+
+// CallLink returns the link in a property that is meant for calls, as it is written there, or "".
+func CallLink(event *ical.Component) string {
+	for _, p := range event.Calls() {
+		link := strings.TrimSpace(p.Text())
+		if ParseCall(link) != nil && isForParticipants(p) {
+			return link
+		}
+	}
+	return ""
+}
+
+// withoutCallLink returns an event's DESCRIPTION without a last paragraph that only repeats its CallLink for other clients.
+func withoutCallLink(event *ical.Component) string {
+	text := event.Text("DESCRIPTION")
+	link := CallLink(event)
+	if link == "" {
+		return text
+	}
+	if text == link {
+		return ""
+	}
+	return strings.TrimSuffix(text, "\n\n"+link)
 }
 
 // isForParticipants rejects a CONFERENCE that is only a chat, a feed or the moderator's access (RFC 7986 section 6.3).
@@ -85,8 +101,8 @@ func isForParticipants(p *ical.Property) bool {
 	return true
 }
 
-// parseCall returns nil unless ref is an HTTPS URL without a user name, which could pose as the host.
-func parseCall(ref string) *Call {
+// ParseCall returns nil unless ref is an HTTPS URL without a user name, which could pose as the host.
+func ParseCall(ref string) *Call {
 	target, host := linkTarget(ref)
 	if !strings.HasPrefix(target, "https://") {
 		return nil
@@ -99,7 +115,7 @@ func parseCall(ref string) *Call {
 	if strings.HasSuffix(host, ".safelinks.protection.outlook.com") {
 		// Microsoft 365 wraps the links in mail. Only a known provider's meeting is unwrapped.
 		if inner := u.Query().Get("url"); !strings.Contains(strings.ToLower(inner), ".safelinks.") {
-			if wrapped := parseCall(inner); wrapped != nil && wrapped.Service != "" {
+			if wrapped := ParseCall(inner); wrapped != nil && wrapped.Service != "" {
 				return wrapped
 			}
 		}

@@ -51,7 +51,7 @@ type Text struct {
 // plain DESCRIPTION is blank or has the same words. Otherwise the HTML may be outdated, because some
 // clients update only DESCRIPTION.
 func Description(event *ical.Component) Text {
-	text := Parse(event.Text("DESCRIPTION"))
+	text := Parse(withoutCallLink(event))
 	if p := event.Get("X-ALT-DESC"); p != nil && strings.EqualFold(p.Param("FMTTYPE"), "text/html") {
 		if rich, letters := parseHTML(p.Text(), false), text.letters(); strings.TrimSpace(text.plain) == "" {
 			return rich

@@ -50,6 +50,7 @@
   const look = async () => {
     const mine = ++asked, typed = names().find((x) => x === document.activeElement)?.value;
     const body = new URLSearchParams([...new FormData(form)].filter(([name, value]) => name !== "guest" || value !== typed));
+    body.delete("upload");
     const sent = new Set(body.getAll("guest"));
     const answer = await fetch("/calendar/guests", { method: "POST", body }).catch(() => {});
     const signedOut = form.querySelector("[data-session-check]");

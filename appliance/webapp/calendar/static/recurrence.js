@@ -41,6 +41,7 @@ function setUp(form, section) {
     const request = ++latestRequest;
     const body = new URLSearchParams({ do: "add", part: "recurrence" });
     for (const [name, value] of new FormData(form)) body.append(name, String(value));
+    body.delete("upload");
     try {
       const response = await fetch("/calendar/event", { method: "POST", body });
       const text = await response.text();
