@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/mesh"
@@ -41,7 +42,7 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 			continue // it may be only silenced
 		}
 		a.Text, a.NextStep = words.Render(a.TextPhrase()), words.Render(a.NextPhrase())
-		subject, text := a.Format("https://" + o.h.Config.Host + "/")
+		subject, text := a.Format("https://" + knownhosts.ConsoleHost(o.h) + "/")
 		if _, err := o.d.NotifyPostmaster(ctx, subject, text); err != nil && ctx.Err() == nil {
 			o.h.Log.Warn("cannot send alert email", "what", a.Text, "err", err)
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/monitor/alertmail"
@@ -42,7 +43,8 @@ func (s *Service) payloadOf(a alertmail.Alert) payload {
 	words := s.h.Company.Language().WithOfficeNames(s.h.Company.State().OfficeDisplayName)
 	line := func(m *phrase.Message) string { return strings.Join(strings.Fields(words.Render(m)), " ") }
 	p := payload{State: "firing", Name: a.Name, About: a.Subject, Severity: a.Severity.String(), Office: a.Office, Since: a.Since.UTC(),
-		Summary: line(a.TextPhrase()), Next: line(a.NextPhrase()), Company: s.h.Company.Name(), URL: "https://" + s.h.Config.Host + "/"}
+		Summary: line(a.TextPhrase()), Next: line(a.NextPhrase()), Company: s.h.Company.Name(),
+		URL: "https://" + knownhosts.ConsoleHost(s.h) + "/"}
 	text := strings.TrimSpace(p.Summary + "\n" + p.Next)
 	if a.IsResolved {
 		p.State, p.Next, text = "resolved", "", line(phrase.New("Resolved: %v", a.TextPhrase()))

@@ -1,7 +1,10 @@
 package autoconfig
 
 import (
-	"posthouse/appliance/core/hostname"
+	"net/url"
+	"strings"
+
+	"posthouse/appliance/core/knownhosts"
 	"posthouse/mesh"
 )
 
@@ -15,11 +18,44 @@ func (s Service) outageURL(home mesh.NodeID, mustBeOnline bool) string {
 		if mustBeOnline && !s.h.Offices.IsOnline(office.ID) {
 			continue
 		}
-		if hostname.IsValid(office.Host) {
-			return Servers{Host: office.Host, HTTPSPort: PortOf(s.h.Config.Listen.HTTPS, 443)}.URL("/webmail").String()
+		if knownhosts.Resolves(s.h, office.Host) {
+			return s.webmailURL(office.Host).String()
 		}
 	}
 	return ""
+}
+
+func (s Service) webmailURL(host string) *url.URL {
+	return Servers{Host: host, HTTPSPort: PortOf(s.h.Config.Listen.HTTPS, 443)}.URL("/webmail")
+}
+
+// maxAlternatives is two because the name that all offices share may lead to the first alternative.
+const maxAlternatives = 2
+
+// AlternativeURLs returns where the users of home can read their mail if the host in their browser's address fails, best first.
+func (s Service) AlternativeURLs(home mesh.NodeID, failedHost string) (urls []*url.URL) {
+	if s.d.ReadingOffices == nil {
+		return nil
+	}
+	state := s.h.Company.State()
+	offices := s.d.ReadingOffices(state, home)
+	if own, ok := state.Node(home); ok && len(offices) > 0 { // it may be the office in front that fails
+		offices = append(offices, own)
+	}
+
+	var unreachable []*url.URL // they remain, because it may be this office that is cut off
+	for _, office := range offices {
+		address := s.webmailURL(office.Host)
+		switch {
+		case strings.EqualFold(address.Host, failedHost) || !knownhosts.Resolves(s.h, office.Host):
+		case s.h.Offices.IsOnline(office.ID):
+			urls = append(urls, address)
+		default:
+			unreachable = append(unreachable, address)
+		}
+	}
+	urls = append(urls, unreachable...)
+	return urls[:min(len(urls), maxAlternatives)]
 }
 
 // ReferralURL returns the address to which a branch-only office refers the users of an unreachable home. It returns ""

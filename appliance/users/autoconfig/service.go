@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/hostname"
+	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
@@ -61,6 +62,7 @@ func New(h part.Host, d Deps) Service { return Service{h, d} }
 // Part serves the settings and the CA certificate.
 func (s Service) Part() part.Part {
 	p := part.Part{Name: "mail programs", PublicHandlers: map[string]http.Handler{}, Ops: []api.Route{api.CACertificate.Handle(s.CA)}}
+	p.Tasks = append(p.Tasks, knownhosts.Task(s.h))
 	handler := Handler(s.Servers)
 	for _, path := range Paths {
 		p.PublicHandlers[path] = handler
