@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/netip"
+	"net/url"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -40,6 +41,8 @@ type Deps struct {
 	Outage *outage.Service
 	// ReferralURL returns the address at which the users of an unreachable home can read their mail, or "". It may be nil.
 	ReferralURL func(home mesh.NodeID) string
+	// AlternativeURLs returns where the users of home can read their mail if a host fails. It may be nil.
+	AlternativeURLs func(home mesh.NodeID, failedHost string) []*url.URL
 	// Groups holds the users' contact groups. It may be nil.
 	Groups *groups.Service
 	// Only tests that do not compose, snooze or unsubscribe may leave these nil.

@@ -36,6 +36,8 @@ type readPage struct {
 	AutoReplyNotice string
 	// OutageBanner is the text of the banner about an unreachable office, or "".
 	OutageBanner string
+	// AlternativeURLs lead to the webmail at other offices, in case this one fails.
+	AlternativeURLs []*url.URL
 	// LockReason says why nothing can be changed, and SearchNote what was not searched. They are "" except in a replica.
 	LockReason, SearchNote string
 
@@ -80,6 +82,9 @@ func (s *Webmail) read(v *request) error {
 	p.signatures = sync.OnceValue(func() []string { return s.signatureTexts(v) })
 	p.delayed = sync.OnceValue(func() map[string]bool { return s.delayedMessages(v, p.user) })
 	p.OutageBanner = s.outageBanner(v)
+	if s.d.AlternativeURLs != nil {
+		p.AlternativeURLs = s.d.AlternativeURLs(v.User.Home, v.Host)
+	}
 	if v.Replica != nil {
 		p.LockReason = v.lockReason()
 		p.SearchNote = s.replicaSearchNote(v)

@@ -1,6 +1,7 @@
-// Shows the notifications that the company sends, and opens the page that one is about. It keeps
-// nothing, and no page passes through it.
+// Shows the notifications that the company sends, and opens the page that one is about.
+// A scope has only one worker, so this one also includes the page for outages.
 "use strict";
+importScripts("outage-worker.js");
 addEventListener("install", (e) => { e.waitUntil(skipWaiting()); });
 
 addEventListener("push", (e) => {

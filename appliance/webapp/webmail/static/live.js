@@ -196,7 +196,9 @@ async function refresh() {
     reloadInPlace();
     return true;
   }
-  for (const id of ["folders", "auto-reply", "outage"]) patchChildren(document.getElementById(id), page.getElementById(id));
+  for (const id of ["folders", "auto-reply", "outage", "outage-links"]) {
+    patchChildren(document.getElementById(id), page.getElementById(id));
+  }
   patchConversation(page);
   dispatchEvent(new CustomEvent("mail:refreshed", { detail: page }));
   isListStale = isListInUse();

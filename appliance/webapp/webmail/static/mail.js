@@ -294,6 +294,10 @@
     e.preventDefault();
     import(`./panel.js${version}`).then(({ open }) => open(link)).catch(() => location.assign(link.href));
   });
+  const hasOutagePage = () => document.querySelector("#outage-links a") || navigator.serviceWorker?.controller;
+  const storeOutagePage = () => hasOutagePage() && import(`./outage.js${version}`).catch(console.warn);
+  addEventListener("htmx:after:settle", storeOutagePage);
+  storeOutagePage();
   const watchRecalls = () => document.querySelector("[data-recall-url]") && import(`./recall.js${version}`).catch(console.warn);
   addEventListener("htmx:after:settle", watchRecalls);
   watchRecalls();
