@@ -55,11 +55,11 @@ func (x *excel) listSheets() (names, parts []string, err error) {
 		case e.Name.Local == "workbookPr" && attribute(e, "date1904") != "":
 			x.uses1904, _ = strconv.ParseBool(attribute(e, "date1904"))
 		case e.Name.Local != "sheet" || strings.Contains(strings.ToLower(attribute(e, "state")), "hidden"):
-		case len(parts) < MaxSheets:
+		case len(parts) < x.options.MaxSheets:
 			names, parts = append(names, attribute(e, "name")), append(parts, targets[attribute(e, "id")])
 			return x.store(len(attribute(e, "name")))
 		case !x.options.IgnoreExcess:
-			return &LimitError{Limit: Sheets, Max: MaxSheets}
+			return &LimitError{Limit: Sheets, Max: x.options.MaxSheets}
 		default:
 			x.hasSkippedSheets = true
 		}

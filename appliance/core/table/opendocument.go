@@ -31,8 +31,8 @@ func (w *workbook) readOpenDocument() error {
 			if err := endRow(); err != nil {
 				return err
 			}
-			if len(w.sheets) == MaxSheets {
-				return &LimitError{Limit: Sheets, Max: MaxSheets}
+			if len(w.sheets) == w.options.MaxSheets {
+				return &LimitError{Limit: Sheets, Max: w.options.MaxSheets}
 			}
 			w.addSheet(attribute(e, "name"))
 			nextLine = 1

@@ -71,6 +71,8 @@ const HeadingRows = 50
 type Options struct {
 	// Encoding is the encoding that the user selected for a text file, or "" to detect it.
 	Encoding string
+	// MaxSheets, if positive, replaces the constant MaxSheets.
+	MaxSheets int
 	// MaxRows is the maximum number of nonempty rows in a sheet.
 	MaxRows int
 	// MaxColumns is the maximum number of cells in a row.
@@ -142,7 +144,7 @@ type Row struct {
 func Read(data []byte, o Options) (file File, err error) {
 	switch {
 	case bytes.HasPrefix(data, []byte("PK\x03\x04")):
-		file, err = readWorkbook(data, o)
+		file, err = ReadWorkbook(data, o)
 	case bytes.HasPrefix(data, []byte("\xd0\xcf\x11\xe0")):
 		err = ErrLegacyExcel
 	case bytes.HasPrefix(data, []byte("%PDF")):

@@ -3,6 +3,7 @@ package table
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"encoding/xml"
 	"errors"
 	"io"
@@ -83,7 +84,9 @@ func (w *workbook) checkStored() error {
 	return nil
 }
 
-func readWorkbook(data []byte, o Options) (File, error) {
+// ReadWorkbook is like Read for a workbook, but repairs nothing. With a LimitError, it also returns the rows before the limit.
+func ReadWorkbook(data []byte, o Options) (File, error) {
+	o.MaxSheets = cmp.Or(o.MaxSheets, MaxSheets)
 	if bytes.Count(data, []byte("PK\x01\x02")) > maxZipEntries { // archive/zip allocates for each entry
 		return File{}, ErrNotSpreadsheet
 	}
