@@ -234,6 +234,8 @@ type Message struct {
 	// Envelope holds the main header fields, such as the subject, sender and recipients.
 	Envelope       mime.Envelope `json:"Envelope"`
 	HasAttachments bool          `json:"Attachments"` // inline images do not count
+	// FoundIn is set by Mail.Search if an attachment contains a text of the query.
+	FoundIn *DocumentMatch `json:"FoundIn,omitempty"`
 
 	Header []Field `json:"Header"` // all fields, decoded, in their original order
 	// Body is the root of the message's MIME structure.
@@ -269,6 +271,8 @@ type Page struct {
 	// Order is the order of the results. It is NewestFirst, whatever the query asked for, if the
 	// office runs an older version.
 	Order Order `json:"Order,omitempty"`
+	// DocumentGap is set if the text of some attachments was not searched. An older office searches none, and never sets it.
+	DocumentGap DocumentGap `json:"DocumentGap,omitempty"`
 }
 
 // Changes lists the changes in a folder since an earlier value of its change counter (the
@@ -308,6 +312,8 @@ type Deps struct {
 	// Index is the full-text and thread index. If it is nil, searches read every message, and
 	// conversations include only recent messages.
 	Index *words.Index
+	// Documents lets Query.Text match the text of attachments. It may be nil.
+	Documents *DocumentIndexer
 	// Listings caches the MIME structures and headers that IMAP clients request for every message of
 	// a folder. It may be nil.
 	Listings *listing.Cache

@@ -26,6 +26,7 @@ type candidate struct {
 	body     transport.BodyReader
 	header   []byte // nil until it is read
 
+	documents         *documentSearch // may be nil
 	listing           *listing.Reader // of folder; may be nil
 	searchesAllFields bool            // Query.Text covers every header field; needs listing
 
@@ -50,14 +51,20 @@ func (c *candidate) match(ctx context.Context, q *query, f *mailstore.Folder, in
 	}
 	c.begin(f, info)
 	defer c.end()
-	if c.found != nil {
-		c.position = c.found.IndexOf(info.Record)
-	}
+	c.seek(f, info)
 	ok, err := q.matches(c)
 	if errors.Is(err, mailstore.ErrExpunged) {
 		return false, nil
 	}
 	return ok, err
+}
+
+// seek finds a message in the results of the indexes.
+func (c *candidate) seek(f *mailstore.Folder, info *mailstore.Info) {
+	if c.found != nil {
+		c.position = c.found.IndexOf(info.Record)
+	}
+	c.documents.seek(f, info)
 }
 
 // indexMatch returns the word index's answer for a key.

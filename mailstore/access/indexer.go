@@ -335,18 +335,8 @@ func (x *Indexer) readWords(b *words.Batch, s mailstore.Stored) {
 // clean removes permanently deleted messages from the indexes.
 func (x *Indexer) clean(ctx context.Context) error {
 	x.workStart = time.Now()
-	boxes, err := x.index.Mailboxes()
-	if err != nil {
+	if err := x.index.RetainAll(ctx, x.mail.Records); err != nil {
 		return err
-	}
-	for _, id := range boxes {
-		records, err := x.mail.Records(id)
-		if err != nil {
-			return err
-		}
-		if err := x.index.Retain(ctx, id, records); err != nil {
-			return err
-		}
 	}
 	return x.index.RetainThreads(ctx, x.mail.Records)
 }

@@ -117,7 +117,8 @@ func (m *Mailbox) search(ctx context.Context, folders []*folder, q Query, skip, 
 			return Page{}, err
 		}
 		if examined++; page.HasMore && examined%64 == 0 && time.Since(fullSince) > countFor {
-			return page, nil
+			found = 0 // unknown
+			break
 		}
 		ok, err := cand.match(ctx, compiled, x.folder.Folder, x.info)
 		if err != nil {
@@ -132,8 +133,8 @@ func (m *Mailbox) search(ctx context.Context, folders []*folder, q Query, skip, 
 		if len(page.Messages) >= limit {
 			page.HasMore, fullSince = true, time.Now()
 			if total, ok := countFromStatus(folders, q); ok {
-				page.Total = total
-				return page, nil
+				found = total
+				break
 			}
 			continue
 		}
@@ -145,11 +146,13 @@ func (m *Mailbox) search(ctx context.Context, folders []*folder, q Query, skip, 
 		if err != nil {
 			return Page{}, err
 		}
+		msg.FoundIn = cand.documents.explain(compiled)
 		page.Messages = append(page.Messages, msg)
 	}
 	if page.HasMore {
 		page.Total = found
 	}
+	page.DocumentGap = cand.documents.foundGap()
 	return page, nil
 }
 

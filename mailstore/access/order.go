@@ -102,9 +102,7 @@ func (c *candidate) mayMatch(ctx context.Context, q *query, x located) (bool, er
 	if !q.needsContent() {
 		return c.match(ctx, q, x.folder.Folder, x.info)
 	}
-	if c.found != nil {
-		c.position = c.found.IndexOf(x.info.Record)
-	}
+	c.seek(x.folder.Folder, x.info)
 	return !q.excluded(c), context.Cause(ctx)
 }
 

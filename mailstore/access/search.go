@@ -28,7 +28,7 @@ const (
 type Query struct {
 	Participants []string  `json:"People"`    // matches names and addresses in From, To, Cc and Bcc
 	Subject      []string  `json:"Subject"`   // matches the Subject field
-	Text         []string  `json:"Text"`      // matches user-visible header fields, attachment names or the body text
+	Text         []string  `json:"Text"`      // matches user-visible header fields, the body text, or the name or text of an attachment
 	Body         []string  `json:"Body"`      // matches the body text; non-text attachments are not searched
 	Fields       []Field   `json:"Fields"`    // matches header fields; an empty value matches any message that has the field
 	Since        time.Time `json:"Since"`     // received at or after this time
@@ -80,8 +80,9 @@ type fieldKey struct {
 
 // queryCompiler counts a query's criteria and collects its terms for the word index.
 type queryCompiler struct {
-	keys  int
-	terms []words.Term
+	keys    int
+	terms   []words.Term
+	hasText bool // some Query.Text is set
 }
 
 func (a *queryCompiler) key(s string, in ...words.Kind) key {
@@ -109,6 +110,7 @@ func (q *Query) compile(a *queryCompiler) (*query, error) {
 	if a.keys > MaxSearchKeys {
 		return nil, ErrTooManyKeys
 	}
+	a.hasText = a.hasText || len(q.Text) > 0
 	c := &query{
 		Query: q, participants: a.keysOf(q.Participants, words.KindParticipants), text: a.keysOf(q.Text, words.KindHeader, words.KindBody),
 		body: a.keysOf(q.Body, words.KindBody),
@@ -166,6 +168,9 @@ func (m *Mailbox) prepareSearch(q *Query) (*query, *candidate, error) {
 		if cand.found, err = m.s.d.Index.Find(m.Box.ID(), a.terms); err != nil {
 			cand.found = nil // the index logs the error
 		}
+	}
+	if m.s.d.Documents != nil && a.hasText {
+		cand.documents = m.s.d.Documents.search(m.Box.ID(), a.terms)
 	}
 	return c, cand, nil
 }
@@ -225,7 +230,12 @@ func (q *query) excluded(c *candidate) bool {
 	if c.searchesAllFields {
 		text = nil // the index has only the visible fields
 	}
-	for _, keys := range [...][]key{q.participants, text, q.body} {
+	for _, k := range text {
+		if c.indexMatch(k) == words.MatchNo && c.documents.indexMatch(k) == words.MatchNo {
+			return true
+		}
+	}
+	for _, keys := range [...][]key{q.participants, q.body} {
 		for _, k := range keys {
 			if c.indexMatch(k) == words.MatchNo {
 				return true
@@ -306,7 +316,7 @@ func (q *query) matches(c *candidate) (bool, error) {
 		}
 	}
 	for _, t := range q.text {
-		if ok, err := c.text(t, true); !ok || err != nil {
+		if ok, err := c.text(t, true); err != nil || !ok && !c.documents.contains(t) {
 			return false, err
 		}
 	}

@@ -26,12 +26,13 @@ func inWord(c byte) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' |
 
 // Batch collects messages to be added to the index.
 type Batch struct {
-	boxes map[mesh.MailboxID]*part
-	size  int
+	boxes    map[mesh.MailboxID]*part
+	size     int
+	maxWords int // per message
 }
 
 // NewBatch returns an empty batch. Fill it with AddMessage, then pass it to Index.Add.
-func NewBatch() *Batch { return &Batch{boxes: map[mesh.MailboxID]*part{}} }
+func NewBatch() *Batch { return &Batch{boxes: map[mesh.MailboxID]*part{}, maxWords: maxWords} }
 
 // MemoryBytes returns the approximate memory use of the batch.
 func (b *Batch) MemoryBytes() int { return b.size }
@@ -117,7 +118,7 @@ func (m *MessageWriter) Write(folded []byte) bool {
 		}
 		m.word = append(m.word, c)
 	}
-	return m.words < maxWords
+	return m.words < m.b.maxWords
 }
 
 // End finishes the current piece of text.
@@ -129,7 +130,7 @@ func (m *MessageWriter) End() {
 }
 
 func (m *MessageWriter) put() {
-	if m.words >= maxWords {
+	if m.words >= m.b.maxWords {
 		m.MarkIncomplete()
 		return
 	}
@@ -172,7 +173,7 @@ func (x *Index) load(ctx context.Context, p *part, m mesh.MailboxID, s *segment,
 		word := make([]byte, 0, 1+pieceSize)
 		for _, k := range kinds {
 			var rows [][]byte
-			if err := x.v.Scan(rowKey(keyWords, m, k, s.id, 0)[:26], nil, func(_, v []byte) bool {
+			if err := x.v.Scan(rowKey(x.key(keyWords), m, k, s.id, 0)[:26], nil, func(_, v []byte) bool {
 				rows = append(rows, bytes.Clone(v))
 				return true
 			}); err != nil {
@@ -180,7 +181,7 @@ func (x *Index) load(ctx context.Context, p *part, m mesh.MailboxID, s *segment,
 			}
 			for n, row := range rows {
 				x.YieldCPU(ctx)
-				lists, _, err := x.v.Get(rowKey(keyLists, m, k, s.id, n))
+				lists, _, err := x.v.Get(rowKey(x.key(keyLists), m, k, s.id, n))
 				if err != nil {
 					return err
 				}
@@ -264,19 +265,19 @@ func (x *Index) replace(ctx context.Context, m mesh.MailboxID, old []segment, p 
 	if len(p.messages) > 0 {
 		s := segment{id: x.next(), messages: p.messages}
 		var b kv.Batch
-		b.Put(numberedKey(keyDropped, m, s.id), []byte{format})
+		b.Put(numberedKey(x.key(keyDropped), m, s.id), []byte{format})
 		if err := x.apply(ctx, &b); err != nil {
 			return err
 		}
 		if err := x.write(ctx, m, &s, p); err != nil {
 			return err
 		}
-		change.Put(numberedKey(keySegment, m, s.id), s.row())
-		change.Delete(numberedKey(keyDropped, m, s.id))
+		change.Put(numberedKey(x.key(keySegment), m, s.id), s.row())
+		change.Delete(numberedKey(x.key(keyDropped), m, s.id))
 	}
 	for i := range old {
-		change.Delete(numberedKey(keySegment, m, old[i].id))
-		change.Put(numberedKey(keyDropped, m, old[i].id), []byte{format})
+		change.Delete(numberedKey(x.key(keySegment), m, old[i].id))
+		change.Put(numberedKey(x.key(keyDropped), m, old[i].id), []byte{format})
 	}
 	if change.Len() == 0 {
 		return nil
@@ -294,8 +295,8 @@ func (x *Index) write(ctx context.Context, m mesh.MailboxID, s *segment, p *part
 			return nil
 		}
 		var b kv.Batch
-		b.Insert(rowKey(keyWords, m, kind, s.id, n), append(bytes.Clone(words), 0))
-		b.Insert(rowKey(keyLists, m, kind, s.id, n), bytes.Clone(lists))
+		b.Insert(rowKey(x.key(keyWords), m, kind, s.id, n), append(bytes.Clone(words), 0))
+		b.Insert(rowKey(x.key(keyLists), m, kind, s.id, n), bytes.Clone(lists))
 		s.size += len(words) + len(lists)
 		n, words, lists = n+1, words[:0], lists[:0]
 		x.YieldCPU(ctx)
@@ -321,7 +322,7 @@ func (x *Index) write(ctx context.Context, m mesh.MailboxID, s *segment, p *part
 func (x *Index) drop(ctx context.Context, m mesh.MailboxID, id uint64) error {
 	var b kv.Batch
 	for _, k := range kinds {
-		for _, first := range []byte{keyWords, keyLists} {
+		for _, first := range []byte{x.key(keyWords), x.key(keyLists)} {
 			if err := x.v.Scan(rowKey(first, m, k, id, 0)[:26], nil, func(k, _ []byte) bool {
 				b.Delete(bytes.Clone(k))
 				return true
@@ -330,19 +331,38 @@ func (x *Index) drop(ctx context.Context, m mesh.MailboxID, id uint64) error {
 			}
 		}
 	}
-	b.Delete(numberedKey(keyDropped, m, id))
+	b.Delete(numberedKey(x.key(keyDropped), m, id))
 	return x.apply(ctx, &b)
 }
 
 // Mailboxes returns the mailboxes that have messages in the index.
 func (x *Index) Mailboxes() (all []mesh.MailboxID, err error) {
-	err = x.scan([]byte{keySegment}, func(k, _ []byte) bool {
+	err = x.scan([]byte{x.key(keySegment)}, func(k, _ []byte) bool {
 		if m := mesh.MailboxID(k[1:17]); len(all) == 0 || all[len(all)-1] != m {
 			all = append(all, m)
 		}
 		return true
 	})
 	return all, err
+}
+
+// RetainAll calls Retain for each mailbox, and then removes the segments that it has replaced.
+func (x *Index) RetainAll(ctx context.Context, recordsOf func(mesh.MailboxID) ([]uint64, error)) error {
+	boxes, err := x.Mailboxes()
+	if err != nil {
+		return err
+	}
+
+	for _, id := range boxes {
+		records, err := recordsOf(id)
+		if err != nil {
+			return err
+		}
+		if err := x.Retain(ctx, id, records); err != nil {
+			return err
+		}
+	}
+	return x.tidy(ctx)
 }
 
 // Retain keeps only the listed messages in a mailbox's index and removes the rest. records lists the

@@ -158,7 +158,7 @@ func (f *Results) read(s *searchTerm, l *stretch) bool {
 	}
 	for _, k := range s.Kinds {
 		var bad error
-		err := f.x.v.Scan(rowKey(keyWords, f.mailbox, k, l.id, 0)[:26], nil, func(key, words []byte) bool {
+		err := f.x.v.Scan(rowKey(f.x.key(keyWords), f.mailbox, k, l.id, 0)[:26], nil, func(key, words []byte) bool {
 			r := row{x: f.x, key: key, words: words, in: l}
 			more := false
 			for _, w := range s.fragments {
@@ -175,7 +175,7 @@ func (f *Results) read(s *searchTerm, l *stretch) bool {
 		}
 	}
 	// A segment's rows are removed atomically with the row that lists it.
-	for _, named := range []byte{keySegment, keyDropped} {
+	for _, named := range []byte{f.x.key(keySegment), f.x.key(keyDropped)} {
 		if _, ok, err := f.x.v.Get(numberedKey(named, f.mailbox, l.id)); ok || err != nil {
 			return err == nil
 		}
@@ -219,7 +219,7 @@ func (r *row) search(w *fragment) {
 func (r *row) add(w *fragment, number int) {
 	if r.lists == nil {
 		var ok bool
-		if r.lists, ok, r.err = r.x.v.Get(append([]byte{keyLists}, r.key[1:]...)); r.err == nil && !ok {
+		if r.lists, ok, r.err = r.x.v.Get(append([]byte{r.x.key(keyLists)}, r.key[1:]...)); r.err == nil && !ok {
 			r.err = errRow
 		}
 		r.left = reader{b: r.lists}

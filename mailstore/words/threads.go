@@ -25,6 +25,8 @@ const (
 	maxMentions = 4000
 	// rowsPerChange keeps each change of the thread index small.
 	rowsPerChange = 1000
+	// bytesPerChange bounds the rows that are read for one change.
+	bytesPerChange = 4 << 20
 )
 
 // IDHash is the hash of a message ID (RFC 5322 section 3.6.4). It is never 0.
@@ -202,9 +204,11 @@ func (x *Index) RetainThreads(ctx context.Context, recordsOf func(mesh.MailboxID
 func (x *Index) rewriteRows(ctx context.Context, first byte, rewrite func(b *kv.Batch, key, row []byte) error) error {
 	for from := []byte{first}; ctx.Err() == nil; {
 		var keys, rows [][]byte
+		size := 0
 		if err := x.v.Scan([]byte{first}, from, func(key, row []byte) bool {
 			keys, rows = append(keys, bytes.Clone(key)), append(rows, bytes.Clone(row))
-			return len(keys) < rowsPerChange
+			size += len(row)
+			return len(keys) < rowsPerChange && size < bytesPerChange
 		}); err != nil || len(keys) == 0 {
 			return err
 		}

@@ -12,7 +12,7 @@
 // and a replaced segment remains available for a while to readers that still use it.
 //
 // The same database holds the thread index, which links messages by the message IDs in their
-// headers and caches their stable IDs. DESIGN.md describes the row format.
+// headers and caches their stable IDs, and the text of attachments. DESIGN.md describes the row format.
 package words
 
 import (
@@ -47,7 +47,10 @@ var kinds = []Kind{KindBody, KindHeader, KindParticipants, KindSubject}
 
 const (
 	// format is the version of the rows. An index with another version is rebuilt.
-	format = 3
+	format = 4
+	// formatWithoutDocuments is adopted as it is. Its programs would never delete the text of attachments, so they must find
+	// another version.
+	formatWithoutDocuments = 3
 	// maxSegment is the size in bytes beyond which segments are not merged. It bounds the memory of a merge.
 	maxSegment = 8 << 20
 	// maxMessages bounds a segment too, so that its messages fit into a row.
@@ -68,11 +71,27 @@ const (
 // Index is a node's full-text index. Only one goroutine at a time may modify it, but any number may
 // query it.
 type Index struct {
-	opened func() error // waits until v is set or opening has failed
-	v      *kv.View
+	*database
+	isForDocuments bool
 	// YieldCPU is called periodically during updates, so that long updates can yield to other work. It
 	// is optional and must be set before the first update.
 	YieldCPU func(context.Context)
+}
+
+// database is shared by the main index and its Documents.
+type database struct {
+	opened func() error // waits until v is set or opening has failed
+	v      *kv.View
+
+	writeMu sync.Mutex // orders the calls of v.Apply
+}
+
+// key returns the first byte of a key of the word index, which is uppercase for Documents.
+func (x *Index) key(first byte) byte {
+	if x.isForDocuments {
+		return first - 'a' + 'A'
+	}
+	return first
 }
 
 // Open opens the index, creating an empty one if necessary.
@@ -87,7 +106,7 @@ func Open(ctx context.Context, opt kv.Options) (*Index, error) {
 // OpenInBackground returns at once, because opening verifies every file of the index. Queries wait for that, and return its error.
 // The index must not be modified before a query has succeeded.
 func OpenInBackground(ctx context.Context, opt kv.Options) *Index {
-	x := &Index{YieldCPU: func(context.Context) {}}
+	x := &Index{database: &database{}, YieldCPU: func(context.Context) {}}
 	x.opened = sync.OnceValue(func() error { return x.open(ctx, opt) })
 	go x.opened()
 	return x
@@ -122,9 +141,12 @@ func (x *Index) scan(prefix []byte, visit func(key, row []byte) bool) error {
 
 // begin cleans up after an interrupted change, and empties an index of another format.
 func (x *Index) begin(ctx context.Context) error {
-	row, ok, err := x.v.Get([]byte{keyPosition})
+	row, ok, err := x.v.Get([]byte{x.key(keyPosition)})
 	if err != nil {
 		return err
+	}
+	if len(row) == 9 && row[0] == formatWithoutDocuments {
+		return x.setPosition(binary.BigEndian.Uint64(row[1:])) // the next change tidies
 	}
 	if !ok || row[0] != format {
 		if empty, err := x.v.Empty(); err != nil {
@@ -142,7 +164,7 @@ func (x *Index) begin(ctx context.Context) error {
 // tidy removes the rows of invalid segments.
 func (x *Index) tidy(ctx context.Context) error {
 	var dropped [][]byte
-	if err := x.v.Scan([]byte{keyDropped}, nil, func(k, _ []byte) bool {
+	if err := x.v.Scan([]byte{x.key(keyDropped)}, nil, func(k, _ []byte) bool {
 		dropped = append(dropped, slices.Clone(k))
 		return true
 	}); err != nil {
@@ -167,7 +189,7 @@ func (x *Index) Close() error {
 // Position returns how far indexing has progressed, as a sequence number in the message log. All
 // messages up to that number are in the index.
 func (x *Index) Position() (uint64, error) {
-	row, ok, err := x.get([]byte{keyPosition})
+	row, ok, err := x.get([]byte{x.key(keyPosition)})
 	if err != nil || !ok || len(row) != 9 {
 		return 0, err
 	}
@@ -176,8 +198,8 @@ func (x *Index) Position() (uint64, error) {
 
 func (x *Index) setPosition(record uint64) error {
 	var b kv.Batch
-	b.Put([]byte{keyPosition}, binary.BigEndian.AppendUint64([]byte{format}, record))
-	return x.v.Apply(x.next(), &b)
+	b.Put([]byte{x.key(keyPosition)}, binary.BigEndian.AppendUint64([]byte{format}, record))
+	return x.applyNow(&b)
 }
 
 // next returns the number of the next change, which is also used as a segment ID.
@@ -188,6 +210,12 @@ func (x *Index) apply(ctx context.Context, b *kv.Batch) error {
 	if err := x.v.Room(ctx); err != nil {
 		return err
 	}
+	return x.applyNow(b)
+}
+
+func (x *Index) applyNow(b *kv.Batch) error {
+	x.writeMu.Lock()
+	defer x.writeMu.Unlock()
 	return x.v.Apply(x.next(), b)
 }
 
@@ -222,7 +250,7 @@ var errRow = errors.New("malformed search index row")
 
 // segments returns a mailbox's segments, oldest messages first.
 func (x *Index) segments(m mesh.MailboxID) (all []segment, err error) {
-	prefix := mailboxKey(keySegment, m)
+	prefix := mailboxKey(x.key(keySegment), m)
 	var bad error
 	err = x.scan(prefix, func(k, v []byte) bool {
 		s := segment{id: binary.BigEndian.Uint64(k[len(prefix):])}
