@@ -46,6 +46,7 @@ import (
 	"posthouse/appliance/users/autoconfig"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/activesync/devices"
+	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -106,6 +107,14 @@ func newSettings(n *Node) *companysettings.Service {
 				return nil
 			}
 			return replicas.IsReadingOff.Put(c.Values, !*r.OutageAccess)
+		},
+	}, {
+		Read: func(s view) { s.AttachmentSearch = !mailaccess.IsAttachmentSearchOff.Get(n.state) },
+		Change: func(_ context.Context, r request, c command) error {
+			if r.AttachmentSearch == nil {
+				return nil
+			}
+			return mailaccess.IsAttachmentSearchOff.Put(c.Values, !*r.AttachmentSearch)
 		},
 	}, {
 		Read: func(s view) { s.LDAPAddressBook = listeners.LDAP.Get(n.state) },

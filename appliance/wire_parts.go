@@ -57,6 +57,7 @@ import (
 	"posthouse/appliance/users/sizelimit"
 	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/logo"
+	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/push"
 	"posthouse/appliance/webapp/snooze"
@@ -66,7 +67,7 @@ import (
 // the secrets in this order.
 var Declared = slices.Concat(
 	migration.Declared, ldapsync.Declared, sso.Declared, backup.Declared, outbound.Declared, webhook.Declared, reputation.Declared,
-	expected.Declared, webproxy.Declared,
+	expected.Declared, webproxy.Declared, mailaccess.Declared,
 	signing.Declared, checklist.Declared, manager.Declared, sharedcert.Declared,
 	companyca.Declared, maintenance.Declared, membership.Declared,
 	merge.Declared, reachability.Declared, twins.Declared, updates.Declared, part.Declared, copyrate.Declared, recovery.Declared,

@@ -78,7 +78,7 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 		ReferralURL: n.autoconfig.ReferralURL, AlternativeURLs: n.autoconfig.AlternativeURLs,
 		SentCopies: n.sentCopies, Deliveries: n.history.Deliveries(historyDeps(n)), Streams: &n.connections, Recall: n.recall,
 		Groups: n.calendars.ContactGroups(), Outbox: n.outbox, Snooze: snoozed, Unsubscribe: unsubscribe.New(n.host("unsubscribe")),
-		Outage: n.outage})
+		Outage: n.outage, Documents: n.mailAccess})
 	if err != nil {
 		return Part{}, err
 	}

@@ -48,13 +48,14 @@ func benchmarkCompanyRules(b *testing.B, wordsIn string) {
 	b.ReportMetric(median(with)/median(without), "with/without")
 }
 
+const acceptSessions, acceptMessagesEach = 8, 100
+
 // measureAcceptRate returns the messages per second that eight sessions deliver. Each has 4 KB of text.
 func (m *Mesh) measureAcceptRate() float64 {
-	const sessions, each = 8, 100
 	to := m.User("hq", 0).Address
 	text := Text("benchmark", "joe@example.net", to) + strings.Repeat("Please send us the prices of these items by Friday.\r\n", 75)
 	var senders []*Sender
-	for range sessions {
+	for range acceptSessions {
 		s, err := m.FromOutside("joe@example.net", "hq")
 		if err != nil {
 			m.tb.Fatal(err)
@@ -66,7 +67,7 @@ func (m *Mesh) measureAcceptRate() float64 {
 	var wg sync.WaitGroup
 	for _, s := range senders {
 		wg.Go(func() {
-			for range each {
+			for range acceptMessagesEach {
 				if err := s.SendText("", text, to); err != nil {
 					m.tb.Error(err)
 					return
@@ -75,7 +76,7 @@ func (m *Mesh) measureAcceptRate() float64 {
 		})
 	}
 	wg.Wait()
-	rate := sessions * each / time.Since(began).Seconds()
+	rate := acceptSessions * acceptMessagesEach / time.Since(began).Seconds()
 	time.Sleep(500 * time.Millisecond) // deliveries and indexing must not slow the other office
 	return rate
 }

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/doctext"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/demo/guide"
@@ -241,6 +242,7 @@ func (a *app) serveDemoOffice(c *cobra.Command, _ []string) error {
 	machine := func(dnsServer string, logger *slog.Logger) environment.Environment {
 		env := line.Environment(dnsServer, logger)
 		env.ViewOptions.Statfs = demo.Statfs
+		env.DialExtractor = doctext.Unconfined(logger)
 		return env
 	}
 	return a.serveOn(machine).RunE(c, nil)

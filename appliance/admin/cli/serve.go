@@ -17,13 +17,20 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/dataowner"
+	"posthouse/appliance/core/doctext"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/offline"
 	"posthouse/appliance/monitor/logs"
 )
 
-func (a *app) serve() *cobra.Command { return a.serveOn(environment.System) }
+func (a *app) serve() *cobra.Command {
+	return a.serveOn(func(dnsServer string, logger *slog.Logger) environment.Environment {
+		env := environment.System(dnsServer, logger)
+		env.DialExtractor = doctext.DialUnit
+		return env
+	})
+}
 
 // serveOn returns the serve command for the environment that machine creates.
 func (a *app) serveOn(machine func(dnsServer string, logger *slog.Logger) environment.Environment) *cobra.Command {

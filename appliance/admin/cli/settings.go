@@ -113,6 +113,7 @@ func (a *app) settings() *cobra.Command {
 		sendOnBehalf                      onOff = true
 		greetingDelay                     int
 		outageAccess                      onOff = true
+		attachmentSearch                  onOff = true
 		activeSync, screenLock            onOff
 		pop3                              onOff
 	)
@@ -138,6 +139,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 			add("send-on-behalf", (*onOff)(&s.SendOnBehalf))
 			add("greeting-delay", s.GreetingDelaySeconds)
 			add("outage-access", (*onOff)(&s.OutageAccess))
+			add("attachment-search", (*onOff)(&s.AttachmentSearch))
 			add("ldap-address-book", (*onOff)(&s.LDAPAddressBook))
 			add("pop3", (*onOff)(&s.POP3))
 			add("activesync", (*onOff)(&s.ActiveSync))
@@ -173,6 +175,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 				SendOnBehalf:         ifSet(c, "send-on-behalf", bool(sendOnBehalf)),
 				GreetingDelaySeconds: ifSet(c, "greeting-delay", greetingDelay),
 				OutageAccess:         ifSet(c, "outage-access", bool(outageAccess)),
+				AttachmentSearch:     ifSet(c, "attachment-search", bool(attachmentSearch)),
 				LDAPAddressBook:      ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
 				ActiveSync:           ifSet(c, "activesync", bool(activeSync)),
 				PhoneScreenLock:      ifSet(c, "phone-screen-lock", bool(screenLock)),
@@ -228,6 +231,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 		"offices' own networks, such as 203.0.113.7,198.51.100.0/24; \"anywhere\" allows all addresses")
 	set.Flags().IntVar(&greetingDelay, "greeting-delay", 0,
 		"`seconds` that other mail servers wait for the SMTP greeting, up to 25; those that send first are rejected")
+	set.Flags().Var(&attachmentSearch, "attachment-search", "on or off; when on, searches cover the text of PDF and Office files")
 	set.Flags().Var(&outageAccess, "outage-access", "on or off; when on, users read their replicas in the webmail while their office is down")
 	set.Flags().Var(&sendOnBehalf, "send-on-behalf", "on or off; when on, users can let an assistant send mail on their behalf")
 	set.Flags().Var(&recall, "recall", "message recall: on or off; when on, users can withdraw unread mail from colleagues for an hour")

@@ -93,6 +93,9 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (d done, e
 	if c.OutageAccess, isValid = onOrOff(r, "outage_access"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.outage-access", "Outage access can only be on or off.")
 	}
+	if c.AttachmentSearch, isValid = onOrOff(r, "attachment_search"); !isValid {
+		return d, apitypes.Errorf(apitypes.Usage, "settings.attachment-search", "Attachment search can only be on or off.")
+	}
 	if c.LDAPAddressBook, isValid = onOrOff(r, "ldap_address_book"); !isValid {
 		return d, apitypes.Errorf(apitypes.Usage, "settings.ldap", "The LDAP address book can only be on or off.")
 	}

@@ -259,6 +259,8 @@ const (
 	// FilterDown reports that the spam or virus scanner is not working, so this office either
 	// defers incoming mail or accepts it unscanned.
 	FilterDown = "filter.down"
+	// ExtractorDown reports that this office cannot extract the text of attachments, so searches miss it.
+	ExtractorDown = "extractor.down"
 	// SenderLimitExceeded reports that a sender exceeded the hourly limit for external recipients.
 	SenderLimitExceeded = "sender.limit"
 )

@@ -49,6 +49,8 @@ type Settings struct {
 	GreetingDelaySeconds int `json:"greeting_delay_seconds"`
 	// OutageAccess is true if users can read their replicas in the webmail while their office is unreachable.
 	OutageAccess bool `json:"outage_access"`
+	// AttachmentSearch is true if searches cover the text of PDF and Office files, and Office files have a preview. It is true by default.
+	AttachmentSearch bool `json:"attachment_search"`
 	// LDAPAddressBook is true if every office serves the company address list over LDAP.
 	LDAPAddressBook bool `json:"ldap_address_book"`
 	// WebProxy is the proxy for the master candidates' outgoing HTTP calls, without its user name and password.
@@ -138,6 +140,8 @@ type SettingsChange struct {
 	GreetingDelaySeconds *int `json:"greeting_delay_seconds,omitempty"`
 	// OutageAccess allows or forbids reading replicas in the webmail. It has an effect only while replicas are on.
 	OutageAccess *bool `json:"outage_access,omitempty"`
+	// AttachmentSearch turns the search in attachments and the preview of Office files on or off. Off deletes the extracted text.
+	AttachmentSearch *bool `json:"attachment_search,omitempty"`
 	// LDAPAddressBook turns the LDAP address book on or off. Turning it off ends all LDAP sessions.
 	LDAPAddressBook *bool `json:"ldap_address_book,omitempty"`
 	// WebProxy is the URL of the proxy for the backup bucket, the webhook and the heartbeat. An empty string removes it.

@@ -35,6 +35,9 @@ type Environment struct {
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
 	// Dial connects to other hosts, such as mail servers.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// DialExtractor connects to the confined process that extracts the text of attachments; see package doctext. If it is
+	// nil, attachments are not searched.
+	DialExtractor func(ctx context.Context) (net.Conn, error)
 	// SourceAddr returns the local address that this machine uses to reach dest, without sending
 	// any packets. If SourceAddr is nil, the source address is unknown.
 	SourceAddr func(dest netip.Addr) (netip.Addr, error)

@@ -7,10 +7,12 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/portal"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
@@ -45,15 +47,19 @@ type Service struct {
 	d     Deps
 	state *domain.Machine
 
+	settingsChanged task.Signal
+	previews        chan struct{} // a token for each preview that is being extracted
+
 	// These are set by RegisterData.
-	local    *access.Store
-	listings *listing.Cache
-	indexer  *access.Indexer // nil without a word index
+	local     *access.Store
+	listings  *listing.Cache
+	indexer   *access.Indexer                        // nil without a word index
+	documents atomic.Pointer[access.DocumentIndexer] // nil without a word index or an extractor
 }
 
 // New returns a Service. It opens no local mailbox until the node has registered its Part.
 func New(h part.Host, d Deps) *Service {
-	return &Service{h: h, d: d, state: h.Company.State()}
+	return &Service{h: h, d: d, state: h.Company.State(), previews: make(chan struct{}, maxPreviews)}
 }
 
 // Part serves this office's mailboxes to the offices where their users sign in, and maintains the indexes.
@@ -63,11 +69,14 @@ func (s *Service) Part() part.Part {
 	handlers[access.Path] = s.handler(access.Path, s.openWhole)
 	handlers[access.GrantedPath] = s.handler(access.GrantedPath, s.openGranted)
 	p := part.Part{
-		Name: "mail", RegisterData: s.register,
-		Run: []func(context.Context) error{s.runIndexer, shared.Run, shared.RunCache, shared.Transfers.Run,
+		Name: "mail", RegisterData: s.register, Conditions: s.reportExtractor,
+		Run: []func(context.Context) error{s.runIndexer, s.runDocumentIndexer, shared.Run, shared.RunCache, shared.Transfers.Run,
 			func(ctx context.Context) error { return s.local.RunMarkCleanup(ctx) },
 			func(ctx context.Context) error { return s.listings.Run(ctx) }},
 		OnChange: func(c domain.Change) {
+			if c.Parts&domain.Values != 0 {
+				s.settingsChanged.Notify()
+			}
 			if mayChangeRights(c) {
 				shared.NotifyChanged()
 			}
@@ -98,18 +107,21 @@ func (s *Service) Part() part.Part {
 
 func (s *Service) register() {
 	mail, journal, index := s.h.Store.Mail(), s.h.Store.Journal(), s.d.WordIndex()
+	if index != nil {
+		s.indexer = access.NewIndexer(index, mail, s.d.IndexLog)
+		s.documents.Store(s.newDocumentIndexer())
+	}
+
 	binder := sharing.MarkBinder{State: s.state}
 	s.listings = listing.New(listing.Config{FS: s.h.Env.Disk, Dir: s.d.ListingDir, Mail: mail, FreeBytes: journal.View().Free, Log: s.h.Log})
 	s.local = access.New(access.Deps{
 		OpenMailbox: mail.Mailbox, NewDraft: journal.NewDraft, WaitForSpace: journal.Admit, Index: index, Listings: s.listings,
 		OnJunkMove: s.d.OnJunkMove, LabelRows: s.h.Store.Rows(),
+		Documents: s.documents.Load(),
 		Marks: &access.MarkDeps{
 			Rows: s.h.Store.Rows(), Mail: mail, Location: markRows, Bind: binder.Bind, Follow: binder.Follow, Now: s.h.Now, Log: s.h.Log,
 		},
 	})
-	if index != nil {
-		s.indexer = access.NewIndexer(index, mail, s.d.IndexLog)
-	}
 }
 
 func (s *Service) runIndexer(ctx context.Context) error {

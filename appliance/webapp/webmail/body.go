@@ -119,6 +119,9 @@ func loadBodyWith(v *request, m *access.Message, forPaper paperRenderer) (messag
 	}
 	for _, p := range attachments {
 		a := newAttachmentLink(b.Ref, p)
+		if v.hasDocumentPreview(p) {
+			a.PreviewURL = partURL("/webmail/view", b.Ref, p)
+		}
 		b.Attachments = append(b.Attachments, a)
 		if a.PreviewURL != "" && !p.IsInline && !displayed[p] && len(displayed) < maxPreviews {
 			b.Previews, displayed[p] = append(b.Previews, a), true

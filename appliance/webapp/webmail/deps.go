@@ -37,6 +37,8 @@ type Deps struct {
 	Streams    Streams
 	// Recall withdraws sent messages. If it is nil, none can be recalled.
 	Recall Recaller
+	// Documents extracts the text for previews of Office files. It may be nil.
+	Documents Documents
 	// Outage serves replicas and reads the queue. Only Part requires it.
 	Outage *outage.Service
 	// ReferralURL returns the address at which the users of an unreachable home can read their mail, or "". It may be nil.

@@ -32,6 +32,8 @@ type messageList struct {
 	Hints                  []string      // about the terms of the search
 	Warnings               []string      // why results are missing
 
+	DocumentGap access.DocumentGap // why some attachments were not searched
+
 	namesScope  bool // the search has a term such as in:sent
 	isCutOff    bool // more results follow, but cannot be listed
 	order       access.Order
@@ -60,6 +62,7 @@ type row struct {
 	Count          int // messages in the conversation
 	Subject        string
 	Preview        string
+	FoundIn        *access.DocumentMatch
 	Time           string
 	Size           int64  // bytes; 0 unless the list is sorted by size
 	Folders        string // titles, if the list spans several folders
@@ -175,6 +178,7 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 	}
 	_, r.Avatar = s.correspondent(v, p, lead, r.Count)
 	r.Labels = p.threadLabels(t)
+	r.FoundIn = documentMatch(t.shown, p.highlighter)
 
 	box := s.sharedMailbox(v.User, lead.ID.SharedNumber)
 	var names, folders []string

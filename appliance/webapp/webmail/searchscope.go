@@ -131,6 +131,7 @@ func (s *Webmail) search(v *request, p *readPage, q access.Query) (access.Page, 
 		box, isGone := p.shared.containing(names[i]), errors.Is(err, mailstore.ErrNoFolder)
 		switch {
 		case err == nil:
+			p.DocumentGap = cmp.Or(p.DocumentGap, pages[i].DocumentGap)
 			continue
 		case isGone && len(names) > 1: // deleted just now
 		case box == nil || !p.IsSearch() || isGone || errors.Is(err, access.ErrTooManyKeys):

@@ -75,6 +75,8 @@ func (s *Webmail) view(v *request) error {
 	}
 	h.Set("Cache-Control", "no-store")
 	switch t := previewType(p); {
+	case v.hasDocumentPreview(p):
+		return s.viewDocument(v, p)
 	case t == "":
 		return fileNotFound()
 	case t == pdfType:

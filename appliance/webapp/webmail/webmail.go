@@ -123,13 +123,15 @@ type request struct {
 	Now  time.Time // in the user's time zone
 	// Replica is set if Mail is the user's replica, because the home office is unreachable.
 	Replica *outage.Replica
+
+	documents Documents // may be nil
 }
 
 // serve opens the user's mailbox, calls page, and renders an error page if it fails.
 func (s *Webmail) serve(page func(*request) error) Page {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
 		now := s.h.Now().In(layout.TimeZone(r, s.h.Company.TimeZone()))
-		v := &request{ResponseWriter: w, Request: r, User: who, Lang: i18n.FromRequest(r), Now: now}
+		v := &request{ResponseWriter: w, Request: r, User: who, Lang: i18n.FromRequest(r), Now: now, documents: s.d.Documents}
 		err := s.openMail(v)
 		if err == nil {
 			err = page(v)

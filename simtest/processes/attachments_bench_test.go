@@ -1,0 +1,130 @@
+package processes
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+
+	"posthouse/simtest/need"
+)
+
+// BenchmarkAttachmentBacklog compares an office at which 10,000 documents wait to be indexed (40 with -short) to one of
+// release 1.4 with the same mail. The offices take turns. The demo has no unit, so systemd's work for each file is not included.
+func BenchmarkAttachmentBacklog(b *testing.B) {
+	need.Programs(b, "pdftotext")
+	documents, rounds := 10_000, 15
+	if testing.Short() {
+		documents, rounds = 40, 1
+	}
+
+	old, current := upWith(b, program(b, "1.4"), []string{"hq"}), Up(b, "hq")
+	current.setAttachmentSearch("off")
+	for _, m := range []*Mesh{old, current} {
+		owner := m.User("hq", 1)
+		for i := range documents {
+			name, file := distinctDocument(b, i)
+			m.sendDocument(owner, name, file)
+		}
+		m.awaitMatches(owner, "joe@example.net", documents)
+	}
+	countIndexed := func() int { return current.countMatches(current.User("hq", 1), "predavaci") }
+
+	// The size comes first, because the index would also grow by the mail of the rounds.
+	time.Sleep(time.Duration(documents) * 6 * time.Millisecond) // for the word index
+	sizeBefore := current.measureIndexBytes()
+	current.setAttachmentSearch("on")
+	began := time.Now()
+	for countIndexed() < documents {
+		time.Sleep(2 * time.Second)
+	}
+	took := time.Since(began)
+	growth := current.measureIndexBytes() - sizeBefore
+
+	var accepting, delivering []float64
+	indexed := 0
+	for b.Loop() {
+		for range rounds {
+			current.setAttachmentSearch("off") // restores the backlog, and leaves the processor to the other office
+			time.Sleep(2 * time.Second)
+			oldAccepted, oldDelivered := old.measureRates(func() {})
+
+			current.setAttachmentSearch("on")
+			indexed -= countIndexed()
+			accepted, delivered := current.measureRates(func() { indexed += countIndexed() })
+			accepting = append(accepting, accepted/oldAccepted)
+			delivering = append(delivering, delivered/oldDelivered)
+		}
+	}
+
+	slices.Sort(accepting)
+	slices.Sort(delivering)
+	b.ReportMetric(accepting[len(accepting)/2], "accepting/1.4")
+	b.ReportMetric(delivering[len(delivering)/2], "delivering/1.4")
+	b.ReportMetric(float64(indexed), "indexed-meanwhile")
+	b.ReportMetric(took.Seconds(), "s-for-all")
+	b.ReportMetric(float64(growth)/float64(documents), "index-B/document")
+}
+
+// distinctDocument returns, in turn, LibreOffice's PDF file with a unique comment, and a text of 2,000 random words.
+func distinctDocument(b *testing.B, n int) (name string, file []byte) {
+	if n%2 == 0 {
+		return "offer.pdf", fmt.Appendf(readDocument(b, "cs.pdf"), "%% %d\n", n)
+	}
+
+	var packed bytes.Buffer
+	z := zip.NewWriter(&packed)
+	w, _ := z.Create("content.xml")
+	vocabulary := rand.NewZipf(rand.New(rand.NewPCG(1, uint64(n))), 1.1, 2, 200_000)
+	for range 2000 {
+		fmt.Fprintf(w, "<text:p>%s</text:p>", strconv.FormatUint(vocabulary.Uint64()*1_000_003, 36))
+	}
+	fmt.Fprint(w, "<text:p>Předávací</text:p>")
+	z.Close()
+	return "offer.odt", packed.Bytes()
+}
+
+// measureIndexBytes restarts hq, because only a closed index has all of its rows in tables.
+func (m *Mesh) measureIndexBytes() (size int64) {
+	m.stop("hq")
+	fmt.Sscan(run(m.tb, "du", "-sB1", filepath.Join(m.Node("hq").DataDir, "view", "words")), &size)
+	m.Start("hq")
+	m.agree(time.Minute, "hq")
+	return size
+}
+
+// measureRates returns the messages per second that hq accepts and delivers. It calls atEnd after the last delivery.
+func (m *Mesh) measureRates(atEnd func()) (accepted, delivered float64) {
+	c, inbox, err := m.folder(m.User("hq", 0), "INBOX")
+	if err == nil {
+		err = c.Unselect().Wait()
+	}
+	if err != nil {
+		m.tb.Fatal(err)
+	}
+	defer c.Close()
+
+	const messages = acceptSessions * acceptMessagesEach
+	began := time.Now()
+	acceptRate := make(chan float64, 1)
+	go func() { acceptRate <- m.measureAcceptRate() }()
+	for count := inbox.NumMessages; count < inbox.NumMessages+messages && !m.tb.Failed(); {
+		time.Sleep(2 * time.Millisecond)
+		status, err := c.Status("INBOX", &imap.StatusOptions{NumMessages: true}).Wait()
+		if err != nil {
+			m.tb.Fatal(err)
+		}
+		count = *status.NumMessages
+	}
+
+	delivered = messages / time.Since(began).Seconds()
+	atEnd()
+	return <-acceptRate, delivered
+}
