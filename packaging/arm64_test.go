@@ -95,7 +95,7 @@ func TestReleaseForBothArchitectures(t *testing.T) {
 	hq.waitForOutput("\n  \"version\": \""+version+"\"", "posthouse", "status", "--json")
 	hq.waitForOutput("step done", "cat", "/run/posthouse-update/install")
 
-	tar = strings.TrimSpace(emulate(t, 0, "../.ci/debian-root trixie adduser,ca-certificates arm64"))
+	tar = strings.TrimSpace(emulate(t, 0, "../.ci/debian-root trixie adduser,ca-certificates,"+popplerPackages+" arm64"))
 	root := t.TempDir()
 	run(t, "tar", "-xf", tar, "-C", root)
 	err := os.WriteFile(filepath.Join(root, "answers"), []byte(foundingAnswers), 0o600)

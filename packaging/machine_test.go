@@ -203,10 +203,13 @@ func (m *machine) waitForOutput(text string, args ...string) string {
 	return string(out)
 }
 
-// debian returns a tar file of a minimal Debian system with these additional packages.
+// popplerPackages are dependencies of the package. The machines cannot download them.
+const popplerPackages = "poppler-utils,poppler-data"
+
+// debian returns a tar file of a minimal Debian system with Poppler and these additional packages.
 func debian(t *testing.T, suite, packages string) string {
 	t.Helper()
-	cmd := exec.Command("../.ci/debian-root", suite, packages)
+	cmd := exec.Command("../.ci/debian-root", suite, packages+","+popplerPackages)
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
