@@ -25,6 +25,8 @@ const (
 	documentBatch = 1000
 	// documentRetry is the delay after an error, and the longest rest.
 	documentRetry = time.Minute
+	// documentRestPerArrival makes the indexer nearly idle from ten messages a second on, which may be all that a slow machine accepts.
+	documentRestPerArrival = 100 * time.Millisecond
 )
 
 // DocumentDeps holds the dependencies of a DocumentIndexer.
@@ -145,7 +147,7 @@ func (x *DocumentIndexer) pause(ctx context.Context) {
 		return
 	}
 
-	forArrivals := min(time.Duration(x.arrived.Swap(0))*restPerArrival, busyRestFactor*worked, documentRetry)
+	forArrivals := min(time.Duration(x.arrived.Swap(0))*documentRestPerArrival, busyRestFactor*worked, documentRetry)
 	wait(ctx, max(min(worked, maxRest), forArrivals))
 	x.workStart = time.Now()
 }
