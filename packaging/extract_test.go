@@ -28,6 +28,8 @@ func TestPartExtractorIsConfined(t *testing.T) {
 			t.Parallel()
 			tar := debian(t, suite, "systemd-sysv,dbus,iproute2,adduser,ca-certificates,curl")
 			m := boot(t, tar, "hq", "127.0.0.1 localhost hq.company.test\n", repo.dist)
+			// A check for updates would hold apt's lock.
+			m.shell("systemctl mask posthouse-update.timer posthouse-update.path && systemctl stop 'apt-daily*'")
 			m.write("/answers", foundingAnswers)
 			m.shell("cp /srv/dist/apt/posthouse.sources /etc/apt/sources.list.d/ && apt-get update && debconf-set-selections /answers")
 			install := func(version string) {

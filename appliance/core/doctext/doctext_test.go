@@ -137,7 +137,8 @@ func TestIdeographsAreRepaired(t *testing.T) {
 }
 
 func checkLimited(t *testing.T, name string, file []byte) {
-	got := textOf(t, file)
+	var got Text
+	synctest.Test(t, func(t *testing.T) { got = textOf(t, file) }) // so that no timeout comes before the limit
 	if !got.IsPartial || !strings.Contains(got.Content, "start") || strings.Contains(got.Content, "end") {
 		t.Errorf("%s: %.40q, partial: %t", name, got.Content, got.IsPartial)
 	}
