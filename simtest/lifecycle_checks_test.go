@@ -377,6 +377,7 @@ func (l *lifecycle) checkMeetings() {
 			continue
 		}
 		events := l.events(a, a)
+		l.checkCallAndFile(a, events["weekly"].Path)
 		for _, uid := range []string{"weekly", "review"} {
 			if data := events[uid].Data; !strings.Contains(data, "\nDTSTART:"+icalTime(l.start[uid])) || strings.Contains(data, "CANCELLED") {
 				l.t.Errorf("%s must have %s at %s, but has %q", a.role, uid, icalTime(l.start[uid]), data)

@@ -238,7 +238,7 @@ func (l *lifecycle) fillCalendars() {
 	}
 	add(l.eva, "dentist", "BEGIN:VALARM\nACTION:DISPLAY\nTRIGGER;VALUE=DATE-TIME:"+icalTime(time.Now())+"\nEND:VALARM\n")
 	l.w.Until("the reminder arrives", 2*time.Minute, func() bool { return slices.ContainsFunc(l.phone.heard(), isDentistReminder) })
-	add(l.eva, "weekly", "RRULE:FREQ=WEEKLY;COUNT=4\n", l.address(l.olga), l.address(l.petr), l.at("room"), guestAddress)
+	add(l.eva, "weekly", "RRULE:FREQ=WEEKLY;COUNT=4\n"+weeklyCallAndFile, l.address(l.olga), l.address(l.petr), l.at("room"), guestAddress)
 	add(l.petr, "review", "", l.address(l.eva), l.address(l.olga))
 	for owner, with := range map[*account]*account{l.eva: l.olga, l.petr: l.eva} {
 		l.must(api.ShareCalendar.Do(Ctx(), l.admin(),
