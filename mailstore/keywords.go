@@ -69,6 +69,19 @@ func (f *Folder) lockForKeywords(words []string) error {
 	return f.lockLoaded()
 }
 
+// CheckKeywords returns ErrTooMany if the folder has no room for the keywords at present.
+func (f *Folder) CheckKeywords(words []string) error {
+	if err := f.lockForKeywords(words); err != nil {
+		return err
+	}
+	defer f.mb.mu.Unlock()
+
+	if f.loaded && len(keywordTable(f.keywords.words(f.usedKeywords())).with(words)) > MaxKeywords {
+		return ErrTooMany
+	}
+	return nil
+}
+
 // reserveKeywords checks that the words fit together with the keywords that are in use or that pending records may set.
 // If the folder is not loaded, Apply omits the words that do not fit. mb.mu is held.
 func (f *Folder) reserveKeywords(words []string) error {

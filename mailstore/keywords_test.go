@@ -73,3 +73,22 @@ func TestUnusedKeywordsAreReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveredMessageHasItsKeywords(t *testing.T) {
+	w := newWorld(t, mailstore.Options{KeepDeleted: 2, Now: time.Now})
+	w.create(1)
+	_, err := w.appendMessage("INBOX", time.Time{}, "other")
+	w.check(err)
+	uid, err := w.appendMessage("Trash", time.Time{}, "VIP")
+	w.check(err)
+	_, err = w.folder(1, "Trash").Remove(t.Context(), []mailstore.UID{uid})
+	w.check(err)
+
+	deleted, err := w.box(1).Deleted()
+	w.check(err)
+	_, err = w.folder(1, "INBOX").Restore(t.Context(), deleted)
+	w.check(err)
+	if _, infos, err := w.folder(1, "INBOX").List(); err != nil || len(infos) != 2 || fmt.Sprint(infos[1].Flags) != "[VIP]" {
+		t.Errorf("got %v, %v", infos, err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,13 +20,14 @@ import (
 
 // DeletedMessage is a recoverable message that is no longer in any folder.
 type DeletedMessage struct {
-	Key    string    // identifies it for Restore
-	Day    time.Time // when it was deleted: midnight, UTC
-	Folder string    // its former folder; "" if that was deleted too
-	Info   Info      // without flags
-	flags  bits
-	ref    log.Ref
-	mb     *Mailbox
+	Key      string    // identifies it for Restore
+	Day      time.Time // when it was deleted: midnight, UTC
+	Folder   string    // its former folder; "" if that was deleted too
+	Info     Info      // without flags
+	flags    bits
+	keywords []string
+	ref      log.Ref
+	mb       *Mailbox
 }
 
 // Message reads the message.
@@ -84,6 +86,7 @@ func (s *Store) oldestDeleted() uint32 {
 func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 	there := map[uint64]bool{} // by the record with its structure, which copies share
 	names := map[uint32]string{}
+	tables := map[uint32]keywordTable{}
 	for _, x := range mb.Folders() {
 		f, err := mb.Folder(x.Name)
 		if errors.Is(err, ErrNoFolder) {
@@ -99,6 +102,9 @@ func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 			return nil, err
 		}
 		names[f.id] = f.name
+		if len(f.keywords) < MaxKeywords { // in a full table, a bit may have gone to another keyword
+			tables[f.id] = slices.Clone(f.keywords)
+		}
 		for i := range f.msgs {
 			there[f.msgs[i].seq] = true
 		}
@@ -113,7 +119,8 @@ func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 		bad = m.parse(UID(binary.BigEndian.Uint32(k[26:])), v)
 		out = append(out, DeletedMessage{Key: string(k[18:]), Day: time.Unix(int64(deletedDay(k))*24*3600, 0).UTC(),
 			Folder: names[binary.BigEndian.Uint32(k[22:])],
-			Info:   Info{UID: m.uid, Size: m.size, Received: time.Unix(m.received, 0).UTC()}, flags: m.flags, ref: m.ref(), mb: mb})
+			Info:   Info{UID: m.uid, Size: m.size, Received: time.Unix(m.received, 0).UTC()}, flags: m.flags, ref: m.ref(), mb: mb,
+			keywords: tables[binary.BigEndian.Uint32(k[22:])].words(m.flags)})
 		return bad == nil
 	})
 	if err = errors.Join(err, bad); err != nil {
@@ -128,6 +135,7 @@ func (f *Folder) Restore(ctx context.Context, ds []DeletedMessage) (restored int
 	f.mb.s.erased.RLock()
 	defer f.mb.s.erased.RUnlock()
 	first, keys := f.mb.s.oldestDeleted(), []string(nil)
+	keywords := map[string][]string{}
 	for _, d := range ds {
 		m, err := d.Message()
 		if err == nil {
@@ -138,6 +146,7 @@ func (f *Folder) Restore(ctx context.Context, ds []DeletedMessage) (restored int
 		}
 		if err == nil && deletedDay(append(deletedPrefix(f.mb.id), d.Key...)) >= first {
 			keys = append(keys, d.Key)
+			keywords[d.Key] = d.keywords
 		}
 	}
 	for part := range slices.Chunk(keys, perRecord) {
@@ -168,8 +177,24 @@ func (f *Folder) Restore(ctx context.Context, ds []DeletedMessage) (restored int
 			return restored, ErrNoFolder
 		}
 		restored += len(res.dest)
+		if len(res.dest) == len(part) { // otherwise it is unknown which were recovered
+			f.restoreKeywords(ctx, res.dest, part, keywords)
+		}
 	}
 	return restored, nil
+}
+
+// restoreKeywords gives recovered messages the keywords that they had, by their keys.
+func (f *Folder) restoreKeywords(ctx context.Context, uids []UID, keys []string, keywords map[string][]string) {
+	owners := map[string][]UID{}
+	for i, key := range keys {
+		for _, keyword := range keywords[key] {
+			owners[keyword] = append(owners[keyword], uids[i])
+		}
+	}
+	for _, keyword := range slices.Sorted(maps.Keys(owners)) {
+		f.SetFlags(ctx, owners[keyword], FlagsAdd, []Flag{Flag(keyword)}, 0) // a folder without room must not end the recovery
+	}
 }
 
 // applyRestore is applyCopy for deleted messages.

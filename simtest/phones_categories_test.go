@@ -36,4 +36,9 @@ func (s phoneStory) checkPhoneCategories(p *phonetest.Phone, id string) {
 
 	act(url.Values{"do": {"unlabel Unseen"}, "id": {id}})
 	s.want(p.Open("Inbox").Items[id], "!<Category>")
+
+	act(url.Values{"do": {"unread"}, "id": {id}})
+	s.want(p.Open("Inbox").Last, "<Read>0", "!<Categories") // a phone may still have its own from 1.4
+	act(url.Values{"do": {"read"}, "id": {id}})
+	p.Open("Inbox")
 }

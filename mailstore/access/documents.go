@@ -184,7 +184,7 @@ func (s *documentSearch) find(k key) *DocumentMatch {
 
 // explain returns a document of the current message that contains a text that q asks for, or nil.
 func (s *documentSearch) explain(q *query) *DocumentMatch {
-	for _, k := range q.text {
+	for _, k := range slices.Concat(q.text, q.body) {
 		if match := s.find(k); match != nil {
 			return match
 		}

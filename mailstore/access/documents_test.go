@@ -139,7 +139,7 @@ func TestDocumentsAreSearched(t *testing.T) {
 		o.expect(Query{Text: []string{"oak"}, Order: OldestFirst}, "B 1.PDF C 2.PDF")
 		o.expect(textQuery("hello", "見積"), "B 2.PDF")
 		o.expect(textQuery("protokol predavaci"), "")
-		o.expect(Query{Body: []string{"oak"}}, "")
+		o.expect(Query{Body: []string{"oak"}}, "C 2.PDF B 1.PDF")
 		o.expect(Query{Not: []Query{textQuery("oak")}}, "A")
 		o.expect(Query{Or: [][2]Query{{textQuery("ash"), textQuery("protokol")}}}, "B 2.PDF")
 

@@ -68,3 +68,22 @@ func TestEditedDraftKeepsItsLabels(t *testing.T) {
 	second := valueOf(m.SaveDraft(t.Context(), newMessage(simple("b")), first))
 	m.wantFlags(second, mailstore.Seen, mailstore.Draft, "VIP")
 }
+
+func TestMoveThatWouldRemoveALabelIsRefused(t *testing.T) {
+	m := newMarkedMailbox(t)
+	var keywords []mailstore.Flag
+	for i := range mailstore.MaxKeywords {
+		keywords = append(keywords, mailstore.Flag(fmt.Sprint("k", i)))
+	}
+	addMessage(t, m, `\Archive`, simple("full"), testDate, keywords...)
+	addMessage(t, m, `\Trash`, simple("full"), testDate, keywords...)
+	fitting := addMessage(t, m, inbox, simple("a"), testDate, "k1", "NonJunk").ID
+	other := addMessage(t, m, inbox, simple("b"), testDate, "VIP").ID
+
+	valueOf(m.Move(t.Context(), []ID{fitting}, `\Archive`))
+	if _, err := m.Move(t.Context(), []ID{other}, `\Archive`); !errors.Is(err, mailstore.ErrTooMany) {
+		t.Errorf("got %v", err)
+	}
+	m.wantFlags(other, "VIP")
+	valueOf(m.Move(t.Context(), []ID{other}, `\Trash`))
+}

@@ -299,6 +299,10 @@ const maxJunkReports = 50
 
 // MoveFrom moves messages from an open folder, for callers that work with UIDs.
 func (m *Mailbox) MoveFrom(ctx context.Context, f *mailstore.Folder, uids []mailstore.UID, to string) (mailstore.CopyResult, error) {
+	if err := m.checkRoomForLabels(f, uids, to); err != nil {
+		return mailstore.CopyResult{}, err
+	}
+
 	r, err := f.Move(ctx, uids, to)
 	if err != nil || m.s.d.OnJunkMove == nil {
 		return r, err

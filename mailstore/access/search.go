@@ -29,7 +29,7 @@ type Query struct {
 	Participants []string  `json:"People"`    // matches names and addresses in From, To, Cc and Bcc
 	Subject      []string  `json:"Subject"`   // matches the Subject field
 	Text         []string  `json:"Text"`      // matches user-visible header fields, the body text, or the name or text of an attachment
-	Body         []string  `json:"Body"`      // matches the body text; non-text attachments are not searched
+	Body         []string  `json:"Body"`      // matches the body text, or the text of an attachment
 	Fields       []Field   `json:"Fields"`    // matches header fields; an empty value matches any message that has the field
 	Since        time.Time `json:"Since"`     // received at or after this time
 	Before       time.Time `json:"Before"`    // received before this time
@@ -82,7 +82,7 @@ type fieldKey struct {
 type queryCompiler struct {
 	keys    int
 	terms   []words.Term
-	hasText bool // some Query.Text is set
+	hasText bool // some Query.Text or Query.Body is set
 }
 
 func (a *queryCompiler) key(s string, in ...words.Kind) key {
@@ -110,7 +110,7 @@ func (q *Query) compile(a *queryCompiler) (*query, error) {
 	if a.keys > MaxSearchKeys {
 		return nil, ErrTooManyKeys
 	}
-	a.hasText = a.hasText || len(q.Text) > 0
+	a.hasText = a.hasText || len(q.Text)+len(q.Body) > 0
 	c := &query{
 		Query: q, participants: a.keysOf(q.Participants, words.KindParticipants), text: a.keysOf(q.Text, words.KindHeader, words.KindBody),
 		body: a.keysOf(q.Body, words.KindBody),
@@ -230,14 +230,14 @@ func (q *query) excluded(c *candidate) bool {
 	if c.searchesAllFields {
 		text = nil // the index has only the visible fields
 	}
-	for _, k := range text {
-		if c.indexMatch(k) == words.MatchNo && c.documents.indexMatch(k) == words.MatchNo {
+	for _, k := range q.participants {
+		if c.indexMatch(k) == words.MatchNo {
 			return true
 		}
 	}
-	for _, keys := range [...][]key{q.participants, q.body} {
+	for _, keys := range [...][]key{text, q.body} {
 		for _, k := range keys {
-			if c.indexMatch(k) == words.MatchNo {
+			if c.indexMatch(k) == words.MatchNo && c.documents.indexMatch(k) == words.MatchNo {
 				return true
 			}
 		}
@@ -321,7 +321,7 @@ func (q *query) matches(c *candidate) (bool, error) {
 		}
 	}
 	for _, t := range q.body {
-		if ok, err := c.text(t, false); !ok || err != nil {
+		if ok, err := c.text(t, false); err != nil || !ok && !c.documents.contains(t) {
 			return false, err
 		}
 	}

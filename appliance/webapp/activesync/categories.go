@@ -52,6 +52,14 @@ func (r *request) renderCategories(m *access.Message) *wbxml.Node {
 	return n
 }
 
+// omitUnchangedCategories removes the element from the update of a message that neither had nor has labels. Before 1.5, categories
+// stayed on the device, and it would remove them.
+func omitUnchangedCategories(item *wbxml.Node, oldVersion, newVersion string) {
+	if oldVersion != outdated && oldVersion != movedIn && !categoryTokens.MatchString(oldVersion+newVersion) {
+		item.Children = slices.DeleteFunc(item.Children, func(field *wbxml.Node) bool { return field.Name == "Categories" })
+	}
+}
+
 // applyCategories applies the categories in an edit, if it has the element. Changes that the device has not seen yet remain.
 func (r *request) applyCategories(e *edit, m *access.Message) error {
 	element := e.Find("ApplicationData", "Categories")

@@ -304,6 +304,9 @@ func (r *request) renderChanges(s *snapshot, from source, pending []difference, 
 				r.h.Log.Info("cannot send an item to a phone", "user", r.who.Address, "item", d.id, "err", err)
 				continue
 			}
+			if _, isMail := from.(*mailSource); isMail && d.verb == "Change" {
+				omitUnchangedCategories(item, s.entries[d.id].Version, e.Version)
+			}
 			change.Add(applicationData(item))
 			known = e
 		} else if from.exists(d.id) {
