@@ -70,7 +70,7 @@ func TestEveryEntryOfAFileIsAccountedFor(t *testing.T) {
 		"BEGIN:VEVENT", "UID:open", "SUMMARY:B",
 		event("SUMMARY:C", "LOCATION:Here"), event("SUMMARY:C", "LOCATION:There", "no property"),
 		"BEGIN:VEVENT", "SUMMARY:D", "DTSTART:7.1.2027", "END:VEVENT",
-		"BEGIN:VJOURNAL", "SUMMARY:E", "END:VJOURNAL", "BEGIN:VTODO", "SUMMARY:F", "END:VTODO",
+		"BEGIN:VFREEBUSY", "SUMMARY:E", "END:VFREEBUSY", "BEGIN:VTODO", "SUMMARY:F", "END:VTODO",
 		event("DESCRIPTION:"+strings.Repeat("x", MaxSize)), "END:VCALENDAR", "\x1a"))
 	want := []string{"3 A  false", "12 A duplicate false", "19  malformed true", "22 C  false", "27 C  true", "33 D start false",
 		"37 E kind false", "40 F  false", "43  large false"}

@@ -81,7 +81,7 @@ const (
 	Malformed   Problem = "malformed"
 	NoStart     Problem = "start"     // DTSTART is missing or is not a date
 	TooLarge    Problem = "large"     // it exceeds MaxSize or another limit of Parse
-	Unsupported Problem = "kind"      // it is neither an event nor a task
+	Unsupported Problem = "kind"      // it is not an event, a task or a note
 	Duplicate   Problem = "duplicate" // the file has it twice
 )
 
@@ -127,7 +127,7 @@ func ReadFile(b []byte) (*File, error) {
 		case depth == 0:
 			if isBegin && kind == "VCALENDAR" {
 				depth, head, current.calendar = 1, nil, &fileCalendar{zones: map[string]*Component{}}
-			} else if isBegin && (kind == "VEVENT" || kind == "VTODO") {
+			} else if isBegin && IsEntry(kind) {
 				return nil, ErrTruncated
 			}
 		case kind == "":
@@ -135,7 +135,7 @@ func ReadFile(b []byte) (*File, error) {
 				head = append(head, line...)
 			}
 		case isBegin:
-			if depth > 1 && (kind == "VEVENT" || kind == "VTODO") { // the previous component has no END
+			if depth > 1 && IsEntry(kind) { // the previous component has no END
 				current.data, depth = b[start:end-len(line)], 1
 				f.add(current)
 			}
@@ -175,6 +175,9 @@ func ReadFile(b []byte) (*File, error) {
 	}
 	return f, nil
 }
+
+// IsEntry reports whether a kind of component is an event, a task or a note.
+func IsEntry(kind string) bool { return kind == "VEVENT" || kind == "VTODO" || kind == "VJOURNAL" }
 
 // delimiter returns the kind of component that a line begins or ends, or "" for any other line.
 func delimiter(line []byte) (isBegin bool, kind string) {
@@ -412,7 +415,7 @@ func (c rawComponent) read() (*Component, Entry) {
 	switch {
 	case err != nil:
 		entry.Problem = Malformed
-	case c.kind != "VEVENT" && c.kind != "VTODO":
+	case !IsEntry(c.kind):
 		entry.Problem = Unsupported
 	case c.kind == "VEVENT" && !hasValidDate(e.Get("DTSTART")):
 		entry.Problem = NoStart

@@ -75,6 +75,9 @@ const (
 	InboxID         = "inbox"
 )
 
+// DefaultNotes is the list for new notes. It is created with the first one, because some clients offer every list as a calendar.
+const DefaultNotes = "posthouse-notes"
+
 // Collection is a calendar, a task list or an address book.
 type Collection struct {
 	ID   string `cbor:"1,keyasint"` // used in URLs

@@ -44,7 +44,7 @@ type ImportResult struct {
 	Outcome ImportOutcome
 	Reason  ImportReason // or 0
 	UID     string       // under which the item is stored
-	IsTask  bool
+	Type    ItemType
 	// LosesRooms is true if the meeting is stored without its rooms; see schedule.Calendar.PrepareImport.
 	IsUpcomingMeeting, LosesRooms bool
 }
@@ -52,7 +52,7 @@ type ImportResult struct {
 // ImportTarget says where new items go.
 type ImportTarget struct {
 	// Collection is one of the user's calendars or address books. If there is none with its ID, it is created for the first new item. An
-	// event or task that it does not take goes to the default calendar or task list.
+	// event, task or note that it does not take goes to the default calendar or list.
 	Collection Collection
 	// KeepsExisting turns every ImportChanged into ImportSkipped. Unless ReplacesUnclear is set, so does a Reason.
 	KeepsExisting, ReplacesUnclear bool
@@ -213,10 +213,8 @@ func (i *Import) write(x *change, target Collection, p *importPlan, item Migrati
 
 // destination returns the collection for a new item, which it may create.
 func (i *Import) destination(x *change, target Collection, t ItemType) (Collection, error) {
-	if t == TaskItem && !target.Takes(string(t)) {
-		target = Collection{ID: DefaultTasks, Kind: Calendar, Name: "Tasks", Components: []string{string(t)}}
-	} else if t == EventItem && !target.Takes(string(t)) {
-		target = Collection{ID: DefaultCalendar}
+	if t != ContactItem && !target.Takes(string(t)) {
+		target = t.defaultCollection()
 	}
 	c, err := x.collection(x.t, x.p.Mailbox, target.ID)
 	if errors.Is(err, ErrNoCollection) {

@@ -23,7 +23,7 @@ func (i *Import) plan(r rows.Reader, who *schedule.Calendar, collection string, 
 	if err != nil {
 		return p, err
 	}
-	p.theirs, p.IsTask = traitsOf(o, item.data), item.Type == TaskItem
+	p.theirs, p.Type = traitsOf(o, item.data), item.Type
 	prepared := p.theirs.content
 	if o != nil && o.Events()[0].Get("ORGANIZER") != nil {
 		p.IsUpcomingMeeting, p.LosesRooms = who.IsUpcomingMeeting(o), i.migration.prepareEvent(who, o)

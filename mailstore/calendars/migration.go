@@ -51,6 +51,7 @@ type ItemType string
 const (
 	EventItem   ItemType = "VEVENT"
 	TaskItem    ItemType = "VTODO"
+	NoteItem    ItemType = "VJOURNAL"
 	ContactItem ItemType = "VCARD"
 )
 
@@ -60,6 +61,18 @@ func (t ItemType) Kind() Kind {
 		return Contacts
 	}
 	return Calendar
+}
+
+// defaultCollection returns where events, tasks or notes go if their own collection does not take them.
+func (t ItemType) defaultCollection() Collection {
+	c := Collection{ID: DefaultCalendar, Kind: Calendar, Name: "Calendar", Components: []string{string(t)}}
+	switch t {
+	case TaskItem:
+		c.ID, c.Name = DefaultTasks, "Tasks"
+	case NoteItem:
+		c.ID, c.Name = DefaultNotes, "Notes"
+	}
+	return c
 }
 
 // Origin is where an object is at the source. It is zero for an object from a file. One that the source no longer has
@@ -186,7 +199,7 @@ func (g *Migration) Count() (map[ItemType]int, error) {
 		case c.Kind == Contacts:
 			counts[ContactItem] += c.Objects
 		case c.Kind != Calendar || c.Feed != nil:
-		case !c.Takes("VTODO"):
+		case !c.Takes("VTODO") && !c.Takes("VJOURNAL"):
 			counts[EventItem] += c.Objects
 		default:
 			err = errors.Join(err, g.store.Objects(g.mailbox, c.ID, func(o *Object) bool {
@@ -228,7 +241,7 @@ func (g *Migration) collectionKey(source, href string) string {
 }
 
 func isDefault(id string) bool {
-	return id == DefaultCalendar || id == DefaultTasks || id == DefaultContacts
+	return id == DefaultCalendar || id == DefaultTasks || id == DefaultContacts || id == DefaultNotes
 }
 
 // CollectionIDs returns the IDs of the collections that were migrated from a source, by href.
@@ -294,9 +307,14 @@ func (x *change) makeCounterpart(from SourceCollection) (id string, err error) {
 	if c.Kind == Calendar {
 		both := []string{"VEVENT", "VTODO"}
 		c.Components = slices.DeleteFunc(slices.Clone(both), func(kind string) bool { return !slices.Contains(from.Components, kind) })
-		if len(c.Components) == 0 {
+		if len(c.Components) == 0 && slices.Contains(from.Components, "VJOURNAL") {
+			c.Components = []string{"VJOURNAL"}
+		} else if len(c.Components) == 0 {
 			c.Components = both
 		}
+	}
+	if from.Default == DefaultNotes {
+		c = NoteItem.defaultCollection()
 	}
 	if err = x.makeIn(x.t, x.p.Mailbox, &c); errors.Is(err, ErrExists) { // a former home's handover brings no records
 		err = nil

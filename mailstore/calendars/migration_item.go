@@ -74,8 +74,8 @@ func parseCalendarItem(data []byte) (item MigrationItem, err error) {
 		return item, err
 	}
 	item = MigrationItem{UID: uid, Title: reportTitle(o), data: data}
-	if kind != "VEVENT" && kind != "VTODO" {
-		return item, errors.New("only events and tasks are imported, not journal entries")
+	if !ical.IsEntry(kind) {
+		return item, errors.New("only events, tasks and notes are imported")
 	}
 	item.Type = ItemType(kind)
 	if len(data) > ical.MaxSize/2 { // folding lines and scheduling parameters add to it

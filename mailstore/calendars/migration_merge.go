@@ -197,10 +197,12 @@ func (g *Migration) put(x *change, collection string, item *MigrationItem) (outc
 func (m *merge) chooseTarget(id string, t ItemType) (string, error) {
 	c, err := m.collection(m.t, m.p.Mailbox, id)
 	if err == nil && c.Kind == Calendar && t != ContactItem && !c.Takes(string(t)) {
-		if id = DefaultCalendar; t == TaskItem {
-			id = DefaultTasks
-		}
+		id = t.defaultCollection().ID
 		c, err = m.collection(m.t, m.p.Mailbox, id)
+		if t == NoteItem && errors.Is(err, ErrNoCollection) {
+			c = t.defaultCollection()
+			err = m.makeIn(m.t, m.p.Mailbox, &c)
+		}
 	}
 	switch {
 	case errors.Is(err, ErrNoCollection):

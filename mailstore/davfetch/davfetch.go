@@ -29,7 +29,7 @@ func Sync(ctx context.Context, account davclient.Account, to *calendars.Migratio
 		byHref: map[string]*entry{}, byUID: map[identity][]*entry{}, unread: map[string]bool{},
 		skipped: map[string]bool{}, unreadItems: map[string]bool{}, failures: map[string]calendars.MigrationFailure{}}
 	err := r.sync(ctx)
-	if ctx.Err() == nil { // also after an error, because what was stored needs its rooms
+	if ctx.Err() == nil && !options.SkipsRooms { // also after an error, because what was stored needs its rooms
 		err = cmp.Or(err, to.BookRooms(ctx, r.reportRoom))
 	}
 	if err = cmp.Or(err, ctx.Err(), r.summarize()); err == nil && r.Pending > 0 {

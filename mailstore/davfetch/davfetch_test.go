@@ -29,27 +29,28 @@ func TestFirstRunAndDryRun(t *testing.T) {
 		"/cal/trips/1": event("rome", "Rome"), "/cal/trips/2": event("oslo", "Oslo"), "/cal/trips/3": "nonsense",
 		"/cal/trips/4":    event("lunch", "Lunch again"),
 		"/cal/personal/1": strings.Replace(event("lunch", "Lunch"), "\r\n", "\r\nMETHOD:REQUEST\r\n", 1),
-		"/cal/personal/2": component("VTODO", "tax", "Tax", ""), "/cal/personal/3": component("VJOURNAL", "diary", "Secret", "CLASS:PRIVATE\r\n"),
-		"/cal/1234/1": component("VTODO", "milk", "Milk", ""),
-		"/card/a/1":   photo, "/card/b/1": photo, "/card/b/2": card("team", "Team", "X-ADDRESSBOOKSERVER-KIND:group\r\n"),
+		"/cal/personal/2": component("VTODO", "tax", "Tax", ""), "/cal/personal/3": component("VJOURNAL", "diary", "Diary", ""),
+		"/cal/personal/4": component("VPOLL", "poll", "Secret", "CLASS:PRIVATE\r\n"),
+		"/cal/1234/1":     component("VTODO", "milk", "Milk", ""),
+		"/card/a/1":       photo, "/card/b/1": photo, "/card/b/2": card("team", "Team", "X-ADDRESSBOOKSERVER-KIND:group\r\n"),
 		"/card/b/3": "BEGIN:VCARD\r\nVERSION:3.0\r\nFN:No UID\r\nEND:VCARD\r\n",
 		"/card/b/4": card("huge", "Huge", "PHOTO;ENCODING=b:"+strings.Repeat("A", ical.MaxSize)+"\r\n"),
 	}
 	inventory, err := davfetch.Survey(t.Context(), f.old)
-	counts := davfetch.Counts{Events: 3, Tasks: 2, Contacts: 5}
+	counts := davfetch.Counts{Events: 3, Tasks: 2, Contacts: 5, Notes: 1}
 	if err != nil || inventory.Counts != counts || inventory.Calendars != 3 || inventory.AddressBooks != 2 || len(inventory.LeftOut) != 5 {
 		t.Errorf("dry run: %+v, %v", inventory, err)
 	}
-	for run, fetched := range []int{13, 3} { // only what was not imported is read again
+	for run, fetched := range []int{14, 3} { // only what was not imported is read again
 		result := f.sync(davfetch.HoldDeletions)
 		f.want("Trips/Rome", "Trips/Oslo", "Calendar/Lunch", "Tasks/Tax", "Tasks/Milk", "Suppliers/Photo", "Contacts/Photo", "Contacts/Team",
-			"Contacts/No UID", "Contacts/Huge")
-		if result.Here != counts || result.Source != (davfetch.Counts{Events: 4, Tasks: 2, Contacts: 5}) || result.Added != 10*(1-run) ||
-			result.Permanent != 5 || f.old.fetched != fetched {
+			"Contacts/No UID", "Contacts/Huge", "Notes/Diary")
+		if result.Here != counts || result.Source != (davfetch.Counts{Events: 4, Tasks: 2, Contacts: 5, Notes: 1}) ||
+			result.Added != 11*(1-run) || result.Permanent != 5 || f.old.fetched != fetched {
 			t.Errorf("run %d fetched %d: %+v", run, f.old.fetched, result)
 		}
 		got := reasons(result.LeftOut)
-		for i, want := range []string{"Anna/(2027-01-11): only events and tasks", "Boss/: it belongs", "Everyone/Huge: it was imported without",
+		for i, want := range []string{"Anna/(2027-01-11): only events, tasks", "Boss/: it belongs", "Everyone/Huge: it was imported without",
 			"Trips/3: invalid", "Trips/Lunch again (2027-01-11): another item"} {
 			if !strings.HasPrefix(got[i], want) {
 				t.Errorf("run %d reports %q, want %q", run, got[i], want)
@@ -61,7 +62,7 @@ func TestFirstRunAndDryRun(t *testing.T) {
 	}
 
 	// The two copies of a contact are independent.
-	suppliers := f.objects()[9]
+	suppliers := f.objects()[10]
 	f.write(suppliers.collection.ID, suppliers, "")
 	f.old.objects["/card/a/1"] = card("photo", "Changed", "")
 	if result := f.sync(davfetch.HoldDeletions); result.Conflicts != 1 || f.find("photo").title != "Photo" {

@@ -41,11 +41,13 @@ func defaultFor(c davclient.Collection) string {
 		return calendars.DefaultContacts
 	case slices.Contains(c.Components, "VTODO") && !slices.Contains(c.Components, "VEVENT"):
 		return calendars.DefaultTasks
+	case slices.Contains(c.Components, "VJOURNAL") && !slices.Contains(c.Components, "VEVENT"):
+		return calendars.DefaultNotes
 	}
 	return calendars.DefaultCalendar
 }
 
 func hasMainName(c davclient.Collection) bool {
-	names := []string{"default", "personal", "calendar", "events", "tasks", "contacts", "addressbook", "address book"}
+	names := []string{"default", "personal", "calendar", "events", "tasks", "notes", "contacts", "addressbook", "address book"}
 	return slices.Contains(names, strings.ToLower(baseName(c.Href))) || slices.Contains(names, strings.ToLower(c.Name))
 }

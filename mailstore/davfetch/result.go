@@ -25,6 +25,8 @@ type Options struct {
 	// Source names the account on the old server, such as by its host and login. It must be the same in each run.
 	Source    string
 	Deletions Deletions
+	// SkipsRooms leaves the booking of rooms to the run for another source.
+	SkipsRooms bool
 	// Progress, if not nil, is called with the number of items that were fetched and that need fetching.
 	Progress func(done, total int)
 }
@@ -37,6 +39,7 @@ type Counts struct {
 	Events   int `json:"events"`
 	Tasks    int `json:"tasks"`
 	Contacts int `json:"contacts"`
+	Notes    int `json:"notes,omitempty"`
 }
 
 func (c *Counts) add(t calendars.ItemType, n int) {
@@ -47,6 +50,8 @@ func (c *Counts) add(t calendars.ItemType, n int) {
 		c.Tasks += n
 	case calendars.ContactItem:
 		c.Contacts += n
+	case calendars.NoteItem:
+		c.Notes += n
 	}
 }
 

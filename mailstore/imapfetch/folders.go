@@ -27,7 +27,7 @@ type skippedFolder struct {
 	here   string // the name for reports; empty if it is unreadable
 	reason string
 
-	isIntended, hasItems bool // as in LeftOut
+	isIntended, hasItems, hasNotes bool // as in LeftOut
 }
 
 const reasonExcluded = "is excluded from the import"
@@ -40,7 +40,8 @@ func (f skippedFolder) String() string {
 }
 
 func (f skippedFolder) leftOut() LeftOut {
-	return LeftOut{Folder: f.here, IsFolder: true, Reason: f.reason, IsPermanent: true, IsIntended: f.isIntended, HasItems: f.hasItems}
+	return LeftOut{Folder: f.here, IsFolder: true, Reason: f.reason, IsPermanent: true, IsIntended: f.isIntended, HasItems: f.hasItems,
+		HasNotes: f.hasNotes}
 }
 
 // listEntry is a LIST response.
@@ -103,7 +104,7 @@ func (r *remote) folders() (mail []folder, skipped []skippedFolder, err error) {
 	}
 	for _, f := range list {
 		x := skippedFolder{name: f.name, here: f.here, reason: f.content.omission(), hasItems: f.content.hasItems(),
-			isIntended: f.content == contentNothing || f.content == contentLogs}
+			isIntended: f.content == contentNothing || f.content == contentLogs, hasNotes: f.content == contentNotes}
 		if f.content == contentNothing { // whatever was imported from it has really left it
 			x.name = ""
 		}

@@ -18,8 +18,12 @@ const (
 	contentContacts
 	contentNotices // see isNotice
 	contentNotes
-	contentLogs // of Outlook's synchronization
+	contentLogs    // of Outlook's synchronization
+	contentJournal // items that look like notes, in another built-in folder
 )
+
+// notesPosition is the index of the notes in the result of builtInNames.
+const notesPosition = 3
 
 // builtInNames returns the folders in which Exchange and Kerio would keep other items than mail in this mailbox: the calendar, the
 // contacts, the tasks, the notes and the journal. Names in another language than the mailbox's are a user's own. The names decide only
@@ -84,6 +88,8 @@ func (r *remote) classify(list []folder) error {
 		isBuiltIn := isProven && slices.Contains(names, top)
 		if !isBuiltIn && (f.content == contentNotes || f.content == contentNothing && !contents[top].hasItems() && contents[top] != contentLogs) {
 			list[i].content = contentMail
+		} else if f.content == contentNotes && top != names[notesPosition] {
+			list[i].content = contentJournal
 		}
 	}
 	return nil
@@ -103,7 +109,9 @@ func (c content) omission() string {
 	case contentNotices:
 		return "holds only placeholders for calendar entries, contacts or other items that the server cannot send over IMAP"
 	case contentNotes:
-		return "holds notes or journal entries, which cannot be imported"
+		return "holds notes instead of mail"
+	case contentJournal:
+		return "holds journal entries or other items that cannot be imported"
 	case contentLogs:
 		return "holds only Outlook's synchronization logs"
 	}

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"posthouse/mailstore/davclient"
 	"posthouse/mailstore/mime"
@@ -27,6 +28,8 @@ type ItemFolders struct {
 	remote  *remote
 	cancel  context.CancelFunc
 	folders map[string]*itemFolder // the readable ones, by href
+	// plainText is set if the account has the notes instead of the other items; see OpenNotes.
+	plainText func(html string) string
 }
 
 type itemFolder struct {
@@ -93,12 +96,17 @@ func (x *ItemFolders) Collections(ctx context.Context) (all []davclient.Collecti
 		switch {
 		case f.content == contentMail, f.content == contentNothing, f.content == contentLogs, x.folders[c.Href] != nil:
 			continue
+		case f.content != contentUnsure && (f.content == contentNotes) != (x.plainText != nil):
+			continue
 		case f.isExcluded:
 			c.LeftOut, c.IsIntended = "it "+reasonExcluded, true
 		case f.content == contentUnsure:
 			c.LeftOut = "it could not be read, and may hold calendar entries or contacts"
 		case f.content == contentContacts:
 			c.Kind, x.folders[c.Href] = davclient.AddressBook, &itemFolder{folder: f}
+		case f.content == contentNotes:
+			c.Components = []string{"VJOURNAL"}
+			x.folders[c.Href] = &itemFolder{folder: f}
 		case f.content == contentEvents:
 			x.folders[c.Href] = &itemFolder{folder: f}
 			if c.Components, err = x.components(ctx, c.Href); errors.Is(err, davclient.ErrUnreachable) {
@@ -187,6 +195,9 @@ func (x *ItemFolders) Get(ctx context.Context, collection string, hrefs []string
 				found[m.uid] = tooLarge
 			case total > maxItemBatchBytes:
 				found[m.uid] = davclient.Object{Problem: "the items requested with it were too large; the next import tries again"}
+			case len(text) > 0 && f.content == contentNotes:
+				found[m.uid] = x.decodeNote(text, time.Unix(m.date, 0))
+				total += len(found[m.uid].Data)
 			case len(text) > 0 || m.size == 0:
 				found[m.uid] = x.remote.d.decodeItem(text, f.content)
 				total += len(found[m.uid].Data)

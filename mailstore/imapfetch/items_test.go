@@ -87,7 +87,7 @@ func TestItemFoldersAreImportedAndFollowed(t *testing.T) {
 		for _, x := range r.LeftOut {
 			leftOut = append(leftOut, x.Collection)
 		}
-		if d := cmp.Diff([]string{"Notes", "Holidays", "Contacts", "Contacts"}, leftOut); d != "" || r.Permanent != 4 {
+		if d := cmp.Diff([]string{"Holidays", "Contacts", "Contacts"}, leftOut); d != "" || r.Permanent != 3 {
 			p.t.Errorf("%+v", r)
 		}
 		collections, _ := store.Collections(p.box.ID())
@@ -154,5 +154,41 @@ func TestAttachmentsOfItemsAreReportedByEveryRun(t *testing.T) {
 				p.t.Errorf("%+v, %v", r, err)
 			}
 		}
+	})
+}
+
+func TestNotesAreImportedAndFollowed(t *testing.T) {
+	withProvider(t, "Kerio", func(p *provider, s *fakeSource) {
+		s.add("Calendar", kerioItem("VEVENT", "a", "Meeting"))
+		s.add("Contacts", kerioCard("Anna", ""))
+		s.add("Journal", message("Subject: call\n\n10 minutes\n"))
+		s.add("Notes/Ideas", message("Content-Type: text/html; charset=iso-8859-2\n\n<p>\xbe\n"))
+		edited := s.add("Notes", message("Message-ID: <1@x>\nSubject: List\n\nmilk\n"))
+		store := p.calendars()
+		expect := func(want ...string) {
+			p.t.Helper()
+			account, err := p.fetcher.OpenNotes(p.t.Context(), p.account, func(html string) string { return html[len("<p>"):] })
+			p.must(err)
+			defer account.Close()
+			r, err := davfetch.Sync(p.t.Context(), account, store.NewMigration(p.box.ID()), davfetch.Options{Source: "old petr"})
+			p.must(err)
+
+			var got []string
+			collections, _ := store.Collections(p.box.ID())
+			for _, c := range collections {
+				p.must(store.Objects(p.box.ID(), c.ID, func(o *calendars.Object) bool {
+					got = append(got, c.Name+": "+string(regexp.MustCompile(`\nDESCRIPTION:(.*)\r`).FindSubmatch(o.Data)[1]))
+					return true
+				}))
+			}
+			if !slices.Equal(got, want) || r.Here != (davfetch.Counts{Notes: 2}) || len(r.LeftOut) > 0 {
+				p.t.Errorf("got %q, %+v", got, r)
+			}
+		}
+		expect("Ideas: ž", "Notes: milk")
+
+		s.expunge(edited)
+		s.add("Notes", message("Message-ID: <1@x>\nSubject: List\n\nmilk\neggs\n"))
+		expect("Ideas: ž", `Notes: milk\neggs`)
 	})
 }

@@ -101,4 +101,6 @@ type LeftOut struct {
 	IsIntended bool `json:"isIntended,omitempty"`
 	// HasItems marks a folder with events, tasks or contacts instead of mail.
 	HasItems bool `json:"hasItems,omitempty"`
+	// HasNotes marks a folder that Fetcher.OpenNotes reads.
+	HasNotes bool `json:"hasNotes,omitempty"`
 }

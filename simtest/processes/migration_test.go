@@ -157,6 +157,7 @@ func startMigration(t *testing.T, users int) *migration {
 			`<resourcetype><collection/><c:addressbook/></resourcetype></prop></set></mkcol>`)
 		m.putOld(u, "VEVENT", "old-event", "Dentist", m.times(-24))
 		m.putOld(u, "VTODO", "old-task", "Taxes")
+		m.putOld(u, "VJOURNAL", "old-note", "Keys")
 		m.putOld(u, "VCARD", "old-contact", "Žofie")
 	}
 	for i, organizer := range m.users {
@@ -225,11 +226,11 @@ func (m *migration) mail(u *migrant) map[string]string {
 	return mail
 }
 
-// objects is like mail, for events, tasks and contacts.
+// objects is like mail, for events, tasks, notes and contacts.
 func (m *migration) objects(u *migrant) map[string]string {
 	objects := map[string]string{}
 	for _, text := range m.collections(u) {
-		for _, object := range regexp.MustCompile(`(?s)BEGIN:V(?:EVENT|TODO|CARD).*?END:V`).FindAllString(text, -1) {
+		for _, object := range regexp.MustCompile(`(?s)BEGIN:V(?:EVENT|TODO|JOURNAL|CARD).*?END:V`).FindAllString(text, -1) {
 			value := func(name string) string {
 				return regexp.MustCompile(`\n` + name + `:([^&\r\n]*)`).FindStringSubmatch(object)[1]
 			}
@@ -293,7 +294,7 @@ func testMigration(t *testing.T, users int, isUnreliable bool) {
 
 	dry := JSON[apitypes.ImportDryRun](t, m.typed("hq", "", "import", "--dry-run", "--csv", list, "--json"))
 	if want := (apitypes.ImportCounts{Messages: 22 * users, Bytes: dry.Total.Bytes, Events: 3 * users, Tasks: users,
-		Contacts: users}); dry.Total != want || dry.Total.Bytes == 0 || len(dry.Users) != users {
+		Contacts: users, Notes: users}); dry.Total != want || dry.Total.Bytes == 0 || len(dry.Users) != users {
 		t.Errorf("the dry run found %+v for %d users, want %+v", dry.Total, len(dry.Users), want)
 	}
 	if mail, objects := m.mail(first), m.objects(first); len(mail) > 1 || len(objects) > 0 {

@@ -83,6 +83,8 @@ func userPages() []userPage {
 		{"calendar/tasks", "", "/calendar?view=tasks&in=errands", nil, "button.tick"},
 		{"calendar/removelist", "", "", clicks("[value=remove]"), "[value=sure]"},
 		{"calendar/task", "", "/calendar?view=tasks", clicks(".tasks li a|Keys"), "[name=priority]"},
+		{"calendar/notes", "", "/calendar?view=notes", nil, ".nothing"},
+		{"calendar/note", "", "", clicks("a.main|New note"), "#note"},
 		{"calendar/readers", "", "/calendar/readers", clicks("[action='/calendar/link'] button"), ".made"},
 		{"calendar/deleted", "", "/calendar/deleted", nil, ".readers button"},
 		{"calendar/sorry", "", "/calendar/event?in=calendar&name=none.ics", nil, "main.narrow [role=alert]"},

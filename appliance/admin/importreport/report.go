@@ -140,6 +140,9 @@ func rowsOf(r apitypes.ImportReport) []row {
 		messages, total("event", r.AtSource.Events, r.Imported.Events),
 		total("task", r.AtSource.Tasks, r.Imported.Tasks), total("contact", r.AtSource.Contacts, r.Imported.Contacts),
 	}
+	if r.AtSource.Notes > 0 {
+		rows = append(rows, row{row: "total", kind: "note", atSource: strconv.Itoa(r.AtSource.Notes), local: strconv.Itoa(r.Imported.Notes)})
+	}
 	for _, f := range r.Folders {
 		rows = append(rows, row{row: "folder", kind: f.Kind, folder: f.Source, title: f.Name,
 			atSource: strconv.Itoa(f.AtSource), imported: strconv.Itoa(f.Imported), local: strconv.Itoa(f.Local)})

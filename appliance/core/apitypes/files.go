@@ -86,7 +86,7 @@ type FileImport struct {
 	Percent int `json:"percent"`
 	// Messages is the number of messages added.
 	Messages int `json:"messages"`
-	// Events is the number of events and tasks added or replaced.
+	// Events is the number of events, tasks and notes added or replaced.
 	Events int `json:"events"`
 	// Contacts is the number of contacts added or replaced.
 	Contacts int `json:"contacts"`
@@ -207,7 +207,7 @@ type ExportSummary struct {
 	Messages int `json:"messages"`
 	// TotalMessages is the number of messages that the mailbox had when the export began.
 	TotalMessages int `json:"total_messages"`
-	// Events is the number of events and tasks exported.
+	// Events is the number of events, tasks and notes exported.
 	Events int `json:"events"`
 	// Contacts is the number of contacts exported.
 	Contacts int `json:"contacts"`

@@ -2,7 +2,7 @@ package apitypes
 
 import "time"
 
-// ImportCounts counts the messages, events, tasks and contacts of one user, or of all users, in a
+// ImportCounts counts the messages, events, tasks, contacts and notes of one user, or of all users, in a
 // migration from the old server.
 type ImportCounts struct {
 	Messages int   `json:"messages"`        // number of messages
@@ -10,6 +10,7 @@ type ImportCounts struct {
 	Events   int   `json:"events"`          // number of events; a series counts once
 	Tasks    int   `json:"tasks"`           // number of tasks
 	Contacts int   `json:"contacts"`        // number of contacts
+	Notes    int   `json:"notes,omitempty"` // number of notes
 }
 
 // Add adds other to c.
@@ -19,6 +20,7 @@ func (c *ImportCounts) Add(other ImportCounts) {
 	c.Events += other.Events
 	c.Tasks += other.Tasks
 	c.Contacts += other.Contacts
+	c.Notes += other.Notes
 }
 
 // ImportLeftOut is an item on the old server that is not imported.

@@ -64,7 +64,7 @@ var (
 	errOldCalendar = newError(apitypes.Usage, "vcalendar", "The file is in the old vCalendar format. "+
 		"Export the calendar as iCalendar (.ics).")
 	errEntry        = newError(apitypes.Usage, "entry", "The entry is damaged, empty or too large.")
-	errNotEvent     = newError(apitypes.Usage, "notevent", "The entry is not an event or a task.")
+	errNotEvent     = newError(apitypes.Usage, "notevent", "The entry is not an event, a task or a note.")
 	errRepeated     = newError(apitypes.Usage, "repeated", "An earlier entry has the same ID.")
 	errPartial      = newError(apitypes.Usage, "partial", "The entry was imported, but its invalid values were omitted.")
 	errChangedHere  = newError(apitypes.Usage, "changed", "The entry was skipped because it has been changed or deleted in Posthouse.")

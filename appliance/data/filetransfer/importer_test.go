@@ -256,7 +256,7 @@ func TestImportReportsWhatItLeavesOut(t *testing.T) {
 	}
 	data := zipOf("a.pst", "!BDN", "b.mbox", mboxOf("X-Mozilla-Status: 0008", "X: "+strings.Repeat("x", 3<<20), "X-Keywords: ok n(o"),
 		"c.mbox", mboxOf(manyKeywords...), "d.eml", "Subject: corrupt\n\n", "e.eml", "\x00\x01",
-		"f.ics", calendarOf("", "VJOURNAL", "1"), "g.vcf", "BEGIN:VCARD\nEND:VCARD\nBEGIN:VCARD\nUID:1\nFN:A\nEND:VCARD\n"+
+		"f.ics", calendarOf("", "VFREEBUSY", "1"), "g.vcf", "BEGIN:VCARD\nEND:VCARD\nBEGIN:VCARD\nUID:1\nFN:A\nEND:VCARD\n"+
 			"BEGIN:VCARD\nUID:1\nFN:B\nEND:VCARD\n",
 		"h.mbox", mboxOf("X-GM-THRID: 1\nX-Gmail-Labels: Inbox,Work/Bills"))
 	a := newAccount(t)

@@ -132,6 +132,31 @@ func TestCalendarsArriveOverIMAPIfCalDAVRejectsTheMaster(t *testing.T) {
 	})
 }
 
+func TestNotesArriveOverIMAP(t *testing.T) {
+	inCompany(t, func(t *testing.T, c *company) {
+		c.old.UseItemFolders()
+		for _, user := range []string{anna, boris} {
+			c.old.AddEvent(user, "Fair")
+			c.old.AddNote(user, "Keys")
+		}
+		call(c, api.ChangeOldServer, withMaster)
+		call(c, api.StartImportDryRun, apitypes.StartImportsRequest{})
+		if r := read(c, api.ImportDryRun); r.Total.Notes != 2 {
+			t.Errorf("dry run: %+v", r)
+		}
+
+		c.startNightly()
+		c.old.AddNote(boris, "Doors")
+		wait(24 * time.Hour)
+		for user, want := range map[string]int{anna: 1, boris: 2} {
+			if r := call(c, api.ImportReport, apitypes.ImportRequest{User: user}); r.Imported.Notes != want || r.AtSource.Notes != want {
+				t.Errorf("%+v", r)
+			}
+		}
+		c.wantItem("imported", "left-out", "done []")
+	})
+}
+
 func TestSkippedCalendarFoldersCountUnlessTheyAreExcluded(t *testing.T) {
 	for excluded, want := range map[string]string{"": "open [" + anna + " " + boris + "]", "calendar": "done []"} {
 		inCompany(t, func(t *testing.T, c *company) {

@@ -258,7 +258,14 @@ func (dr *dryRuns) survey(ctx context.Context, s settings, u selection, found *a
 	}
 	setStep("counting messages")
 	mail, err := dr.d.fetcher().Survey(ctx, a.mail)
-	found.Messages, found.Bytes, found.LeftOut, found.Omitted = mail.Messages, mail.Bytes, mailLeftOut(mail.LeftOut), mail.Omitted
+	var notes davfetch.Inventory
+	if err == nil {
+		notes, err = dr.d.surveyNotes(ctx, a.mail, &mail.LeftOut)
+	}
+	found.ImportCounts = apitypes.ImportCounts{Messages: mail.Messages, Bytes: mail.Bytes, Notes: notes.Counts.Notes}
+	found.LeftOut = append(mailLeftOut(mail.LeftOut), davLeftOut(notes.LeftOut)...)
+	found.Omitted = mail.Omitted + notes.MoreLeftOut
+
 	if dr.d.useItemFolders(ctx, &a, mail.LeftOut); err != nil || a.openDAV == nil {
 		return err
 	}
@@ -270,8 +277,8 @@ func (dr *dryRuns) survey(ctx context.Context, s settings, u selection, found *a
 	defer closeItemFolders(remote)
 	inventory, err := davfetch.Survey(ctx, remote)
 	if a.readsItemFolders && err == nil {
-		mail.LeftOut, inventory.LeftOut = withoutOverlap(mail.LeftOut, inventory.LeftOut)
-		found.LeftOut = mailLeftOut(mail.LeftOut)
+		mail.LeftOut, inventory.LeftOut = withoutOverlap(mail.LeftOut, inventory.LeftOut, hasItems)
+		found.LeftOut = append(mailLeftOut(mail.LeftOut), davLeftOut(notes.LeftOut)...)
 	}
 	if errors.Is(err, davclient.ErrNoAccount) {
 		found.LeftOut = slices.Insert(found.LeftOut, 0, apitypes.ImportLeftOut{Reason: noDAVAccountNote(u.login), IsPermanent: true})

@@ -94,12 +94,14 @@ func (j *job) inherit(previous record) {
 
 // outcome is what a run has done.
 type outcome struct {
-	started time.Time
-	cutover time.Time // the start of the cutover that was in progress when the run started
-	mail    *imapfetch.Result
-	dav     *davfetch.Result
-	mailErr error
-	davErr  error
+	started  time.Time
+	cutover  time.Time // the start of the cutover that was in progress when the run started
+	mail     *imapfetch.Result
+	dav      *davfetch.Result
+	notes    *davfetch.Result // of their IMAP folders, if those were read
+	notesErr error
+	mailErr  error
+	davErr   error
 	// hasNoDAVAccount is true if the calendar and contact server does not know the user.
 	hasNoDAVAccount bool
 	// hasItemFolders is true if dav comes from IMAP folders.
@@ -110,7 +112,7 @@ func (o *outcome) err() error {
 	if o.davErr != nil && (o.mailErr == nil || errors.Is(o.mailErr, imapfetch.ErrIncomplete)) {
 		return o.davErr
 	}
-	return o.mailErr
+	return cmp.Or(o.mailErr, o.notesErr)
 }
 
 func (o *outcome) heldDeletions() (n int) {
@@ -119,6 +121,9 @@ func (o *outcome) heldDeletions() (n int) {
 	}
 	if o.dav != nil {
 		n += o.dav.HeldDeletions
+	}
+	if o.notes != nil {
+		n += o.notes.HeldDeletions
 	}
 	return n
 }
@@ -203,6 +208,9 @@ func (r *runner) attempt(ctx context.Context, j *job, out *outcome) (isRelayed b
 	if out.mail != nil {
 		r.d.useItemFolders(ctx, &a, out.mail.LeftOut)
 	}
+	if out.mail != nil && wentThrough(out.mailErr) {
+		out.notesErr = panics.Catch(r.d.Log, "note import", func() error { return r.importNotes(ctx, j, a.mail, out) })
+	}
 	if a.openDAV != nil && wentThrough(out.mailErr) {
 		out.davErr = panics.Catch(r.d.Log, "calendar import", func() error { return r.importDAV(ctx, j, a, out) })
 	}
@@ -268,6 +276,23 @@ func (r *runner) importMail(ctx context.Context, j *job, src imapfetch.Source, o
 	return err
 }
 
+func (r *runner) davOptions(j *job) davfetch.Options {
+	options := davfetch.Options{Source: hostOf(j.request.From) + " " + j.request.Login, Progress: func(done, total int) {
+		r.update(func() {
+			j.isParked = false
+			j.state.IsWaiting, j.state.FolderDone, j.state.FolderTotal = false, done, total
+			j.state.Step = fmt.Sprintf("calendars and contacts: %d of %d items", done, total)
+		})
+	}}
+	switch {
+	case j.deletions == imapfetch.ApplyDeletions:
+		options.Deletions = davfetch.ApplyDeletions
+	case j.deletions == imapfetch.KeepDeletions, !j.isNightly():
+		options.Deletions = davfetch.KeepDeletions
+	}
+	return options
+}
+
 func (r *runner) importDAV(ctx context.Context, j *job, a account, out *outcome) error {
 	r.update(func() {
 		j.isParked = false
@@ -278,21 +303,9 @@ func (r *runner) importDAV(ctx context.Context, j *job, a account, out *outcome)
 		return err
 	}
 	defer closeItemFolders(remote)
-	options := davfetch.Options{Source: hostOf(j.request.From) + " " + j.request.Login, Progress: func(done, total int) {
-		r.update(func() {
-			j.isParked = false
-			j.state.IsWaiting, j.state.FolderDone, j.state.FolderTotal = false, done, total
-			j.state.Step = fmt.Sprintf("calendars and contacts: %d of %d items", done, total)
-		})
-	}}
+	options := r.davOptions(j)
 	if a.readsItemFolders { // what only one of the two ways offers must not count as deleted by the other
 		options.Source += " imap"
-	}
-	switch {
-	case j.deletions == imapfetch.ApplyDeletions:
-		options.Deletions = davfetch.ApplyDeletions
-	case j.deletions == imapfetch.KeepDeletions, !j.isNightly():
-		options.Deletions = davfetch.KeepDeletions
 	}
 	migration := r.d.Store.Calendars().NewMigration(j.mailbox)
 	migration.ExtendsHorizon = !j.isByUser
@@ -309,8 +322,8 @@ func (r *runner) importDAV(ctx context.Context, j *job, a account, out *outcome)
 		}
 	}
 	if out.dav, out.hasItemFolders = &result, a.readsItemFolders; a.readsItemFolders && wentThrough(err) {
-		r.update(func() { j.state.Skipped = withoutItemFolders(j.state.Skipped, out.mail.LeftOut) })
-		out.mail.LeftOut, result.LeftOut = withoutOverlap(out.mail.LeftOut, result.LeftOut)
+		r.update(func() { j.state.Skipped = withoutFolders(j.state.Skipped, out.mail.LeftOut, hasItems) })
+		out.mail.LeftOut, result.LeftOut = withoutOverlap(out.mail.LeftOut, result.LeftOut, hasItems)
 		out.mail.ItemFolders = 0
 	}
 	return err

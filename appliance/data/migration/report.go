@@ -69,6 +69,7 @@ func (d *dependencies) updateReport(ctx context.Context, j *job, out *outcome) (
 	hasMail, hasDAV := out.mail != nil && wentThrough(out.mailErr), out.dav != nil && wentThrough(out.davErr)
 	if hasMail {
 		r.Mail = mailSection(out.mail)
+		r.Mail.addNotes(out.notes)
 	}
 	if hasDAV {
 		r.DAV = davSection(out.dav)
@@ -102,6 +103,17 @@ func mailSection(r *imapfetch.Result) section {
 	return s
 }
 
+// addNotes adds the result for the IMAP folders of notes, which may be nil.
+func (s *section) addNotes(r *davfetch.Result) {
+	if r == nil {
+		return
+	}
+	s.AtSource.Notes = r.Source.Notes
+	s.Imported.Notes = r.Here.Notes
+	s.LeftOut = append(s.LeftOut, davLeftOut(r.LeftOut)...)
+	s.Omitted += r.MoreLeftOut
+}
+
 func mailLeftOut(items []imapfetch.LeftOut) (out []apitypes.ImportLeftOut) {
 	for _, x := range items {
 		kind := "message"
@@ -125,7 +137,7 @@ func davSection(r *davfetch.Result) section {
 }
 
 func davCounts(c davfetch.Counts) apitypes.ImportCounts {
-	return apitypes.ImportCounts{Events: c.Events, Tasks: c.Tasks, Contacts: c.Contacts}
+	return apitypes.ImportCounts{Events: c.Events, Tasks: c.Tasks, Contacts: c.Contacts, Notes: c.Notes}
 }
 
 func davLeftOut(items []davfetch.LeftOut) (out []apitypes.ImportLeftOut) {
@@ -150,6 +162,7 @@ func (r *runner) report(u *domain.User) (apitypes.ImportReport, error) {
 		out.Folders, out.LeftOut = append(out.Folders, s.Folders...), append(out.LeftOut, s.LeftOut...)
 		out.Omitted, out.Notes = out.Omitted+s.Omitted, append(out.Notes, s.Notes...)
 	}
+	out.Imported.Notes = max(stored.Mail.Imported.Notes, stored.DAV.Imported.Notes) // both count all of the user's
 	return out, err
 }
 

@@ -41,7 +41,7 @@ type Page struct {
 	// User is the signed-in user.
 	User        portal.User
 	SearchQuery string // text in the search field
-	// SearchScope holds the hidden fields of the mail search, and SearchLabel replaces its label unless it is "".
+	// SearchScope holds the hidden fields of the search, and SearchLabel replaces its label unless it is "".
 	SearchScope map[string]string
 	SearchLabel string
 	// SearchOptionsURL is the target of a button in the search field, and ShortcutsURL that of a

@@ -215,6 +215,16 @@ func (p *eventPage) submittedAttachments(form url.Values) (list []attachment, pr
 	return list, strings.Join(problems, " ")
 }
 
+// seriesFileProblem says why new files cannot be added to a series, or returns "". An older office copies them for each date that
+// a guest responds to, until the event is too large to respond again.
+func (s *Pages) seriesFileProblem(v *visit, list []attachment) string {
+	i := slices.IndexFunc(list, func(a attachment) bool { return a.URL == "" && a.Host == "" })
+	if i < 0 || s.d.HasOlderOffice == nil || !s.d.HasOlderOffice() {
+		return ""
+	}
+	return v.Lang.T("A series can have attachments once all offices are updated. Remove “%s”, and send it by email.", list[i].Name)
+}
+
 // fileBytesWith returns the size of the object's files, including those of other dates, if the form is saved with a list.
 func (p *eventPage) fileBytesWith(list []attachment) int {
 	edited := &ical.Component{}

@@ -188,6 +188,19 @@ func TestDuplicateAndEmailTheGuests(t *testing.T) {
 	}
 }
 
+func TestEventLeadsToTheFilesInItsInvitation(t *testing.T) {
+	o := newOffice(t)
+	for attachment, want := range map[string]bool{":CID:1@example.net": true, ";ENCODING=BASE64;VALUE=BINARY:QQ==": false} {
+		data := "BEGIN:VCALENDAR\nBEGIN:VEVENT\nUID:a\nDTSTART:20270112T100000Z\nATTACH" + attachment + "\nEND:VEVENT\nEND:VCALENDAR\n"
+		if err := (program{serve: o.deps.Program, who: eva}).put(t.Context(), "calendar", "a.ics", []byte(data), "*"); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Contains(o.get(Path+"/event?popover&in=calendar&name=a.ics"), "attachments in the invitation"); got != want {
+			t.Errorf("%s: the link is shown: %t", attachment, got)
+		}
+	}
+}
+
 func TestPartAttachments(t *testing.T) {
 	o := newOffice(t)
 	b, address := startBrowser(t, o)

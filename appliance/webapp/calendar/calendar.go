@@ -1,4 +1,4 @@
-// Package calendar implements the calendar and task pages of the webmail.
+// Package calendar implements the calendar, task and note pages of the webmail.
 //
 // It is an ordinary CalDAV client of the node: it reads and writes events with CalDAV requests on
 // behalf of the user (program.go). Invitations, room bookings and shared calendars therefore work
@@ -115,6 +115,8 @@ type Deps struct {
 	StoredEvents func(who portal.User, calendar string, within freebusy.Interval) ([]*ical.Component, error)
 	// Lists returns the calendars that accept tasks, including those that accept nothing else.
 	Lists func(portal.User) ([]Calendar, error)
+	// NoteLists returns those that accept notes.
+	NoteLists func(portal.User) ([]Calendar, error)
 	// Everybody returns the users, groups and rooms that can be invited, sorted by name.
 	Everybody func() []Somebody
 	// Groups holds the users' contact groups. It may be nil.
@@ -128,6 +130,8 @@ type Deps struct {
 	// room, the most similar first.
 	Booking func(room, who string) Booking
 	Alike   func(room string) []Somebody
+	// HasOlderOffice reports whether an office runs a release before 1.5. It may be nil.
+	HasOlderOffice func() bool
 	// Meetings handles proposed times, which CalDAV lacks.
 	Meetings Meetings
 	// Share sets a colleague's access to one of the user's calendars. Its error may be ErrNobody.

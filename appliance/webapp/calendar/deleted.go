@@ -7,9 +7,10 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy/ical"
+	"posthouse/mailstore/calendars"
 )
 
-// Deleted is an event or a task that its owner has deleted, with any client.
+// Deleted is an event, task or note that its owner has deleted, with any client.
 type Deleted struct {
 	Calendar, Name string // where it was
 	Data           []byte
@@ -41,6 +42,9 @@ func (s *Pages) deleted(v *visit) error {
 			e = data.Events()[0]
 		}
 		r := deletedRow{Calendar: x.Calendar, Name: x.Name, Title: e.Get("SUMMARY").Text(), Gone: v.Lang.ShortDate(x.At, v.Now)}
+		if n := readNote(v, Calendar{Mine: true}, object{Component: data}); n != nil {
+			r.Title = n.Heading()
+		}
 		begin := e.Get("DTSTART")
 		if e.Name == "VTODO" && e.Get("DUE") != nil {
 			begin = e.Get("DUE")
@@ -83,12 +87,23 @@ func (s *Pages) restore(v *visit) error {
 		in, begins = s.d.Lists, ical.Stamp{}
 		v.Form.Set("back", Path+"?view="+string(tasked))
 	}
+	if e.Name == "VJOURNAL" {
+		in = s.d.NoteLists
+		v.Form.Set("back", notesURL)
+	}
 	cs, err := in(v.Who)
 	if err != nil {
 		return err
 	}
 	cs = slices.DeleteFunc(cs, func(c Calendar) bool { return !c.Mine || !c.Write || c.Internet })
-	if len(cs) > 0 && !slices.ContainsFunc(cs, func(c Calendar) bool { return c.ID == x.Calendar }) {
+	switch {
+	case slices.ContainsFunc(cs, func(c Calendar) bool { return c.ID == x.Calendar }):
+	case e.Name == "VJOURNAL": // another calendar may be shared
+		x.Calendar = calendars.DefaultNotes
+		if err := s.ensureNoteList(v); err != nil {
+			return err
+		}
+	case len(cs) > 0:
 		x.Calendar = cs[0].ID
 	}
 	d := s.begin(v, i18n.Text("Restored."))

@@ -31,8 +31,8 @@ type calendarForm struct {
 	IsNew, CanDelete bool
 	Back, Error      string
 	// Confirms is true while the page asks whether to delete the calendar with its events and tasks.
-	Confirms      bool
-	Events, Tasks int
+	Confirms             bool
+	Events, Tasks, Notes int
 
 	others []ticked // the user's other calendars
 }
@@ -94,6 +94,9 @@ func (s *Pages) editCalendar(v *visit) error {
 	case action == "remove" && p.CanDelete:
 		if p.Events, err = s.program(v).count(v.Context(), p.ID, "VEVENT"); err == nil {
 			p.Tasks, err = s.program(v).count(v.Context(), p.ID, "VTODO")
+		}
+		if err == nil {
+			p.Notes, err = s.program(v).count(v.Context(), p.ID, "VJOURNAL")
 		}
 		if p.Confirms = true; err == nil {
 			return s.renderCalendarForm(v, http.StatusOK, p)

@@ -76,7 +76,7 @@ type eventPage struct {
 	problem string              // what is wrong with the submitted time or recurrence
 
 	// These say what is wrong with the submitted call link and files.
-	linkProblem, refusedFiles string
+	detailProblem, refusedFiles string
 
 	// These cache storedTimes.
 	replaced       []freebusy.Interval

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/mail"
 	"net/url"
+	"slices"
 	"strings"
 
 	"posthouse/appliance/users/references/binding"
@@ -16,6 +17,8 @@ const duplicateParam = "duplicate"
 // followUps are the links that start something new from an event. Each is "" if it does not apply.
 type followUps struct {
 	EmailURL, DuplicateURL string
+	// InvitationURL searches for the message that has the event's files. Outlook sends them only as its parts.
+	InvitationURL string
 }
 
 func (s *Pages) followUpsOf(v *visit, p *eventPage) (links followUps) {
@@ -23,6 +26,15 @@ func (s *Pages) followUpsOf(v *visit, p *eventPage) (links followUps) {
 		return links
 	}
 	links.DuplicateURL = p.urlWith(duplicateParam, "yes") + "&" + url.Values{"back": {v.Form.Get("back")}}.Encode()
+
+	files := p.object.Files()
+	isInMessage := func(a *ical.Property) bool {
+		return strings.HasPrefix(strings.ToLower(a.Value), "cid:") && files[a.ContentID()] == nil
+	}
+	if p.Calendar.Mine && slices.ContainsFunc(p.event.All("ATTACH"), isInMessage) {
+		title, _, _ := strings.Cut(strings.TrimLeft(p.stored.Title, `"`), `"`)
+		links.InvitationURL = "/webmail?find=" + url.QueryEscape(`in:anywhere has:attachment subject:"`+title+`"`)
+	}
 
 	var recipients []string
 	for _, x := range p.addressees() {

@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"context"
 	"encoding/xml"
 	"fmt"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/mailstore/calendars"
 	"posthouse/mesh/identity"
 )
 
@@ -26,6 +28,15 @@ func nameProperty(name string) string {
 	var text strings.Builder
 	xml.Escape(&text, []byte(name))
 	return "<d:displayname>" + text.String() + "</d:displayname>"
+}
+
+// create makes a list for one type of items.
+func (p program) create(ctx context.Context, id, name string, items calendars.ItemType) error {
+	a, err := p.ask(ctx, "MKCALENDAR", p.path(id, ""), fmt.Appendf(nil, createBody, nameProperty(name), items))
+	if err == nil && a.code/100 != 2 {
+		err = a.refused()
+	}
+	return err
 }
 
 // changeLists creates or deletes a task list, or handles the form of a calendar.
@@ -47,11 +58,7 @@ func (s *Pages) changeLists(v *visit) error {
 		return nil
 	}
 	id := identity.NewID().String()
-	a, err := s.program(v).ask(v.Context(), "MKCALENDAR", s.program(v).path(id, ""), fmt.Appendf(nil, createBody, nameProperty(name), "VTODO"))
-	if err == nil && a.code/100 != 2 {
-		err = a.refused()
-	}
-	if err != nil {
+	if err := s.program(v).create(v.Context(), id, name, calendars.TaskItem); err != nil {
 		return err
 	}
 	s.redirect(v, to+"&"+url.Values{"in": {id}}.Encode())
@@ -60,8 +67,8 @@ func (s *Pages) changeLists(v *visit) error {
 
 // listPage is the confirmation for deleting a list that has tasks.
 type listPage struct {
-	List  ticked
-	Tasks int
+	List         ticked
+	Tasks, Notes int
 }
 
 // removeList deletes one of the user's lists. If the list has tasks, it first asks for confirmation.
@@ -75,8 +82,12 @@ func (s *Pages) removeList(v *visit) (removed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if tasks > 0 && v.Form.Get("do") != "sure" {
-		return false, s.draw(v, http.StatusOK, "removelist.html", list.Label, listPage{list, tasks})
+	notes, err := p.count(v.Context(), list.ID, "VJOURNAL")
+	if err != nil {
+		return false, err
+	}
+	if tasks+notes > 0 && v.Form.Get("do") != "sure" {
+		return false, s.draw(v, http.StatusOK, "removelist.html", list.Label, listPage{list, tasks, notes})
 	}
 	a, err := p.ask(v.Context(), http.MethodDelete, p.path(list.ID, ""), nil)
 	if err == nil && a.code/100 != 2 {

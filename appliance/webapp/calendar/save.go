@@ -110,7 +110,7 @@ func (s *Pages) submit(v *visit, p *eventPage, action string) error {
 		p.Error, p.Next, p.Held = p.Lost, true, action == "enter"
 		return s.form(v, http.StatusOK, p)
 	}
-	problem = cmp.Or(problem, p.linkProblem)
+	problem = cmp.Or(problem, p.detailProblem)
 	if problem == "" {
 		s.look(v, p)
 		problem = p.conflictWarning(v.Form["told"])

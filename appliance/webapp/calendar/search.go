@@ -55,9 +55,12 @@ func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 	p.Coming, p.Earlier = p.Coming[:min(len(p.Coming), maxFound)], p.Earlier[:min(len(p.Earlier), maxFound)]
 }
 
-// containsWords reports whether all words appear in an event's texts or guests.
+// containsWords reports whether all words appear in the texts or guests of an event or note.
 func containsWords(e *ical.Component, words []string) bool {
-	all := []string{e.Get("SUMMARY").Text(), e.Get("LOCATION").Text(), e.Get("DESCRIPTION").Text()}
+	all := []string{e.Get("SUMMARY").Text(), e.Get("LOCATION").Text()}
+	for _, p := range e.All("DESCRIPTION") {
+		all = append(all, p.Text())
+	}
 	for _, a := range e.All("ATTENDEE") {
 		all = append(all, a.Param("CN"), ical.Address(a))
 	}

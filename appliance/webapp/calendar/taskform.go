@@ -115,6 +115,10 @@ func (s *Pages) taskForm(v *visit, code int, p *taskPage) error {
 
 // changeTask handles the buttons of the task form and the task list.
 func (s *Pages) changeTask(v *visit) error {
+	if view(v.Form.Get("view")) == noted {
+		return s.changeNote(v)
+	}
+
 	var d *done
 	var err error
 	if v.Form.Get("do") == "add" {

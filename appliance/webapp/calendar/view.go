@@ -27,6 +27,7 @@ const (
 	monthly  view = "month"
 	listed   view = "list"
 	tasked   view = "tasks"
+	noted    view = "notes"
 	searched view = "found"
 )
 
@@ -158,7 +159,7 @@ type viewLink struct {
 }
 
 var views = []viewLink{{daily, i18n.Text("Day"), "d"}, {weekly, i18n.Text("Week"), "w"}, {monthly, i18n.Text("Month"), "m"},
-	{listed, i18n.Text("List"), "l"}, {tasked, i18n.Text("Tasks"), "k"}}
+	{listed, i18n.Text("List"), "l"}, {tasked, i18n.Text("Tasks"), "k"}, {noted, i18n.Text("Notes"), "o"}}
 
 // At returns the URL of a view at a day.
 func (p *shown) At(v view, day time.Time) string { return at(v, day) }
@@ -214,6 +215,8 @@ func parseView(v *visit) *shown {
 		p.Before, p.After = midnight(p.Day, -listDays), p.Until
 	case tasked:
 		p.First, p.Until, p.Title = p.Day, midnight(p.Day, 1), v.Lang.T("Tasks")
+	case noted:
+		p.Title = v.Lang.T("Notes")
 	default:
 		p.View = weekly
 		p.First, p.Until = startOfWeek(v.Lang, p.Day), midnight(startOfWeek(v.Lang, p.Day), 7)
@@ -259,8 +262,11 @@ func (s *Pages) show(v *visit) error {
 	p.Did = v.Form.Get("did")
 	p.Done = s.undo.Get(p.Did, v.Who.Mailbox)
 	s.booked(v, p)
-	if p.View == tasked {
+	switch p.View {
+	case tasked:
 		return s.tasks(v, p)
+	case noted:
+		return s.showNotes(v, p)
 	}
 	cs, err := s.ticked(v)
 	if err != nil {

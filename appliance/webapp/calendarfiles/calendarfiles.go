@@ -32,8 +32,8 @@ const (
 
 // Deps holds what a Service needs from other features.
 type Deps struct {
-	// Calendars and TaskLists return the calendars and the task lists that a user may read; see calendar.Deps.
-	Calendars, TaskLists func(portal.User) ([]calendar.Calendar, error)
+	// These return the calendars and the lists that a user may read; see calendar.Deps.
+	Calendars, TaskLists, NoteLists func(portal.User) ([]calendar.Calendar, error)
 	// ServeDAV serves a CalDAV request on behalf of a user. It decides what the user sees of a colleague's calendar.
 	ServeDAV portal.Page
 }

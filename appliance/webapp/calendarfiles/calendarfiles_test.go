@@ -102,7 +102,7 @@ func newFixture(t testing.TB) *fixture {
 	hq := parttest.NewOffice(t)
 	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	hq.Calendars, hq.Env.Now = f.store, clock
-	f.service, err = New(hq.Host(), Deps{Calendars: readable("VEVENT"), TaskLists: readable("VTODO"),
+	f.service, err = New(hq.Host(), Deps{Calendars: readable("VEVENT"), TaskLists: readable("VTODO"), NoteLists: readable("VJOURNAL"),
 		ServeDAV: func(w http.ResponseWriter, r *http.Request, u portal.User) {
 			p, _ := byMailbox(u.Mailbox)
 			dav.ServeHTTP(w, r.WithContext(davd.As(r.Context(), p)))

@@ -54,12 +54,12 @@ type status struct {
 	Done, Total int
 	Summary     summary
 
-	Events, Tasks, Updated int // imported so far
-	Reverted, Kept         int // by undo
+	Events, Tasks, Notes, Updated int // imported so far
+	Reverted, Kept                int // by undo
 }
 
-// Changes returns the number of events and tasks that the import has written.
-func (s status) Changes() int { return s.Events + s.Tasks + s.Updated }
+// Changes returns the number of entries that the import has written.
+func (s status) Changes() int { return s.Events + s.Tasks + s.Notes + s.Updated }
 
 func (s *Service) newJob(m mesh.MailboxID, sources []source, memory *reservation) *job {
 	return &job{status: status{ID: rand.Text()}, mailbox: m, sources: sources, importer: s.h.Store.Calendars().NewImport(m), memory: memory}
@@ -196,8 +196,10 @@ func (s *Service) startImport(j *job) {
 			full = calendars.ErrTooMany
 		case r.Outcome == calendars.ImportChanged:
 			j.Updated++
-		case r.Outcome == calendars.ImportNew && r.IsTask:
+		case r.Outcome == calendars.ImportNew && r.Type == calendars.TaskItem:
 			j.Tasks++
+		case r.Outcome == calendars.ImportNew && r.Type == calendars.NoteItem:
+			j.Notes++
 		case r.Outcome == calendars.ImportNew:
 			j.Events++
 		}

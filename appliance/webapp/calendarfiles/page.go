@@ -49,16 +49,19 @@ func (s *Service) get(v *request) error {
 	return s.render(v, http.StatusOK, "")
 }
 
-// readable returns the calendars and task lists that the user may read.
+// readable returns the calendars and the lists of tasks and notes that the user may read.
 func (s *Service) readable(v *request) (events, all []calendar.Calendar, err error) {
 	if events, err = s.d.Calendars(v.user); err != nil {
 		return nil, nil, err
 	}
-	lists, err := s.d.TaskLists(v.user)
-	lists = slices.DeleteFunc(lists, func(l calendar.Calendar) bool {
-		return slices.ContainsFunc(events, func(c calendar.Calendar) bool { return c.ID == l.ID })
-	})
-	return events, slices.Concat(events, lists), err
+	taskLists, tasksErr := s.d.TaskLists(v.user)
+	noteLists, notesErr := s.d.NoteLists(v.user)
+	for _, list := range slices.Concat(events, taskLists, noteLists) {
+		if !slices.ContainsFunc(all, func(c calendar.Calendar) bool { return c.ID == list.ID }) {
+			all = append(all, list)
+		}
+	}
+	return events, all, cmp.Or(tasksErr, notesErr)
 }
 
 func label(l *i18n.Language, c calendar.Calendar) string {
@@ -68,6 +71,8 @@ func label(l *i18n.Language, c calendar.Calendar) string {
 		name = l.T("Calendar")
 	case "Tasks":
 		name = l.T("Tasks")
+	case "Notes":
+		name = l.T("Notes")
 	}
 	if !c.Mine {
 		name += " · " + c.Owner.Name

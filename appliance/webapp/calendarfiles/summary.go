@@ -17,7 +17,7 @@ const (
 
 // summary is the result of a preview.
 type summary struct {
-	New, NewTasks, Changed, Unchanged, Skipped entryList
+	New, NewTasks, NewNotes, Changed, Unchanged, Skipped entryList
 	// WithoutRoom and Warnings concern entries that are imported.
 	WithoutRoom, Warnings, Unreadable entryList
 	UpcomingMeetings                  int
@@ -59,7 +59,7 @@ var problemTexts = map[ical.Problem]string{
 	ical.Malformed:   i18n.Text("The entry is damaged."),
 	ical.NoStart:     i18n.Text("The start date is missing or invalid."),
 	ical.TooLarge:    i18n.Text("The entry is larger than 1 MB or has too many parts."),
-	ical.Unsupported: i18n.Text("The entry is neither an event nor a task."),
+	ical.Unsupported: i18n.Text("The entry is not an event, a task or a note."),
 	ical.Duplicate:   i18n.Text("The file contains this entry more than once."),
 }
 
@@ -100,7 +100,9 @@ func (s *summary) add(index int, from source, entry ical.Entry, result calendars
 	case result.Outcome == calendars.ImportChanged:
 		s.Changed.add(maxProblems, listed)
 		s.HasUnclear = s.HasUnclear || result.Reason != 0
-	case result.IsTask:
+	case result.Type == calendars.NoteItem:
+		s.NewNotes.add(maxSamples, listed)
+	case result.Type == calendars.TaskItem:
 		s.NewTasks.add(maxSamples, listed)
 		s.added[index].tasks++
 	default:

@@ -30,7 +30,13 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.h.Company.TimeZone, Now: p.h.Now, Log: p.d.CalendarLog, SetDelegate: p.setDelegate, StoredEvents: p.storedEvents,
-		Meetings: p})
+		Meetings: p, NoteLists: p.noteLists, HasOlderOffice: p.hasOlderOffice})
+}
+
+// hasOlderOffice implements calendar.Deps.HasOlderOffice.
+func (p *Service) hasOlderOffice() bool {
+	const levelOf15 = 7
+	return slices.ContainsFunc(p.state.Members(), func(office *domain.Node) bool { return office.Level < levelOf15 })
 }
 
 // readableCalendars implements calendar.Deps.Calendars, and taskLists Deps.Lists.
@@ -40,6 +46,10 @@ func (p *Service) readableCalendars(who portal.User) ([]calendar.Calendar, error
 
 func (p *Service) taskLists(who portal.User) ([]calendar.Calendar, error) {
 	return p.calendarsOfKind("VTODO", who)
+}
+
+func (p *Service) noteLists(who portal.User) ([]calendar.Calendar, error) {
+	return p.calendarsOfKind("VJOURNAL", who)
 }
 
 // calendarsOfKind returns the calendars that a user may read and that accept a kind of component.

@@ -144,7 +144,8 @@ func New(h part.Host, d Deps) (*Service, error) {
 		return nil, err
 	}
 	h.Log = d.CalendarLog
-	p.files, err = calendarfiles.New(h, calendarfiles.Deps{Calendars: p.readableCalendars, TaskLists: p.taskLists, ServeDAV: p.serveDAV})
+	p.files, err = calendarfiles.New(h, calendarfiles.Deps{Calendars: p.readableCalendars, TaskLists: p.taskLists,
+		NoteLists: p.noteLists, ServeDAV: p.serveDAV})
 	if err != nil {
 		return nil, err
 	}

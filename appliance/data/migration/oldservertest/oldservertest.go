@@ -51,7 +51,8 @@ type Server struct {
 	events         map[string][]string // titles, by user name
 	signIns        []SignIn
 	throttledUntil map[string]time.Time
-	withoutDAV     []string // user names
+	withoutDAV     []string            // user names
+	notes          map[string][]string // messages, by login
 	hasItemFolders bool
 }
 
@@ -112,6 +113,16 @@ func (s *Server) UseItemFolders() {
 	s.hasItemFolders = true
 }
 
+// AddNote gives a user a note in an IMAP folder. It needs UseItemFolders.
+func (s *Server) AddNote(login, text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.notes == nil {
+		s.notes = map[string][]string{}
+	}
+	s.notes[login] = append(s.notes[login], "Subject: "+text+"\r\n\r\n"+text+"\r\n")
+}
+
 // Throttle makes the server reject requests for a user's messages as throttled for the duration d.
 func (s *Server) Throttle(login string, d time.Duration) {
 	s.mu.Lock()
@@ -147,7 +158,7 @@ func (s *Server) Serve(raw net.Conn, address string) {
 }
 
 func (s *Server) serveIMAP(conn net.Conn) {
-	in, login, isInCalendar := bufio.NewScanner(conn), "", false
+	in, login, folder := bufio.NewScanner(conn), "", ""
 	io.WriteString(conn, "* OK ready\r\n")
 	for in.Scan() {
 		tag, command, _ := strings.Cut(in.Text(), " ")
@@ -156,10 +167,14 @@ func (s *Server) serveIMAP(conn net.Conn) {
 		inbox, pause := slices.Clone(s.inboxes[login]), time.Until(s.throttledUntil[login])
 		hasItemFolders := s.hasItemFolders
 		if words[0] == "EXAMINE" {
-			isInCalendar = hasItemFolders && words[1] == "Calendar"
+			folder = words[1]
 		}
-		if isInCalendar {
-			inbox = nil
+		notes := s.notes[login]
+		isInItems := hasItemFolders && slices.Contains([]string{"Calendar", "Contacts", "Notes"}, folder)
+		if isInItems {
+			inbox = map[string][]string{"Notes": notes}[folder]
+		}
+		if isInItems && folder == "Calendar" {
 			for i, title := range s.events[login] {
 				inbox = append(inbox, "Content-Type: text/calendar; method=PUBLISH\r\n\r\n"+event(i, login, title))
 			}
@@ -191,12 +206,15 @@ func (s *Server) serveIMAP(conn net.Conn) {
 			if hasItemFolders {
 				data += `* LIST () "/" Calendar` + "\r\n"
 			}
-		case command == `EXAMINE "INBOX"`, command == `SELECT "INBOX"`, words[0] == "EXAMINE" && isInCalendar:
+			if len(notes) > 0 {
+				data += `* LIST () "/" Contacts` + "\r\n" + `* LIST () "/" Notes` + "\r\n"
+			}
+		case command == `EXAMINE "INBOX"`, command == `SELECT "INBOX"`, words[0] == "EXAMINE" && isInItems:
 			count := len(slices.DeleteFunc(slices.Clone(inbox), func(text string) bool { return text == "" }))
 			data = fmt.Sprintf("* %d EXISTS\r\n* OK [UIDVALIDITY 14] valid\r\n* OK [UIDNEXT %d] next\r\n", count, len(inbox)+1)
 		case strings.HasPrefix(command, "UID FETCH ") && pause > 0:
 			status = fmt.Sprintf("BAD Request is throttled. Suggested Backoff Time: %d milliseconds", pause.Milliseconds())
-		case words[0] == "FETCH" && isInCalendar: // where sequence numbers equal UIDs
+		case words[0] == "FETCH" && isInItems: // where sequence numbers equal UIDs
 			data = s.fetch(inbox, words[1], command)
 		case strings.HasPrefix(command, "UID FETCH "):
 			data = s.fetch(inbox, words[2], command)

@@ -98,6 +98,13 @@
   };
   setTimeout(answers, 700);
 
+  // Leaving an event or a note with unsaved changes needs a confirmation.
+  let isChanged = Boolean(document.querySelector("#note > .bad:not([hidden])"));
+  const editor = document.querySelector("#guests, #note")?.closest("form");
+  editor?.addEventListener("input", () => { isChanged = true; });
+  editor?.addEventListener("submit", () => { isChanged = false; });
+  if (editor) addEventListener("beforeunload", (e) => { if (isChanged) e.preventDefault(); });
+
   // A new link is copied by a button.
   const copy = document.querySelector("[data-copy]");
   if (copy) copy.hidden = false;

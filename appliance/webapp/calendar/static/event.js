@@ -84,10 +84,4 @@
     if (e.target === free) chosen.disabled = false;
     if (chosen.disabled) free.checked = allday.checked && repeats.value === "year";
   });
-
-  // Nobody loses what is typed by a wrong click.
-  let changed = false;
-  form.addEventListener("input", () => { changed = true; });
-  form.addEventListener("submit", () => { changed = false; });
-  addEventListener("beforeunload", (e) => { if (changed) e.preventDefault(); });
 })();
