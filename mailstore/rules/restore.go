@@ -22,7 +22,9 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, backup rows.Reade
 	if err != nil {
 		return err
 	}
-	for _, key := range []func(mesh.MailboxID) string{setKey, onlyKey, signKey, langKey, displayKey, listKey, sendersKey, awayKey, replyKey} {
+	for _, key := range []func(mesh.MailboxID) string{
+		setKey, onlyKey, signKey, langKey, displayKey, listKey, sendersKey, awayKey, replyKey, mutedKey,
+	} {
 		value, err := backup.Get(key(from))
 		if err != nil {
 			return err

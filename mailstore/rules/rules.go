@@ -1,6 +1,6 @@
 // Package rules applies a user's mail settings at delivery: rules that file, flag or forward
 // matching messages (list.go), allowed and blocked senders (senders.go), automatic replies
-// (reply.go, vacation.go), and forwarding of all mail to another address.
+// (reply.go, vacation.go), muted conversations (muted.go), and forwarding of all mail to another address.
 //
 // Settings are stored in rows under "rules/" and the mailbox ID, the original ones in CBOR and
 // later additions in JSON. The caller does the sending. On any failure the message stays in the
@@ -315,6 +315,16 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 		return err
 	}
 	p, ok := s.d.Person(m)
+	if ok && place.Use == "" { // a rule's folder takes precedence
+		isMuted, err := s.isMutedReply(m, p, &st.Envelope, body)
+		if err != nil {
+			return err
+		}
+		if isMuted {
+			place.Use = mailstore.Archive
+		}
+	}
+
 	isUnset := r.Rules == (Rules{}) && len(r.list) == 0 && !r.reply.IsEnabled()
 	if isUnset && !p.HandoverPending {
 		return nil

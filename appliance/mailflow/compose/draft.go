@@ -63,7 +63,7 @@ type Draft struct {
 	References []string `cbor:"14,keyasint,omitempty"`
 	// Files are the attachments and inline images.
 	Files []File `cbor:"15,keyasint,omitempty"`
-	// Header holds the header fields that a mail client set and the webmail's editor does not show,
+	// Header holds the Options, and the other header fields that a mail client has set,
 	// such as Reply-To. Each element is a complete field, with its name and line ends.
 	Header [][]byte `cbor:"16,keyasint,omitempty"`
 }
@@ -134,6 +134,9 @@ func (d *Draft) digest() string {
 		}
 	}
 	slices.Sort(files)
+	if o := d.Options(); o != (Options{Importance: access.NormalImportance}) { // other drafts keep the digest of older releases
+		files = append(files, fmt.Sprint(o))
+	}
 	return digest(append(files, d.From, d.To, d.Cc, d.Bcc, d.Subject, d.Text, d.HTML, fmt.Sprint(d.IsPlain))...)
 }
 

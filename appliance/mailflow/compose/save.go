@@ -15,8 +15,9 @@ import (
 type Edit struct {
 	// Draft is the complete new content of the draft. Files that are not in Draft.Files are removed.
 	// There, an attachment needs only its Key and Name, and an inline image only its ContentID and
-	// Message. Draft.Header is ignored.
-	Draft Draft
+	// Message. Of Draft.Header, only the Options count, and only if HasOptions is set.
+	Draft      Draft
+	HasOptions bool
 	// Message is the ID that the draft's message had when the editor last saw it, or zero.
 	Message access.ID
 	// SharedNumber identifies the shared mailbox in which to store a new draft; see
@@ -153,6 +154,9 @@ func (e *Edit) merge(current *Saved) Draft {
 	d, known := e.Draft, []File(nil)
 	if d.Header = e.header; current != nil {
 		d.Header, known = current.Draft.Header, current.Draft.Files
+	}
+	if e.HasOptions {
+		d.SetOptions(e.Draft.Options())
 	}
 	d.Files = nil
 	for _, f := range e.Draft.Files {

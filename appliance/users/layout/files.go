@@ -9,6 +9,7 @@ import (
 	"mime"
 	"net/http"
 	"path"
+	"regexp"
 	"strings"
 	"sync"
 )
@@ -91,12 +92,18 @@ func FileServer(fsys fs.FS, dir, prefix string) http.Handler {
 	})
 }
 
-// compressFile returns an embedded file in gzip format.
+var styleComment = regexp.MustCompile(`(?ms)(^|[ \t]+)/\* .*?\*/`)
+
+// compressFile returns an embedded file in gzip format. A style sheet loses its comments.
 func compressFile(fsys fs.FS, name string) []byte {
 	text, err := fs.ReadFile(fsys, name)
 	if err != nil {
 		panic(err) // the file is embedded
 	}
+	if path.Ext(name) == ".css" {
+		text = styleComment.ReplaceAll(text, nil)
+	}
+
 	var b bytes.Buffer // writing to it cannot fail
 	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	w.Write(text)

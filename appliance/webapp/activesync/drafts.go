@@ -1,7 +1,6 @@
 package activesync
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -224,7 +223,7 @@ func setDraftFields(d *compose.Draft, data *wbxml.Node) {
 		d.HTML = body
 	}
 	if i := data.Int("Importance", len(importances)); i < len(importances) {
-		setHeaderField(d, "Importance", importances[i])
+		d.SetImportance(importances[i])
 	}
 	if data.Has("ReplyTo") {
 		var addresses []string
@@ -233,18 +232,7 @@ func setDraftFields(d *compose.Draft, data *wbxml.Node) {
 				addresses = append(addresses, (&mail.Address{Name: to.Name, Address: to.Address}).String())
 			}
 		}
-		setHeaderField(d, "Reply-To", strings.Join(addresses, ",\r\n "))
-	}
-}
-
-// setHeaderField replaces a field of d.Header. An empty value removes it.
-func setHeaderField(d *compose.Draft, name, value string) {
-	d.Header = slices.DeleteFunc(d.Header, func(field []byte) bool {
-		own, _, _ := bytes.Cut(field, []byte(":"))
-		return strings.EqualFold(string(own), name)
-	})
-	if value != "" {
-		d.Header = append(d.Header, []byte(name+": "+value+"\r\n"))
+		d.SetField("Reply-To", strings.Join(addresses, ",\r\n "))
 	}
 }
 

@@ -52,23 +52,10 @@ func displayNames(list []mime.Address) string {
 	return strings.Join(all, "; ")
 }
 
-// importances lists the values of the header field for each number of the protocol.
-var importances = []string{"low", "normal", "high"}
+// importances is indexed by the protocol's numbers.
+var importances = []access.Importance{access.LowImportance, access.NormalImportance, access.HighImportance}
 
-func importanceOf(m *access.Message) int {
-	for _, f := range m.Header {
-		value := strings.ToLower(strings.TrimSpace(f.Value))
-		if strings.EqualFold(f.Name, "X-Priority") && value != "" {
-			value = map[byte]string{'1': "high", '2': "high", '4': "low", '5': "low"}[value[0]]
-		} else if !strings.EqualFold(f.Name, "Importance") {
-			continue
-		}
-		if i := slices.Index(importances, value); i >= 0 {
-			return i
-		}
-	}
-	return 1
-}
+func importanceOf(m *access.Message) int { return slices.Index(importances, m.Importance()) }
 
 // renderFlags adds the fields that can change.
 func (r *request) renderFlags(n *wbxml.Node, m *access.Message) *wbxml.Node {

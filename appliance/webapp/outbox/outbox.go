@@ -75,6 +75,8 @@ type Message struct {
 	From string `cbor:"5,keyasint,omitempty"`
 	// To lists the envelope recipients, including those in Cc and Bcc, without duplicates.
 	To []string `cbor:"6,keyasint,omitempty"`
+	// HasNullSender makes SendNow only check From, as for a read receipt (RFC 8098 section 3).
+	HasNullSender bool `cbor:"-"`
 	// Answers is the message to mark as answered, or zero.
 	Answers access.Ref `cbor:"-"`
 	// Forwards lists the messages to mark as forwarded once this one is sent.
@@ -283,6 +285,9 @@ func (o *Outbox) SendNow(ctx context.Context, who portal.User, m Message, conten
 	}
 	if err := o.check(who, &m); err != nil {
 		return false, err
+	}
+	if m.HasNullSender {
+		m.From = ""
 	}
 	return false, asRefusal(o.d.Queue.Submit(ctx, queueID, who, m.From, m.To, o.limitSize(content)))
 }

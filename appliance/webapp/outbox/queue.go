@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -122,7 +123,7 @@ func (q mailQueue) CheckRules(ctx context.Context, id transport.MessageID, who p
 
 func (q mailQueue) Submit(ctx context.Context, id transport.MessageID, who portal.User, from string, to []string, text io.Reader) error {
 	for _, address := range to {
-		if err := q.Check(who, from, address); err != nil {
+		if err := q.Check(who, cmp.Or(from, who.Address), address); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,7 @@ var moveActions = map[string]struct{ to, text string }{
 // removesFromFolder reports whether an action takes messages out of their folder.
 func removesFromFolder(action string) bool {
 	_, isMove := moveActions[action]
-	return isMove || action == "erase" || isSnoozeAction(action)
+	return isMove || action == "erase" || action == muteAction || isSnoozeAction(action)
 }
 
 // act applies an action to the selected messages and redirects back to the page.
@@ -80,6 +80,8 @@ func (s *Webmail) act(v *request) error {
 		return s.listSender(v, back, rules.Allowed)
 	case "savelabel", "deletelabel":
 		return s.changeLabel(v, action == "deletelabel")
+	case "receipt", "noreceipt":
+		return s.answerReceiptRequest(v, back, action == "receipt")
 	case "end-auto-reply":
 		return s.turnOffAutoReply(v, back)
 	}
@@ -134,7 +136,8 @@ func (s *Webmail) act(v *request) error {
 	}
 	result.Message = cmp.Or(strings.Join(notes, " "), result.Message)
 	after := pageAfter(back, action, v.PostForm.Get("next"), sel)
-	if action == "move" && len(sel.messages) > 0 && result.N == 0 { // the messages were there already
+	hasStayed := len(sel.messages) > 0 && result.N == 0
+	if hasStayed && (action == "move" || action == muteAction) {
 		after = back
 	}
 	// Undo reopens a conversation that the action closed. Only a stable ID finds it after a move.
@@ -156,6 +159,9 @@ func (s *Webmail) apply(v *request, result *actionResult, action string, sel *se
 	}
 	if _, ok := moveActions[action]; ok {
 		return applyMove(v, result, action, sel)
+	}
+	if action == muteAction || action == unmuteAction {
+		return s.applyMute(v, result, action == muteAction, sel)
 	}
 	if isLabelAction(action) {
 		return applyLabel(v, result, action, sel)

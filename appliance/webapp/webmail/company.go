@@ -103,6 +103,15 @@ func (c *Company) HasGateway() bool {
 	})
 }
 
+// LeavesCompany implements Directory.
+func (c *Company) LeavesCompany(text string) bool {
+	address, err := mesh.ParseAddress(text)
+	if err != nil || !c.IsOwnAddress(text) {
+		return true
+	}
+	return slices.ContainsFunc(c.state.Resolve(address).Recipients, func(r domain.Recipient) bool { return r.Home == 0 })
+}
+
 // OutageFingerprint implements Directory.
 func (c *Company) OutageFingerprint() (sum uint64) {
 	for _, office := range c.state.Members() {

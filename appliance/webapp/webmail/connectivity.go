@@ -2,10 +2,15 @@ package webmail
 
 import (
 	"slices"
+	"strings"
 
+	"posthouse/appliance/core/i18n"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 )
+
+// externalDelayText is for an office that is cut off. Only a failed delivery tells it whether its own line is the cause.
+const externalDelayText = i18n.Text("Mail for external recipients may be delayed.")
 
 // outageBanner returns the text above the page of a replica or of an office that is cut off, or "".
 func (s *Webmail) outageBanner(v *request) string {
@@ -13,7 +18,8 @@ func (s *Webmail) outageBanner(v *request) string {
 	case v.Replica != nil:
 		return v.Replica.Banner(v.Lang, v.Now)
 	case s.d.Directory.IsCutOff():
-		return v.Lang.T("Your office has no connection to the other offices. Mail to and from them is queued and will be delivered later.")
+		return v.Lang.T("Your office has no connection to the other offices. Mail to and from them is queued and will be delivered later.") +
+			" " + v.Lang.T(externalDelayText)
 	}
 	return ""
 }
@@ -29,14 +35,19 @@ func (s *Webmail) withConnectivity(state uint64) uint64 {
 // queuedSentence says which mail to the given addresses has to wait, or returns "".
 func (s *Webmail) queuedSentence(v *request, addresses ...string) string {
 	offices := s.d.Directory.UnreachableOffices(addresses)
-	isExternal := func(address string) bool { return !s.d.Directory.IsOwnAddress(address) }
-	if !s.d.Directory.HasGateway() && slices.ContainsFunc(addresses, isExternal) {
+	warning := ""
+	switch {
+	case !slices.ContainsFunc(addresses, s.d.Directory.LeavesCompany):
+	case !s.d.Directory.HasGateway():
 		offices = append(offices, v.Lang.T("external recipients"))
+	case s.d.Directory.IsCutOff():
+		warning = v.Lang.T(externalDelayText)
 	}
+
 	if len(offices) == 0 {
-		return ""
+		return warning
 	}
-	return v.Lang.T("Mail for %s is queued until the connection is restored.", enumerateNames(v, offices))
+	return strings.TrimSpace(v.Lang.T("Mail for %s is queued until the connection is restored.", enumerateNames(v, offices)) + " " + warning)
 }
 
 // hasQueuedMessage reports whether one of the messages is in Sent and has not left this office's queue.

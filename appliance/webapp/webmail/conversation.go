@@ -23,6 +23,7 @@ type conversation struct {
 	Refs      string    // of the messages that the toolbar changes, space-separated, newest first
 	Folder    string    // title of the conversation's folder, if it is not the listed one
 	IsFlagged bool
+	IsMuted   bool
 	Replying  string // the members of a shared mailbox who are writing a reply
 	// ArrivedCount is, in a refresh, the number of incoming messages that the page does not show yet,
 	// and ArrivedURL expands the first of them.
@@ -79,6 +80,8 @@ type message struct {
 	OtherFolder      string // title of its folder, if that is not the conversation's
 	Preview          string
 	UnsubscribeURL   string
+	ReceiptAddress   string // set while the sender waits for a read receipt
+	ReceiptSender    string // the address that the receipt would reveal
 	LockReason       string // see readPage
 	RecallURL        string // set if the menu offers to recall it
 
@@ -174,6 +177,7 @@ func (s *Webmail) loadConversation(v *request, p *readPage, ref access.Ref) erro
 		c.folder.IsScheduled = c.folder.IsScheduled || m.ID == id && m.Scheduled != nil
 		if m.Folder == opened.Folder && (m.ID == id || m.Scheduled == nil) {
 			refs = slices.Insert(refs, 0, m.Ref())
+			c.IsMuted = c.IsMuted || s.isMuted(v, &m.Message)
 		} else if !m.IsOutgoing {
 			m.OtherFolder = p.folderTitle(m.Folder)
 		}
@@ -187,6 +191,9 @@ func (s *Webmail) loadConversation(v *request, p *readPage, ref access.Ref) erro
 	s.addDrafts(v, p, shown)
 	if isRefresh(v) {
 		c.countArrivals(v.URL.Query().Get("refresh"))
+		if v.URL.Query().Has("delivery") { // the page shows a status that may have changed
+			s.addDeliveryStatus(v, p.user, c.Messages)
+		}
 		return nil
 	}
 	if len(unread) > 0 && isVisit(v) {
@@ -272,6 +279,10 @@ func (s *Webmail) loadMessage(v *request, p *readPage, m *access.Message, isExpa
 	}
 	x := message{Message: *m, Key: messageKey(m), IsExpanded: isExpanded, IsOutgoing: s.isOutgoing(p, m), IsShared: m.ID.SharedNumber != 0,
 		Sender: s.sender(m), Author: s.authorName(v, p, m), Avatar: s.avatar(author(m)), FullDate: fullDate(v, writtenAt(m))}
+	x.ReceiptAddress = s.receiptAddress(v, p, m)
+	if x.ReceiptAddress != "" {
+		x.ReceiptSender = s.receiptSender(v, p, m)
+	}
 	if !isExpanded {
 		x.Link, x.Time = p.expandURL(m.Ref().String()), v.Lang.ShortDate(writtenAt(m), v.Now)
 		x.Preview = s.preview(v, p, m, nil)

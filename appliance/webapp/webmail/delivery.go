@@ -22,6 +22,7 @@ type deliveryLine struct {
 	Text       string
 	Recipients string // set if Text names nobody and other recipients have another status
 	IsFailure  bool
+	IsFinal    bool
 }
 
 // addDeliveryStatus sets Delivery in the messages that were sent from one of the user's addresses.
@@ -82,6 +83,7 @@ func (s *Webmail) deliveryLines(v *request, user identity, m *access.Message, re
 	for _, g := range groups {
 		names := enumerateNames(v, g.names)
 		line := deliveryLine{IsFailure: g.State == apitypes.DeliveryFailed}
+		line.IsFinal = line.IsFailure || g.State == apitypes.DeliveryDelivered
 		switch {
 		case g.State == apitypes.DeliveryDelivered:
 			line.Text = v.Lang.T("delivered to %s", names)

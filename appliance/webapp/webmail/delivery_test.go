@@ -65,13 +65,22 @@ func TestDeliveryStatusOfSentMessages(t *testing.T) {
 	anna := apitypes.RecipientDelivery{Address: "anna@x", State: apitypes.DeliveryDelivered}
 	david := apitypes.RecipientDelivery{Address: "david@x", State: apitypes.DeliveryDelivered}
 	setStatus(anna, david)
-	check("delivered", deliveryLine{Text: "delivered to Anna and David"})
+	check("delivered", deliveryLine{Text: "delivered to Anna and David", IsFinal: true})
 	david = apitypes.RecipientDelivery{Address: "david@x", State: apitypes.DeliveryQueued, Office: "praha", Since: now.Add(-58 * time.Minute)}
 	setStatus(david)
 	check("queued", deliveryLine{Text: "queued for the office praha: connection down since 14:02"})
 	setStatus(anna, david)
-	check("partly queued", deliveryLine{Text: "delivered to Anna"},
+	check("partly queued", deliveryLine{Text: "delivered to Anna", IsFinal: true},
 		deliveryLine{Text: "queued for the office praha: connection down since 14:02", Recipients: "David"})
 	setStatus(apitypes.RecipientDelivery{Address: "all@x", State: apitypes.DeliveryFailed, Members: 2, Reply: "550 gone"})
-	check("failed", deliveryLine{Text: "not delivered to 2 of all@x: 550 gone", IsFailure: true})
+	check("failed", deliveryLine{Text: "not delivered to 2 of all@x: 550 gone", IsFailure: true, IsFinal: true})
+}
+
+func TestCutOffOfficeWarnsOfExternalMail(t *testing.T) {
+	for isCutOff, want := range map[bool]string{false: "", true: externalDelayText} {
+		s := fakes{IsCutOff: isCutOff}.withoutPages()
+		if got := s.queuedSentence(&request{Lang: i18n.ByCode("en")}, "joe@example.net"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

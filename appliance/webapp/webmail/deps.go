@@ -77,6 +77,8 @@ type Directory interface {
 	IsCutOff() bool
 	// HasGateway reports whether this office, or one that it reaches, can send mail to the Internet.
 	HasGateway() bool
+	// LeavesCompany reports whether an address is external, or that of a group or alias with an external member.
+	LeavesCompany(address string) bool
 	// OutageFingerprint identifies the set of unreachable offices. It is 0 if there are none.
 	OutageFingerprint() uint64
 	// UnreachableOffices returns the names of the unreachable offices that host recipients of the addresses.

@@ -34,6 +34,7 @@ type fakes struct {
 	Now        func() time.Time
 	MaxMessage func() int64
 	Log        *slog.Logger
+	IsCutOff   bool
 
 	Recall      Recaller
 	Groups      *groups.Service
@@ -119,7 +120,8 @@ type fakeServices struct {
 }
 
 func (fakeServices) HasGateway() bool                                { return true }
-func (fakeServices) IsCutOff() bool                                  { return false }
+func (s fakeServices) IsCutOff() bool                                { return s.f.IsCutOff }
+func (s fakeServices) LeavesCompany(address string) bool             { return !s.IsOwnAddress(address) }
 func (fakeServices) OutageFingerprint() uint64                       { return 0 }
 func (fakeServices) UnreachableOffices([]string) []string            { return nil }
 func (fakeServices) Owners() []compose.Owner                         { return nil }

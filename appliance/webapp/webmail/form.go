@@ -97,6 +97,8 @@ func (s *Webmail) parseForm(v *request, f *postedForm) error {
 		d.From = from.Address
 	}
 	d.FromName, e.SharedNumber = from.Name, from.SharedNumber
+	e.HasOptions = f.Has("importance") // the script of an older office omits them
+	d.SetOptions(compose.Options{Importance: access.Importance(f.Get("importance")), WantsReceipt: f.Get("receipt") != ""})
 
 	message, _ := access.ParseRef(f.Get("draft"))
 	e.Message, e.Base, e.Tab = message.ID, f.Get("rev"), f.Get("tab")

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/labels"
@@ -62,12 +63,16 @@ func applyLabel(v *request, result *actionResult, action string, sel *selection)
 		result.Message = v.Lang.T("Label “%s” removed", l.Title(v.Lang.Code))
 	}
 
-	err = changeFlag(v.Context(), v.Mail, result, sel.messages, op, l.Keyword)
-	if errors.Is(err, mailstore.ErrTooMany) {
-		return &userError{http.StatusUnprocessableEntity,
-			v.Lang.T("A folder can have at most %d different labels, including the hidden ones of mail apps.", mailstore.MaxKeywords)}
+	return explainLabelLimit(v, changeFlag(v.Context(), v.Mail, result, sel.messages, op, l.Keyword))
+}
+
+// explainLabelLimit names the limit in the error of labeling or moving messages.
+func explainLabelLimit(v *request, err error) error {
+	if !errors.Is(err, mailstore.ErrTooMany) {
+		return err
 	}
-	return err
+	return &userError{http.StatusUnprocessableEntity,
+		v.Lang.T("A folder can have at most %d different labels, including the hidden ones of mail apps.", mailstore.MaxKeywords)}
 }
 
 // isLabeled reports whether each selected row shows a label, which it does if one of its messages has it.
@@ -148,9 +153,16 @@ func (s *Webmail) renderLabels(v *request, p labelsPage, failure error) error {
 	return s.render(v, code, "labels.html", frame{Title: title, User: v.User, Body: p})
 }
 
-func readLabel(form url.Values) labels.Label {
+// readLabelsPage returns the page for a mailbox with the values of a form.
+func readLabelsPage(mailbox string, form url.Values) labelsPage {
 	color, _ := strconv.Atoi(form.Get("color")) // without one, it derives from the keyword
-	return labels.Label{Keyword: mailstore.Flag(form.Get("keyword")), Name: form.Get("name"), Color: color}
+	l := labels.Label{Keyword: mailstore.Flag(form.Get("keyword")), Name: form.Get("name"), Color: color}
+
+	// In a shared mailbox, the keyword that this name would get marks finished work.
+	if mailbox != inbox && l.Keyword == "" && strings.EqualFold(strings.TrimSpace(l.Name), string(sharing.DoneFlag)) {
+		l.Keyword = "=44one"
+	}
+	return labelsPage{Mailbox: mailbox, Label: l}
 }
 
 // createLabelFor creates the label in the form, and returns the action that adds it to a selection. It returns "" if it has
@@ -160,7 +172,8 @@ func (s *Webmail) createLabelFor(v *request, sel *selection, back string) (actio
 		return "", err
 	}
 
-	p := labelsPage{Mailbox: inboxOf(sel.messages[0].Folder), Label: readLabel(v.PostForm), Back: mailPage(back).String()}
+	p := readLabelsPage(inboxOf(sel.messages[0].Folder), v.PostForm)
+	p.Back = mailPage(back).String()
 	p.Selection = selectionFields(v.PostForm)
 	if !v.PostForm.Has("name") {
 		return "", s.renderLabels(v, p, nil)
@@ -175,7 +188,7 @@ func (s *Webmail) createLabelFor(v *request, sel *selection, back string) (actio
 
 // changeLabel saves the label in the form, or deletes it once the user has confirmed that.
 func (s *Webmail) changeLabel(v *request, isDeletion bool) error {
-	p := labelsPage{Mailbox: inboxOf(v.PostForm.Get("in")), Label: readLabel(v.PostForm)}
+	p := readLabelsPage(inboxOf(v.PostForm.Get("in")), v.PostForm)
 	changed := p.Label
 	if isDeletion {
 		changed, _ = labelsIn(v.knownFolders()).of(p.Mailbox).Find(changed.Keyword)

@@ -196,3 +196,13 @@ func TestPartLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestLabelNamedDoneIsNotTheMarkOfFinishedWork(t *testing.T) {
+	f := newSearchFixture(t)
+	f.store(salesInbox, "Subject: finished\n\n", 0, "done")
+	newFormClient(t, f.url).press("/webmail/act", "do", "savelabel", "in", salesInbox, "name", "Done")
+	page := f.get("/webmail?in="+salesInbox, "en")
+	if page.find("@data-label").text() != "Done" || page.find(".row").texts(".label") != "" {
+		t.Error("the label is missing, or the finished message has it")
+	}
+}

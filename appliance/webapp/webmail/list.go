@@ -67,6 +67,7 @@ type row struct {
 	Size           int64  // bytes; 0 unless the list is sorted by size
 	Folders        string // titles, if the list spans several folders
 	Labels         []shownLabel
+	IsImportant    bool
 	handling
 
 	IsOpen, IsUnread, IsFlagged, IsAnswered, IsForwarded, IsExternal, IsInvitation bool
@@ -170,6 +171,7 @@ func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {
 	// A message that cannot be read is listed all the same. Opening it reports the error.
 	if full, err := v.Mail.Message(v.Context(), lead.ID); err == nil {
 		lead = full
+		r.IsImportant = full.Importance() == access.HighImportance
 		r.Preview = s.short(v, full)
 		if r.IsInvitation = r.Preview != ""; !r.IsInvitation {
 			r.Preview = s.preview(v, p, full, p.highlighter)

@@ -196,7 +196,7 @@ func TestMessageHeader(t *testing.T) {
 		row, author, summary         string
 		details                      map[string]string
 	}{
-		{name: "Cc and Reply-To", sample: "copy", row: "Petra Novak", author: "Petra Novak petra@example.net External",
+		{name: "Cc and Reply-To", sample: "copy", row: "Petra Novak", author: "Petra Novak petra@example.net External High importance",
 			summary: "To: Jiri Maly · Cc: me, Tom Baker · Reply-To: Orders <orders@example.net>",
 			details: map[string]string{"To": "Jiri Maly <jiri@example.net>", "Cc": "anna@company.test, Tom Baker <tom@example.net>"}},
 		{name: "old date", sample: "old-date", summary: "To: me · Cc: Tom Baker",

@@ -69,6 +69,7 @@ func shortcutGroups() []shortcutGroup {
 			entry(i18n.Text("Delete"), "#", "Del"),
 			entry(i18n.Text("Move to…"), "v"),
 			entry(i18n.Text("Labels"), "l"),
+			entry(i18n.Text("Mute"), "m"),
 			entry(i18n.Text("Snooze"), "b"),
 			entry(i18n.Text("Flag"), "s"),
 			entry(i18n.Text("Mark as read"), "Shift+I"),

@@ -15,7 +15,7 @@ import (
 // its scope: in a search of all folders, and for a sent message that is open outside Sent. It adds
 // the received messages of each conversation. If there are any, only Delete takes messages out of Sent.
 func (sel *selection) extendToConversations(v *request, back, action string) error {
-	if len(sel.named) == 0 || !slices.Contains([]string{"archive", "move", "junk", "delete", "snooze", "unsnooze"}, action) {
+	if len(sel.named) == 0 || !slices.Contains([]string{"archive", "move", "junk", "delete", "snooze", "unsnooze", muteAction}, action) {
 		return nil
 	}
 	listed := parseLocation(mailPage(back).Query()).Folder

@@ -20,8 +20,9 @@ type composeForm struct {
 	Subject, Text     string
 	HTML              string // sanitized
 	Plain             bool
-	Files             []formFile
-	Back              string // the page to return to
+	compose.Options
+	Files []formFile
+	Back  string // the page to return to
 
 	ID                string   // of the draft
 	Draft             string   // the ID of its message in Drafts
@@ -241,6 +242,7 @@ func (s *Webmail) draftForm(v *request, d *compose.Draft) *composeForm {
 		InReplyTo: d.InReplyTo, Before: strings.Join(d.References, " "), Kind: "new",
 		MaxFileBytes: d.RoomForFiles(maxBytes), FileTooLarge: s.fileTooLargeMessage(v, d, "{name}")}
 	form.Later = newLaterMenu(v, nil)
+	form.Options = d.Options()
 	if !compose.IsValidID(form.ID) {
 		form.ID = compose.NewID(v.User.Address)
 	}

@@ -21,6 +21,26 @@ export function hideField(form, name) {
 }
 
 /**
+ * Returns the importance and the request for a read receipt. The form of an older office has neither.
+ * @param {HTMLFormElement} form
+ * @returns {[string, string][]}
+ */
+export function optionFields(form) {
+  const fields = form.querySelectorAll(/** @type {"input"} */ ("[name=importance], [name=receipt]:checked"));
+  return [...fields].map(({ name, value }) => [name, value]);
+}
+
+/**
+ * Shows those fields if one is set, and otherwise their button.
+ * @param {HTMLFormElement} form
+ */
+export function offerOptions(form) {
+  const fields = optionFields(form);
+  if (fields.some(([, value]) => value !== "normal")) find(form, "[data-row=importance]").hidden = false;
+  else if (fields.length) hideField(form, "importance");
+}
+
+/**
  * Shows the button that gives an inline form the whole window.
  * @param {import("./compose-view.js").View} view
  */

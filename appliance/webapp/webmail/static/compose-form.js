@@ -6,7 +6,7 @@
 import { Attachments, readAttachments } from "./compose-attachments.js";
 import { removeBackup, writeBackup } from "./compose-backup.js";
 import { PlainBody, RichBody } from "./compose-body.js";
-import { acceptFiles, freeze, hideField, offerExpand, showBusy } from "./compose-controls.js";
+import { acceptFiles, freeze, hideField, offerExpand, offerOptions, optionFields, showBusy } from "./compose-controls.js";
 import { extensions } from "./compose-extensions.js";
 import { schedulingFields } from "./compose-later.js";
 import { guardLeaving } from "./compose-leave.js";
@@ -196,7 +196,10 @@ export class Composer {
     const form = this.#form, subject = this.#field("subject");
     for (const { input, value } of this.#recipients.slice(1)) if (!value) hideField(form, input.name);
     if (form.dataset.kind === "reply" && subject.value) hideField(form, "subject");
-    for (const field of [subject, this.#field("from")]) field.addEventListener("input", () => this.#change(field.name));
+    offerOptions(form);
+    for (const name of ["subject", "from", "importance", "receipt"]) {
+      form.querySelector(`[name=${name}]`)?.addEventListener("input", () => this.#change(name));
+    }
     for (const element of form.querySelectorAll("[data-needs-script]")) element.removeAttribute("hidden");
     if (this.#host.slot) offerExpand(this.#view);
     find(form, ".compose-body").addEventListener("click", ({ target, currentTarget }) => {
@@ -450,6 +453,7 @@ export class Composer {
       ["from", this.#field("from").value],
       ...this.#recipients.map(({ input, value }) => /** @type {[string, string]} */ ([input.name, value])),
       ["subject", this.#field("subject").value],
+      ...optionFields(this.#form),
       [this.#body.name, this.#body.value],
     ];
   }

@@ -40,6 +40,10 @@ export function restoreFields(backup, form, state) {
     const value = fields.get(name);
     if (value !== null && (name !== "html" || html)) fieldOf(form, name).value = value;
   }
+  if (form.querySelector("[name=importance]")) {
+    fieldOf(form, "importance").value = fields.get("importance") ?? "normal";
+    fieldOf(form, "receipt").checked = fields.has("receipt");
+  }
   if (!fieldOf(form, "from").value) find(form, "select", HTMLSelectElement).selectedIndex = 0;
   // The backup's revision stays with its text, so that the server notices newer work from elsewhere.
   for (const name of ["id", "rev", "tab", "answers", "inreplyto", "before", ...state.get("draft") ? [] : ["draft", "has"]]) {

@@ -1,6 +1,6 @@
 // Keeps an open mail page up to date, and shows when it cannot. The server's event stream reports
 // changes to the mailbox; the page then fetches itself and takes over the parts that differ. It never
-// touches a message that is shown, a compose form or a list in which rows are selected.
+// touches the text of a message, a compose form or a list in which rows are selected.
 
 // All times are in milliseconds.
 const firstRetryDelay = 500;
@@ -8,6 +8,8 @@ const maxRetryDelay = 15_000;
 /** The server sends an event at least every 30 seconds. */
 const maxSilence = 75_000;
 const refreshTimeout = 60_000;
+const firstPendingDelay = 3000;
+const maxPendingDelay = 30_000;
 const postponedRefreshDelay = 1000;
 
 const { htmx } = /** @type {{ htmx: { process(element: Element): void } }} */ (/** @type {unknown} */ (window));
@@ -117,8 +119,9 @@ function patchList(list, page) {
 /**
  * Appends the messages that are new in the open conversation. They are collapsed and still unread.
  * @param {Document} page
+ * @param {boolean} hasDelivery whether the page has the delivery status
  */
-function patchConversation(page) {
+function patchConversation(page, hasDelivery) {
   const messages = document.getElementById("messages");
   if (!messages) return;
   for (const item of page.querySelectorAll("#messages > *")) {
@@ -132,7 +135,8 @@ function patchConversation(page) {
     else if (!version?.querySelector(".scheduled")) bar.remove();
   }
   htmx.process(messages);
-  for (const id of ["arrived", "replying", "stepper", "labels", "label-menu"]) {
+  const parts = [...messages.querySelectorAll(hasDelivery ? "[data-live]" : "[data-live='']")].map(({ id }) => id);
+  for (const id of ["arrived", "replying", "stepper", "labels", "label-menu", "more-menu", ...parts]) {
     patchChildren(document.getElementById(id), page.getElementById(id));
   }
 }
@@ -184,6 +188,7 @@ async function refresh() {
   if (document.hidden || pendingRequests > 0) return false;
   const url = new URL(location.href), started = startedRequests;
   url.searchParams.set("refresh", document.getElementById("messages")?.dataset.last ?? "");
+  if (document.querySelector(".fate[data-pending]")) url.searchParams.set("delivery", "");
   if (root.dataset.notice) url.searchParams.set("did", root.dataset.notice); // see notice.js
   const response = await fetch(url, { headers: { Accept: "text/html" }, signal: AbortSignal.timeout?.(refreshTimeout) });
   if (response.status >= 500) throw new Error(`refresh failed with status ${response.status}`);
@@ -196,10 +201,10 @@ async function refresh() {
     reloadInPlace();
     return true;
   }
-  for (const id of ["folders", "auto-reply", "outage", "outage-links"]) {
+  for (const id of ["folders", "auto-reply", "outage", "outage-links", "storage"]) {
     patchChildren(document.getElementById(id), page.getElementById(id));
   }
-  patchConversation(page);
+  patchConversation(page, url.searchParams.has("delivery"));
   dispatchEvent(new CustomEvent("mail:refreshed", { detail: page }));
   isListStale = isListInUse();
   if (!isListStale) patchList(list, page);
@@ -233,6 +238,21 @@ async function requestRefresh() {
   }
   isRefreshing = false;
 }
+
+/** @type {number | undefined} */
+let pendingTimer;
+
+/** The delivery of a sent message does not change the mailbox, so no event reports it. */
+function watchPending(delay = firstPendingDelay) {
+  clearTimeout(pendingTimer);
+  pendingTimer = setTimeout(() => {
+    if (document.querySelector("[data-pending]")) requestRefresh();
+    watchPending(Math.min(2 * delay, maxPendingDelay));
+  }, delay);
+}
+
+addEventListener("htmx:after:settle", () => watchPending());
+watchPending();
 
 // The event stream. A browser gives up on an EventSource after any status but 200, which a
 // restarting office returns, so reconnecting is done here.
