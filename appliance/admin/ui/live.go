@@ -74,7 +74,8 @@ func (x *frame) Digest() string { return statusDigest(x.Status) }
 // otherConsoles returns the URLs and names of the other master candidates. They are assumed to use the request's port.
 func otherConsoles(r *http.Request, s apitypes.Status) (consoles []choice) {
 	for _, m := range s.Members {
-		if host := m.Host; m.Candidate && m.Name != s.Node && host != "" {
+		hasAddress := m.Host != "" && !m.IsHostUnresolved
+		if host := m.Host; m.Candidate && m.Name != s.Node && hasAddress {
 			if _, port, err := net.SplitHostPort(r.Host); err == nil {
 				host = net.JoinHostPort(host, port)
 			}

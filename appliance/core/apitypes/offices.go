@@ -13,6 +13,8 @@ type Member struct {
 	ID string `json:"id"`
 	// Host is the host name of the office.
 	Host string `json:"host"`
+	// IsHostUnresolved is true for a master candidate whose host name is not known to have an address.
+	IsHostUnresolved bool `json:"host_unresolved,omitempty"`
 	// State is "fresh" (not set up), "joining" (joining the company), "serving" (running normally),
 	// "draining" (finishing its work before it stops), "left" (stopped) or "unreachable".
 	State string `json:"state"`

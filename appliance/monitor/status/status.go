@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/copyrate"
@@ -202,6 +203,9 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		x := apitypes.Member{Name: m.Name, ID: m.ID.String(), Host: m.Host, State: string(m.State), Role: string(m.Role),
 			Outbound: string(m.Outbound), Version: m.Version, RTTMillis: float64(m.RTT.Microseconds()) / 1000, Path: "none",
 			QueuedRecipients: q.Waiting, Since: m.Since, Reachability: o.d.Reachability.Summary(m.ID), IsInMaintenance: m.Maintenance}
+		if office, ok := o.h.Company.State().Node(m.ID); ok && office.Candidate() {
+			x.IsHostUnresolved = !knownhosts.Resolves(o.h, office.Host)
+		}
 		x.CopyLimit = copyLimits[m.ID]
 		if m.State == mesh.Unreachable || m.State == mesh.Left {
 			if start, ok := o.d.OutageStart(m.Name); ok && start.Before(x.Since) { // the view begins with this node's start
