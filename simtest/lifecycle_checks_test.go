@@ -37,6 +37,7 @@ func (l *lifecycle) check() {
 	l.checkNewcomers()
 	l.checkTemplates()
 	l.checkLabels()
+	l.checkNoteAndMute()
 	l.checkLogo()
 	l.checkAuditLog()
 	l.checkRetention()

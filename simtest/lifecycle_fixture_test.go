@@ -206,6 +206,7 @@ func (l *lifecycle) configureMail() {
 	l.addRule(l.petr, url.Values{"what": {"subject"}, "text": {"tender"}, "forward": {eva}})
 	l.addRule(l.petr, url.Values{"what": {"from"}, "text": {eva}, "folder": {"Sales"}})
 	l.addListRule()
+	l.writeNoteAndMute()
 	l.submitForm(l.eva, "/me/senders/set", url.Values{"who": {"spammer@" + outsideDomain}, "is": {"blocked"}})
 	l.subscribePhone()
 }

@@ -129,6 +129,9 @@ func TestPartAttachmentsAreFoundAndPreviewed(t *testing.T) {
 		b.WaitGone("details.seen[open]")
 	}
 
+	b.Open(f.origin + "/webmail?find=schliessfach")
+	auditEverywhere(b, "attachments", ".found-in mark")
+
 	b.Open(f.origin + "/webmail?find=encrypted.docx")
 	b.Click(".row a")
 	b.Click("details.seen summary")

@@ -91,6 +91,8 @@ func TestPartBrowserFindsAnotherOffice(t *testing.T) {
 	v.Reload()
 	v.WaitText("h1", "antwortet nicht")
 	audit("outage-page")
+	v.Reload() // the audit has moved the focus
+	v.WaitText("h1", "antwortet nicht")
 	v.Press("Tab")
 	v.Press("Enter")
 	signIn(user.Address, user.Password)
