@@ -48,26 +48,29 @@ func BenchmarkAttachmentBacklog(b *testing.B) {
 	took := time.Since(began)
 	growth := current.measureIndexBytes() - sizeBefore
 
-	var accepting, delivering []float64
+	var accepting, delivering, oldAccepting, oldDelivering []float64
 	indexed := 0
 	for b.Loop() {
 		for range rounds {
 			current.setAttachmentSearch("off") // restores the backlog, and leaves the processor to the other office
 			time.Sleep(2 * time.Second)
 			oldAccepted, oldDelivered := old.measureRates(func() {})
+			oldAccepting = append(oldAccepting, oldAccepted)
+			oldDelivering = append(oldDelivering, oldDelivered)
 
+			time.Sleep(2 * time.Second)
 			current.setAttachmentSearch("on")
 			indexed -= countIndexed()
 			accepted, delivered := current.measureRates(func() { indexed += countIndexed() })
-			accepting = append(accepting, accepted/oldAccepted)
-			delivering = append(delivering, delivered/oldDelivered)
+			accepting = append(accepting, accepted)
+			delivering = append(delivering, delivered)
 		}
 	}
 
-	slices.Sort(accepting)
-	slices.Sort(delivering)
-	b.ReportMetric(accepting[len(accepting)/2], "accepting/1.4")
-	b.ReportMetric(delivering[len(delivering)/2], "delivering/1.4")
+	b.Logf("messages accepted per second: %.0f, with 1.4: %.0f", accepting, oldAccepting)
+	median := func(rates []float64) float64 { return slices.Sorted(slices.Values(rates))[len(rates)/2] }
+	b.ReportMetric(median(accepting)/median(oldAccepting), "accepting/1.4")
+	b.ReportMetric(median(delivering)/median(oldDelivering), "delivering/1.4")
 	b.ReportMetric(float64(indexed), "indexed-meanwhile")
 	b.ReportMetric(took.Seconds(), "s-for-all")
 	b.ReportMetric(float64(growth)/float64(documents), "index-B/document")
