@@ -16,13 +16,14 @@ import (
 	"posthouse/simtest/need"
 )
 
-// BenchmarkAttachmentBacklog compares an office at which 10,000 documents wait to be indexed (40 with -short) to one of
+// BenchmarkAttachmentBacklog compares an office at which 10,000 documents wait to be indexed (400 with -short) to one of
 // release 1.4 with the same mail. The offices take turns. The demo has no unit, so systemd's work for each file is not included.
 func BenchmarkAttachmentBacklog(b *testing.B) {
 	need.Programs(b, "pdftotext")
-	documents, rounds := 10_000, 15
+	const rounds = 15
+	documents := 10_000
 	if testing.Short() {
-		documents, rounds = 40, 1
+		documents = 400
 	}
 
 	old, current := upWith(b, program(b, "1.4"), []string{"hq"}), Up(b, "hq")
@@ -48,7 +49,7 @@ func BenchmarkAttachmentBacklog(b *testing.B) {
 	took := time.Since(began)
 	growth := current.measureIndexBytes() - sizeBefore
 
-	var accepting, delivering, oldAccepting, oldDelivering []float64
+	var accepting, delivering, oldAccepting, oldDelivering, offAccepting []float64
 	indexed := 0
 	for b.Loop() {
 		for range rounds {
@@ -59,6 +60,10 @@ func BenchmarkAttachmentBacklog(b *testing.B) {
 			oldDelivering = append(oldDelivering, oldDelivered)
 
 			time.Sleep(2 * time.Second)
+			offAccepted, _ := current.measureRates(func() {}) // separates the indexer's cost from that of other changes
+			offAccepting = append(offAccepting, offAccepted)
+
+			time.Sleep(2 * time.Second)
 			current.setAttachmentSearch("on")
 			indexed -= countIndexed()
 			accepted, delivered := current.measureRates(func() { indexed += countIndexed() })
@@ -67,9 +72,10 @@ func BenchmarkAttachmentBacklog(b *testing.B) {
 		}
 	}
 
-	b.Logf("messages accepted per second: %.0f, with 1.4: %.0f", accepting, oldAccepting)
+	b.Logf("messages accepted per second: %.0f, turned off: %.0f, with 1.4: %.0f", accepting, offAccepting, oldAccepting)
 	median := func(rates []float64) float64 { return slices.Sorted(slices.Values(rates))[len(rates)/2] }
 	b.ReportMetric(median(accepting)/median(oldAccepting), "accepting/1.4")
+	b.ReportMetric(median(accepting)/median(offAccepting), "accepting/off")
 	b.ReportMetric(median(delivering)/median(oldDelivering), "delivering/1.4")
 	b.ReportMetric(float64(indexed), "indexed-meanwhile")
 	b.ReportMetric(took.Seconds(), "s-for-all")
