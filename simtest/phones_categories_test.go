@@ -37,8 +37,10 @@ func (s phoneStory) checkPhoneCategories(p *phonetest.Phone, id string) {
 	act(url.Values{"do": {"unlabel Unseen"}, "id": {id}})
 	s.want(p.Open("Inbox").Items[id], "!<Category>")
 
+	// A category from before 1.5 exists only on the phone.
+	inbox.Items[id].Find("Categories").Add(phonetest.Parse(s.t, "<Category>Local</>"))
 	act(url.Values{"do": {"unread"}, "id": {id}})
-	s.want(p.Open("Inbox").Last, "<Read>0", "!<Categories") // a phone may still have its own from 1.4
+	s.want(p.Open("Inbox").Items[id], "<Read>0", "<Category>Local")
 	act(url.Values{"do": {"read"}, "id": {id}})
 	p.Open("Inbox")
 }
