@@ -28,7 +28,7 @@ var (
 		"de": {"Wichtig", "Dienstlich", "Persönlich", "Zu erledigen", "Später"},
 	}
 
-	// internalKeyword matches the keywords that mail programs, including this one, set for themselves.
+	// internalKeyword matches the keywords that mail clients, including the webmail, set for themselves.
 	internalKeyword = regexp.MustCompile(`(?i)^(\$|(for|by|re):|kmail|` +
 		`((no[nt]?)?junk|junkrecorded|forwarded|redirected|mdnsent|receipt-handled|unknown-\d+)$)`)
 	// ambiguousKeywords are set by programs, but are likely names too. In this spelling, they are labels only if the mailbox has one.
