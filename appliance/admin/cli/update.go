@@ -37,6 +37,9 @@ office is offline for a few seconds while it restarts, and the other offices que
 			if s.File != nil {
 				fmt.Fprintf(a.Out, "The uploaded update file has version %s.\n", printable(s.File.Version))
 			}
+			if s.IsRollingOut {
+				fmt.Fprintln(a.Out, "All offices are being updated, one at a time in this order. Each can wait a minute for its turn.")
+			}
 			if s.Hour != nil {
 				fmt.Fprintf(a.Out, "Offices are updated one at a time every night, starting at %d:00.\n", *s.Hour)
 			}

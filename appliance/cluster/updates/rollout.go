@@ -61,6 +61,10 @@ type survey struct {
 	unreachable []string
 }
 
+func (s survey) hasWork() bool {
+	return slices.ContainsFunc(s.offices, func(o progress) bool { return o.isRunning || o.isDue })
+}
+
 // progress is the status of one office.
 type progress struct {
 	office           string
@@ -145,7 +149,7 @@ func (r *rollout) nextStep(all survey, now time.Time) (office string, stop *apit
 		switch {
 		case o.isRunning:
 			return "", nil
-		case o.failure != nil && !o.failure.At.Before(r.started):
+		case o.failure != nil && o.failure.At.After(r.started): // both have whole seconds, and a retry can follow at once
 			return "", o.failure
 		case left == "" && o.isDue:
 			left = o.office
@@ -245,8 +249,7 @@ func (u *Manager) advance(ctx context.Context, r *rollout) (isUnfinished bool) {
 		u.reportStop(ctx, r, *stop, err)
 		return false
 	}
-	isUnfinished = slices.ContainsFunc(all.offices, func(o progress) bool { return o.isRunning || o.isDue })
-	if isUnfinished {
+	if all.hasWork() {
 		return true
 	}
 	r.unfinished = time.Time{}

@@ -92,6 +92,13 @@ var steps = map[string]string{
 	"starting": "Starting the new version.", "returning": "The new version failed to start. Reinstalling the previous version.",
 }
 
+func (u *Manager) describeStep(step string) string {
+	if step == "fetching" && !u.hasFile(SourcePath) {
+		return "Preparing the uploaded version."
+	}
+	return steps[step]
+}
+
 // officeUpdate implements api.OfficeUpdate.
 func (u *Manager) officeUpdate(ctx context.Context) (apitypes.OfficeUpdate, error) {
 	is := apitypes.OfficeUpdate{Office: u.h.Offices.Name(), Version: u.d.Version, State: apitypes.UpdateIdle, File: apitypes.UpdateFileSettled}
@@ -137,7 +144,7 @@ func (u *Manager) officeUpdate(ctx context.Context) (apitypes.OfficeUpdate, erro
 		is.State, is.At = apitypes.UpdateFailed, wished
 		is.Text, is.NextStep = serviceIsDown, restartService
 	case !install.ended() && now.Sub(install.at) < maxDuration:
-		is.State, is.Text, is.At = apitypes.UpdateRunning, steps[install.step], time.Time{}
+		is.State, is.Text, is.At = apitypes.UpdateRunning, u.describeStep(install.step), time.Time{}
 	case !install.ended():
 		is.State, is.Text = apitypes.UpdateFailed, "The update stopped without reporting a result."
 		is.NextStep = "Run as root at that office: journalctl -u posthouse-update"

@@ -157,6 +157,8 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 			o.Newest = newest
 		}
 	}
+	_, isOpen := updateKeys.start(state, u.h.Company.Now())
+	out.IsRollingOut = isOpen && updateSurvey(out).hasWork()
 	compare := u.rolloutOrder()
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeUpdate) int { return compare(a.Office, b.Office) })
 	return out, nil

@@ -60,6 +60,10 @@ func TestOfficeUpdateStatus(t *testing.T) {
 		{"a version is there", map[string]string{look: statusFile("done", before)}, apitypes.UpdateIdle, ""},
 		{"it is installed", map[string]string{look: statusFile("done", before), install: statusFile("installing", night)}, apitypes.UpdateRunning,
 			"Installing"},
+		{"it is downloaded", map[string]string{look: statusFile("done", before), install: statusFile("fetching", night), SourcePath: ""},
+			apitypes.UpdateRunning, "Downloading"},
+		{"it was uploaded", map[string]string{look: statusFile("done", before), install: statusFile("fetching", night)},
+			apitypes.UpdateRunning, "Preparing the uploaded version"},
 		{"the machine was switched off", map[string]string{look: statusFile("done", before),
 			install: statusFile("installing", night.Add(-2*time.Hour))},
 			apitypes.UpdateFailed, "stopped without reporting a result"},
@@ -117,6 +121,26 @@ func TestStatusFollowsUpdateRequest(t *testing.T) {
 	state(apitypes.UpdateRunning)
 }
 
+func TestListShowsARolloutWhileOfficesAreLeft(t *testing.T) {
+	const look = "/run/posthouse-update/look"
+	o, u := newOffice(t, map[string]string{look: statusFile("done", night)})
+	want := func(isRollingOut bool) {
+		t.Helper()
+		all, err := u.list(t.Context())
+		if err != nil || all.IsRollingOut != isRollingOut {
+			t.Errorf("%+v, %v", all, err)
+		}
+	}
+	want(false)
+	_, err := u.change(t.Context(), apitypes.UpdatesChange{Now: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want(true)
+	o.write(t, look, "step done\nnewest 0.1\n")
+	want(false)
+}
+
 func TestAptErrorsAreExplained(t *testing.T) {
 	for says, want := range map[string]string{
 		"E: Could not get lock /var/lib/dpkg/lock-frontend. It is held by process 733":                "Another program",
@@ -163,6 +187,9 @@ func TestRolloutContinuesWhileOfficesAreHealthy(t *testing.T) {
 		}), old("hq")}, nil, 0, "", "plzen"},
 		{"it failed the night before", []apitypes.OfficeUpdate{with(old("plzen"), func(o *apitypes.OfficeUpdate) {
 			o.State, o.At = apitypes.UpdateFailed, night.Add(-20*time.Hour)
+		})}, nil, 0, "plzen", ""},
+		{"it failed just before the start", []apitypes.OfficeUpdate{with(old("plzen"), func(o *apitypes.OfficeUpdate) {
+			o.State, o.At = apitypes.UpdateFailed, night
 		})}, nil, 0, "plzen", ""},
 		{"an office of before", []apitypes.OfficeUpdate{with(old("plzen"), func(o *apitypes.OfficeUpdate) { o.State = apitypes.UpdateManual }),
 			old("hq")},

@@ -13,6 +13,8 @@ type Updates struct {
 	// Since is when an administrator last requested an immediate update of all offices. It is
 	// omitted if that has never happened.
 	Since time.Time `json:"since,omitzero"`
+	// IsRollingOut reports that an update of all offices has been started, and that offices are left.
+	IsRollingOut bool `json:"rolling_out,omitempty"`
 	// Stopped explains why the last rollout, an update of all offices in turn, ended early. It is
 	// omitted if the rollout was not interrupted.
 	Stopped *RolloutFailure `json:"stopped,omitempty"`
