@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"posthouse/simtest/need"
 )
@@ -27,6 +26,7 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 
 	// The versions have one length, because they are replaced in the binary.
 	const older, first, next, broken, foreign = "1.0~file", "2.0~file", "3.0~file", "4.0~file", "5.0~file"
+	const mislabeled = "2.5~file" // its program reports the first version
 	repo := newRepository(t, "")
 	otherKeys := "KEYS=" + filepath.Join(t.TempDir(), "keys")
 	repo.run([]string{otherKeys}, "sh", "-ec", `mkdir -p "$DIST"; ./key public >"$DIST/other.asc"`)
@@ -35,7 +35,8 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	for _, version := range []string{older, broken, foreign} {
 		repo.modify(first, version, breakProgram+interruptInstallation)
 	}
-	for _, version := range []string{older, next, broken} {
+	repo.modify(first, mislabeled, "true")
+	for _, version := range []string{older, mislabeled, next, broken} {
 		repo.run([]string{"VERSION=" + version}, "./update-file", "amd64")
 	}
 	repo.run([]string{"VERSION=" + foreign, otherKeys}, "./update-file", "amd64")
@@ -77,8 +78,13 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	wantEqual(t, "dpkg's complaints", plzen.run("dpkg", "--audit"), "")
 	step("an interrupted update is rolled back; longest outage: %s", longestOutage(t, plzen))
 
+	hq.run("posthouse", "update", "upload", fileOf(mislabeled))
+	wantText(t, hq.shell("! posthouse update now praha"), "Version "+mislabeled+" failed to start.")
+	wantEqual(t, "installed version", praha.run("dpkg-query", "-W", "-f", "${Version}", "posthouse"), first)
+	step("a package with another version's program is rolled back")
+
 	step("%s", hq.run("posthouse", "update", "upload", fileOf(next)))
-	time.Sleep(time.Second) // a rollout stops for a failure in the second of its start
+	praha.shell("printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d") // packages must not restart services
 	hq.run("posthouse", "update", "now", "--all")
 	for _, m := range []*machine{plzen, praha, hq} {
 		m.waitForVersion(next)
