@@ -178,6 +178,9 @@ func (a *app) updateOffice(ctx context.Context, n *api.Client, office string) er
 			}
 		case o.State == apitypes.UpdateFailed, o.File == apitypes.UpdateFileRefused:
 			return &apitypes.Error{Kind: apitypes.Unavailable, Code: "update.failed", Text: o.Text, NextStep: o.NextStep}
+		case o.Newest != "":
+			return &ExitError{exUnavailable, fmt.Errorf("%s is running version %s, but %s is available; run the command again",
+				printable(o.Office), printable(o.Version), printable(o.Newest))}
 		default:
 			return a.said(nil, o.Office+" is running version "+o.Version+".")
 		}

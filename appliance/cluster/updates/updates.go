@@ -223,6 +223,7 @@ func (u *Manager) start(ctx context.Context, office string) error {
 	if !here || err != nil {
 		return err
 	}
+	u.catchUp(ctx)
 	is, err := u.officeUpdate(ctx)
 	switch {
 	case err != nil:
@@ -245,6 +246,15 @@ func (u *Manager) start(ctx context.Context, office string) error {
 	u.mu.Unlock()
 	u.announceWake.Notify()
 	return u.h.Company.RecordAuditAs(ctx, u.h.Company.ActorName(ctx), "Started the update of "+u.h.Offices.Name())
+}
+
+// catchUp learns of a file that another office has just uploaded or withdrawn. An office without a master can still be updated.
+func (u *Manager) catchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout/2)
+	defer cancel()
+	if err := u.h.Company.WaitUntilCaughtUp(ctx); err != nil {
+		u.h.Log.Info("updating without the company's latest settings", "err", err)
+	}
 }
 
 // checkForUpdates implements api.CheckForUpdates. Unless here is set, it also asks the other offices to check.

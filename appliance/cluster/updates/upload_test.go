@@ -2,6 +2,7 @@ package updates
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"posthouse/appliance/cluster/updates/updatefile/updatefiletest"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/mailstore/log"
 )
 
@@ -66,6 +68,30 @@ func TestUploadEndsARolloutOfAnotherVersion(t *testing.T) {
 	u.listFile(&all)
 	if old := all.Offices[0]; old.State != apitypes.UpdateManual || !strings.Contains(old.Text, "too old") {
 		t.Errorf("an office that ignores the file is listed as %+v", old)
+	}
+}
+
+// laggingCompany applies a change only when the office catches up.
+type laggingCompany struct {
+	part.Company
+	change func() error
+}
+
+func (c laggingCompany) WaitUntilCaughtUp(context.Context) error { return c.change() }
+
+func TestUpdateWaitsForAFileThatWasJustUploadedElsewhere(t *testing.T) {
+	publisher := updatefiletest.NewPublisher(t)
+	o, u := newOfficeWithKey(t, publisher.Key)
+	h := o.Host()
+	h.Company = laggingCompany{h.Company, func() error {
+		_, err := u.upload(t.Context(), apitypes.UpdateChunk{Data: publisher.File("0.2", "amd64", nil), IsLast: true})
+		return err
+	}}
+
+	err := New(h, u.d).start(t.Context(), "hq")
+	refusal, _ := errors.AsType[*apitypes.Error](err)
+	if refusal == nil || refusal.Code != apitypes.CodeUpdateArriving || u.hasFile("/run/posthouse/update-install") {
+		t.Errorf("the update did not wait: %v", err)
 	}
 }
 
