@@ -260,7 +260,10 @@ func describeOutcome(s apitypes.Status, httpsAddress, ownIP string) (lines []str
 	if !hasOutcome(s) || len(shown) > 0 {
 		lines = append(lines, "To see the current state, run: posthouse status")
 	}
-	if isMember && httpsAddress != config.Off && !listener.IsClosed(s.Conditions, listener.HTTPS) {
+	isUnverified := slices.ContainsFunc(shown, func(c alerts.Condition) bool {
+		return c.Name == alerts.OfficeUnverified && c.Subject == s.Node
+	})
+	if isMember && !isUnverified && httpsAddress != config.Off && !listener.IsClosed(s.Conditions, listener.HTTPS) {
 		host, port, _ := net.SplitHostPort(httpsAddress)
 		if net.ParseIP(host).IsUnspecified() {
 			host = ""

@@ -69,6 +69,7 @@ func TestInstallerEndsWithTheTrueState(t *testing.T) {
 		"waiting":      {status("joining", "join.pending", "join"), problem + follow, false},
 		"slow":         {status("joining", alerts.Joining, ""), problem + "Latest step: connecting|" + follow, true},
 		"taken port":   {status("serving", alerts.ListenerPortUnavailable, "HTTPS"), member + problem + follow, false},
+		"unverified":   {status("serving", alerts.OfficeUnverified, "plzen"), member + problem + follow, false},
 		"cannot start": {stuck, problem + follow, false},
 		"no HTTPS":     {status("fresh", alerts.NotSetUp, ""), problem + follow, false},
 		"decide later": {undecided, "Posthouse is installed. To set up this office, open this address in a browser and enter the code.|" +
