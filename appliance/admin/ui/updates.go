@@ -30,6 +30,20 @@ type updates struct {
 	RestartSchedule schedule
 }
 
+// CommonVersion returns the version that all offices are known to run, or "".
+func (u updates) CommonVersion() string {
+	if len(u.Offices) == 0 || len(u.Unreachable) > 0 {
+		return ""
+	}
+	version := u.Offices[0].Version
+	for _, o := range u.Offices {
+		if o.Version != version || o.State == apitypes.UpdateRunning { // it may still be rolled back
+			return ""
+		}
+	}
+	return version
+}
+
 // schedule is a nightly hour, with the choices of its form.
 type schedule struct {
 	Hours    [24]int
@@ -120,8 +134,7 @@ func (s *Server) routeUpdates(mux router) {
 			api.CheckForUpdates.Do(ctx, s.node, false)
 	}
 	acts["updates-all"] = func(ctx context.Context, _ *http.Request) (done, error) {
-		return done{Back: updatesPath, Message: "The offices will be updated one at a time. The first update starts within a minute."},
-			api.ChangeUpdates.Do(ctx, s.node, apitypes.UpdatesChange{Now: true})
+		return done{Back: updatesPath, Quiet: true}, api.ChangeUpdates.Do(ctx, s.node, apitypes.UpdatesChange{Now: true})
 	}
 	acts["updates-night"] = func(ctx context.Context, r *http.Request) (done, error) {
 		hour, err := postedHour(r)

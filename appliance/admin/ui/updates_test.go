@@ -34,14 +34,19 @@ func TestAnOfficeIsUpdatedByOneClick(t *testing.T) {
 		"Type there: apt",
 		"Update hq</button>", "▲ not updated", "disk is full", "The update stopped at the office hq", `<option value="3" selected>`,
 		"Update all offices one at a time</button>", "brno")
-	shows(false, "Update praha</button>", "Update tabor</button>")
+	shows(false, "Update praha</button>", "Update tabor</button>", "being updated")
+	ops.updates.IsRollingOut = true
+	shows(true, "The offices are being updated", "waiting for its turn")
+	shows(false, "Update plzen</button>", "Update all offices one at a time</button>")
 	if resp := browser(h, "POST", "/act/update", "name=plzen", cookie); resp.StatusCode != 303 || ops.updated != "plzen" {
 		t.Errorf("%s, %q is updated", resp.Status, ops.updated)
 	}
 	ops.updates = apitypes.Updates{Offices: []apitypes.OfficeUpdate{{Office: "hq", Version: "0.2", State: apitypes.UpdateIdle,
 		LastChecked: time.Now()}}}
-	shows(true, "No updates found.", `<option value="-1">`)
+	shows(true, "All offices run version 0.2.", "No updates found.", `<option value="-1">`)
 	shows(false, "Update all offices one at a time</button>", "Update hq")
+	ops.updates.Unreachable = []string{"brno"}
+	shows(false, "All offices run")
 	for _, o := range []apitypes.OfficeUpdate{
 		{State: apitypes.UpdateIdle},
 		{State: apitypes.UpdateManual, LastChecked: time.Now(), Text: "This office is not connected to the company's package repository."},
