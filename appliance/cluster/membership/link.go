@@ -39,10 +39,11 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 			return f
 		},
 		Meet: func(id mesh.NodeID, f link.Facts) error {
+			defer cl.Recovery.checkAfterReconnect(id)
 			return cl.Recovery.ObserveHandshake(id, rollback.Position{BootCount: f.BootCount, BootNonce: hex.EncodeToString(f.Boot[:]),
 				LogEnd: f.LogEnd, Mark: f.Mark}, f.Lacks)
 		},
-		HasMark: cl.Recovery.Trail.Contains, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.Elections.isTrusted,
+		HasMark: cl.Recovery.hasMark, Marked: cl.Recovery.ObserveMark, IsTrusted: cl.Elections.isTrusted,
 		TwinMessage: cl.Members.storeTwinToken,
 		Unknown:     cl.Members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {
@@ -73,7 +74,6 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 			return context.Cause(ctx)
 		}
 	}
-	up := make(chan mesh.NodeID, 256)
 	stopState := cl.state.Watch(func(c domain.Change) {
 		cl.Peers.NotifyChanged()
 		if e := cl.Elections.Election(); e != nil && c.Parts&domain.Nodes != 0 {
@@ -90,10 +90,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 		if e.Up {
 			cl.CatchUp.reconnected.Store(true)
 			cl.d.Parts.OnPeerUp(e.Peer)
-			select {
-			case up <- e.Peer:
-			default: // other peers will report a rollback too
-			}
+			cl.Recovery.requestCheck(e.Peer)
 		}
 		cl.Peers.gossip.SetPeerUp(e.Peer, e.Up)
 		cl.Peers.NotifyChanged()
@@ -103,7 +100,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 	g.Go("peer history", cl.Recovery.Run)
 	g.Go("marks", cl.Recovery.announceMarks)
 	g.Go("rollback rechecks", cl.Recovery.RunRechecks)
-	g.Go("rollback check", func(ctx context.Context) error { return cl.Recovery.checkWithPeers(ctx, up) })
+	g.Go("rollback check", cl.Recovery.checkWithPeers)
 	g.Go("indirect routes", func(ctx context.Context) error { return cl.Peers.probeIndirectRoutes(ctx, news) })
 	g.Go("peers", cl.Peers.run)
 	return nil

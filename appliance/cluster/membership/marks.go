@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport/link"
 )
 
 const (
@@ -79,6 +80,24 @@ func (r *Recovery) announceMarks(ctx context.Context) error {
 		cancel()
 	}
 	return nil
+}
+
+// hasMark implements link.Deps.HasMark.
+func (r *Recovery) hasMark(m rollback.Mark) bool {
+	has := r.Trail.Contains(m)
+	if !has {
+		r.hasLackedMark.Store(true)
+	}
+	return has
+}
+
+// checkAfterReconnect follows a handshake. After a revert with the memory, the peer's new connection can replace one that has not
+// timed out here. The link then reports no event, although the peer has found the fork.
+func (r *Recovery) checkAfterReconnect(peer mesh.NodeID) {
+	isConnected := func(p link.PeerInfo) bool { return p.ID == peer && p.Connected }
+	if r.hasLackedMark.Load() && slices.ContainsFunc(r.cl.Link.Peers(), isConnected) {
+		r.requestCheck(peer)
+	}
 }
 
 var errUnconfirmed = errors.New("no other office has accepted this machine")

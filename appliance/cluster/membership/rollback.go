@@ -46,7 +46,7 @@ const (
 )
 
 func newRecovery(cl *Cluster) *Recovery {
-	r := &Recovery{cl: cl, checked: make(chan struct{}), forks: make(chan mesh.NodeID, 1)}
+	r := &Recovery{cl: cl, checked: make(chan struct{}), forks: make(chan mesh.NodeID, 1), toAsk: make(chan mesh.NodeID, 256)}
 	r.Trail = rollback.NewTrail(func() *rows.Store { return cl.Store.Rows() }, r.progress, cl.Env.Random)
 	r.setChecked = sync.OnceFunc(func() { close(r.checked) })
 	r.History = rollback.New(rollback.Deps{
@@ -86,6 +86,10 @@ type Recovery struct {
 	cl    *Cluster
 	// forks has a peer whose replica shows that this node was rolled back.
 	forks chan mesh.NodeID
+	// toAsk has the peers that checkWithPeers has yet to ask.
+	toAsk chan mesh.NodeID
+	// hasLackedMark is set once a peer has named a mark that the Trail lacks.
+	hasLackedMark atomic.Bool
 	// unanswered counts the questions to peers that are open, or that ended with their connection.
 	unanswered atomic.Int64
 	// isRenewing closes the gate during renew, which holds renewing.
@@ -112,15 +116,22 @@ type Recovery struct {
 // SetCut sets the function that ends all local users' IMAP sessions after their mailboxes were renewed.
 func (r *Recovery) SetCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unlock() }
 
+func (r *Recovery) requestCheck(peer mesh.NodeID) {
+	select {
+	case r.toAsk <- peer:
+	default: // other peers will report a rollback too
+	}
+}
+
 // checkWithPeers asks each peer that connects whether this node was rolled back. A peer that reports an earlier
 // incarnation may have been rolled back itself, and is asked again until it has caught up.
-func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) error {
+func (r *Recovery) checkWithPeers(ctx context.Context) error {
 	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
 	for {
 		var id mesh.NodeID
 		select {
-		case id = <-up:
+		case id = <-r.toAsk:
 		case id = <-r.forks:
 			g.Go("fork", func(ctx context.Context) error {
 				r.recoverFromRollback(ctx, id, rollback.Status{RolledBack: true, Incarnation: r.incarnation(r.cl.id())})
