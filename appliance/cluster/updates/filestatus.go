@@ -26,7 +26,8 @@ func (u *Manager) describeFile(is *apitypes.OfficeUpdate, look, install run) {
 		c = fileCopy{of: offered, lastProgress: time.Now()}
 		isNew = true
 	}
-	if !isNew && !isOlder(is.Newest, offered.Version) {
+	isAwaited := c.storedAt.IsZero() && !u.hasFile(SourcePath) // without a repository, no other version can be installed
+	if !isNew && !isAwaited && !isOlder(is.Newest, offered.Version) {
 		return
 	}
 

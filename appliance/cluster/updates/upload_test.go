@@ -95,6 +95,22 @@ func TestUpdateWaitsForAFileThatWasJustUploadedElsewhere(t *testing.T) {
 	}
 }
 
+func TestAReplacedFileDoesNotHideTheCopyOfAnEarlierVersion(t *testing.T) {
+	publisher := updatefiletest.NewPublisher(t)
+	o, u := newOfficeWithKey(t, publisher.Key)
+	_, err := u.upload(t.Context(), apitypes.UpdateChunk{Data: publisher.File("0.2", "amd64", nil), IsLast: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	u.copy = fileCopy{of: u.offeredFile(), lastProgress: time.Now()}
+	o.write(t, "/run/posthouse-update/look", "step done\nnewest 0.3\n")
+
+	is, err := u.officeUpdate(t.Context())
+	if err != nil || is.Newest != "0.2" || is.CanStart() || !strings.Contains(is.Text, "Copying") {
+		t.Errorf("%+v, %v", is, err)
+	}
+}
+
 func TestAMachineTrustsOneKey(t *testing.T) {
 	o, u := newOffice(t, map[string]string{enabledTimerPath: ""})
 	expect := func(key string) {
