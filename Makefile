@@ -14,8 +14,8 @@ SHELL := /bin/bash
 GO    ?= go
 VERSION ?= $(shell packaging/version 2>/dev/null)
 LDFLAGS := -s -w -X main.version=$(VERSION)
-# The same settings for every build and test, so that each package is compiled once.
-export GOFLAGS += -trimpath
+# The same settings for every build and test, so that each package is compiled once. The linker would drop the debug information.
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 export GO
 # More flags for go test, such as -count=1 to ignore cached results.
@@ -65,7 +65,9 @@ STORIES = ./simtest ./simtest/capacity ./simtest/command
 TESTS = $$($(GO) list ./simtest/processes ./appliance/admin/cli ./mesh/election ./mailstore/log ./mailstore ./... | \
 	grep -vxF "$$($(GO) list $(STORIES))")
 
+# A go command keeps a second copy of all that it compiles until it ends, so building first needs less disk space.
 test: ## run unit tests and the main job on real processes; needs only Go
+	$(GO) build ./...
 	$(GOTEST) -p 3 -parallel 6 -skip '$(NOT_QUICK)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
 
 integration: ## run the slow tests: more on real processes, command-line scripts and exhaustive crash tests; needs only Go
