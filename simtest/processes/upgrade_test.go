@@ -114,7 +114,9 @@ func upgrade(t *testing.T, old, current string, has features) {
 		step(office + " runs another version")
 	}
 	replaced("praha", current)
-	daily.checkInternetBesideRelease()
+	if !has.internetPage {
+		daily.checkInternetBesideRelease()
+	}
 	if !has.endlessSeries {
 		hall.checkOldRefusal()
 	}

@@ -42,12 +42,16 @@ type features struct {
 	collecting     bool // posthouse collect
 	activeSync     bool // posthouse user phone
 	finalizing     bool // posthouse update finalize
+	internetPage   bool // Connect to the Internet
 }
 
 // featuresOf returns the features of a release in packaging/released.
 func featuresOf(t *testing.T, number string) (has features) {
 	t.Helper()
 	switch number {
+	case "1.5":
+		has.internetPage = true
+		fallthrough
 	case "1.4":
 		has.companyRules = true
 		has.collecting = true
