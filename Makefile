@@ -26,7 +26,7 @@ CHECKS = $(GO) run ./simtest/checks
 export RAPID_SEED ?= 1
 
 # Tests that need more than Go, and those together with the slow ones.
-UPGRADES = ^TestUpgrade(FromOlderReleases)?$$
+UPGRADES = ^TestUpgrade(FromOldestRelease|FromOlderReleases)?$$
 ARM64 = ^TestReleaseForBothArchitectures$$
 EXTERNAL = ^TestPart[A-Z]|$(UPGRADES)|^TestImageFormsAMesh$$|$(ARM64)
 NOT_QUICK = ^TestIntegration|$(EXTERNAL)
@@ -34,12 +34,12 @@ NOT_QUICK = ^TestIntegration|$(EXTERNAL)
 packages-with = $$(grep -rl --include='*_test.go' '^func $(1)' -- */ | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 .PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts due check check-all images arm64 upgrade fresh prove \
-	sim sim-scenarios posthouse-sim release-gate race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
+	freeze check-release proof sim sim-scenarios posthouse-sim release-gate race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
 
 all: build lint test ## build, lint and test
 
 build quick quick-race test integration stress stories parts heavy-parts due check check-all images arm64 upgrade fresh prove \
-	posthouse-sim release-gate race fuzz lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
+	freeze check-release proof posthouse-sim release-gate race fuzz lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
 
 go: # check the Go version, and install Go if it is missing
 	@GO=$(GO) .ci/go
@@ -103,18 +103,25 @@ due: ## list the groups of tests whose folders have changed since their last pas
 check: ## run the due groups, or those in GROUP, and record their passes in .ci/passed (as root)
 	@$(CHECKS) run $(GROUP)
 
-check-all: ## run .ci/run, then every group except fresh, images and arm64 (as root)
+check-all: ## run .ci/run, then every group except those that run only for a release (as root)
 	.ci/run
 	@$(CHECKS) all
 
+freeze: ## after the last feature of a release: require a new pass of every group, and record new seeds for make proof
+	@$(CHECKS) freeze
+
+check-release: ## run the groups that the frozen release still needs (hours; as root)
+	@$(CHECKS) release
+
+proof: ## run this group: 100 new seeds, the mutations, every fuzz target and the tests that need PROVE=full (as root)
 images: ## run this group: boot the VM image and update offices with apt (as root)
 arm64: ## run this group: install the arm64 package from a release under qemu-user, and update an amd64 office from it (as root)
 fresh: ## run this group: make demo, make test and the package as a newcomer on a bare Debian 12 and 13 (as root)
-images arm64 fresh:
+proof images arm64 fresh:
 	@$(CHECKS) run $@
 
 prove: ## run every power cut, bit flip and kill test on real processes (over an hour; as root)
-	@.ci/tools parts
+	@.ci/tools parts samba
 	PROVE=full $(GO) test -count=1 -v -timeout 60m ./simtest/capacity
 	PROVE=full RAPID_SEED=0 $(GO) test -count=1 -v -timeout 180m ./simtest/processes
 
@@ -141,9 +148,7 @@ FUZZTIME ?= 30s
 fuzz: ## run the property tests with random seeds, then every fuzz target for FUZZTIME
 	RAPID_SEED=0 $(GOTEST) -count=1 -skip '$(EXTERNAL)' -timeout 30m -- \
 	  $$($(GO) list -test -f '{{.ImportPath}} {{.Deps}}' ./... | sed -n 's|^\([^ ]*\)\.test .*pgregory.net/rapid.*|\1|p')
-	@set -e; for p in $$($(GO) list ./...); do \
-	  for f in $$($(GO) test -list '^Fuzz' $$p 2>/dev/null | grep '^Fuzz' || true); do \
-	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x $$p; done; done
+	.ci/fuzz $(FUZZTIME)
 
 docs: go ## regenerate the command, configuration and API references
 	POSTHOUSE_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceIsCurrent$$' ./appliance/admin/cli ./appliance/core/config ./appliance/core/api ./appliance

@@ -3,18 +3,18 @@ package capacity_test
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"posthouse/simtest"
 	"posthouse/simtest/capacity"
+	"posthouse/simtest/need"
 )
 
 // Two offices send mail while their narrow line is cut. The model's drain time is compared with that of complete nodes.
 func TestTheModelAgreesWithPackets(t *testing.T) {
-	comparesFigures(t)
+	need.Proof(t, "a busy machine may change its figures")
 	const cut, first, latency = 5 * time.Minute, 30 * time.Second, 20 * time.Millisecond
 	for _, tc := range []struct {
 		bandwidth int64
@@ -52,14 +52,6 @@ func TestTheModelAgreesWithPackets(t *testing.T) {
 	}
 }
 
-// comparesFigures skips a test whose figures a busy machine may change, except under make prove.
-func comparesFigures(t *testing.T) {
-	t.Helper()
-	if os.Getenv("PROVE") != "full" {
-		t.Skip("compares figures: make prove")
-	}
-}
-
 // lastDelivery runs a plan at the packet level and returns when the last message arrived.
 func lastDelivery(t *testing.T, p simtest.Plan) (at time.Duration) {
 	t.Helper()
@@ -80,7 +72,7 @@ const size = 210
 // cut. Packet-level lines join pairs of offices, while the model has one line per office, so it gets the sum of an
 // office's two.
 func TestTheModelHoldsWhereItWasNotFitted(t *testing.T) {
-	comparesFigures(t)
+	need.Proof(t, "a busy machine may change its figures")
 	const cut, first, latency, each, bytes, bandwidth = 20 * time.Minute, 30 * time.Second, 35 * time.Millisecond, 70, 40_000, 700_000
 	offices := []string{"hq", "plzen", "praha"}
 	p := simtest.Plan{Seed: 2, Offices: offices, Latency: latency, Length: first + cut + 3*time.Minute, Follow: true, Size: bytes,

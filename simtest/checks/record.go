@@ -13,12 +13,14 @@ import (
 
 const (
 	recordFile   = ".ci/passed"
-	recordHeader = "# Written by make check. The last pass of each group: the hash of its folders, the version, and the time.\n"
-	releasesFile = "packaging/released"
+	recordHeader = "# Written by make check. The last pass of each group: the hash of its folders, the version, the time and the CPU seconds.\n"
+
+	// expiredHash replaces the hash of a pass from before the last freeze.
+	expiredHash = "expired"
 )
 
 // pass is a line of the record.
-type pass struct{ hash, version, took string }
+type pass struct{ hash, version, took, cpuSeconds string }
 
 // record holds the last pass of each group, by name.
 type record map[string]pass
@@ -32,8 +34,8 @@ func readRecord(tree fs.FS) (record, error) {
 
 	r := record{}
 	for line := range strings.Lines(string(text)) {
-		if words := strings.Fields(line); len(words) == 4 && words[0] != "#" {
-			r[words[0]] = pass{words[1], words[2], words[3]}
+		if words := strings.Fields(line); len(words) == 5 && words[0] != "#" {
+			r[words[0]] = pass{words[1], words[2], words[3], words[4]}
 		}
 	}
 	return r, nil
@@ -43,23 +45,25 @@ func (r record) encode() []byte {
 	text := []byte(recordHeader)
 	for _, name := range slices.Sorted(maps.Keys(r)) {
 		p := r[name]
-		text = fmt.Appendf(text, "%-16s %s %s %s\n", name, p.hash, p.version, p.took)
+		text = fmt.Appendf(text, "%-16s %s %s %s %s\n", name, p.hash, p.version, p.took, p.cpuSeconds)
 	}
 	return text
 }
 
-// dependsOn reports whether a change to file makes the group due: it has one of the group's tests, or is in its folders.
-// In those, Markdown files and the tests of other packages count only if the table names them.
+// dependsOn reports whether a change to file makes the group due: it has one of the group's tests, or is in its folders or
+// sources. Markdown files and the tests of other packages count only if its folders name them.
 func (g *group) dependsOn(file string) bool {
 	switch {
 	case slices.Contains(g.Folders, file), slices.ContainsFunc(g.tests, func(t test) bool { return t.file == file }):
 		return true
 	case strings.HasSuffix(file, ".md"):
 		return false
-	case strings.HasSuffix(file, "_test.go") && len(g.tests) > 0 && !slices.Contains(g.packages(), "./"+path.Dir(file)):
+	case !strings.HasSuffix(file, "_test.go"):
+		return containsAny(g.Folders, file) || containsAny(g.Sources, file)
+	case len(g.tests) > 0 && !slices.Contains(g.packages(), "./"+path.Dir(file)):
 		return false
 	}
-	return slices.ContainsFunc(g.Folders, func(folder string) bool { return contains(folder, file) })
+	return containsAny(g.Folders, file)
 }
 
 // hash covers the names of the group's tests and the files that it depends on, whether or not they are committed.
@@ -86,20 +90,16 @@ type dueGroup struct {
 	reason string
 }
 
-// findDue returns the groups that have changed since their last pass. With forRelease, it also returns those that have
-// not passed since the last release.
-func findDue(tree fs.FS, files []string, groups []*group, forRelease bool) (due []dueGroup, err error) {
+// findDue returns the groups that have changed since their last pass. Those that run only for a release are left out
+// unless isForRelease is set.
+func findDue(tree fs.FS, files []string, groups []*group, isForRelease bool) (due []dueGroup, err error) {
 	r, err := readRecord(tree)
-	if err != nil {
-		return nil, err
-	}
-	releases, err := fs.ReadFile(tree, releasesFile)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, g := range groups {
-		if g.Core {
+		if g.Core || g.Release && !isForRelease {
 			continue
 		}
 		hash, err := g.hash(tree, files)
@@ -108,14 +108,13 @@ func findDue(tree fs.FS, files []string, groups []*group, forRelease bool) (due 
 		}
 
 		last, hasPassed := r[g.Name]
-		release, _, _ := strings.Cut(last.version, "~") // a prerelease has the number of the release that follows it
 		switch {
 		case !hasPassed:
 			due = append(due, dueGroup{g, "has never passed"})
+		case last.hash == expiredHash:
+			due = append(due, dueGroup{g, "has not passed since the freeze; it last took " + last.took})
 		case last.hash != hash:
 			due = append(due, dueGroup{g, fmt.Sprintf("changed since %s, which took %s", last.version, last.took)})
-		case forRelease && strings.Contains(string(releases), " "+release+"\n"):
-			due = append(due, dueGroup{g, "has not passed since release " + release})
 		}
 	}
 	return due, nil

@@ -16,13 +16,16 @@ const tableFile = ".ci/groups.toml"
 // group is an entry of the table, whose header explains the fields.
 type group struct {
 	Name     string
+	PartOf   string `toml:"part_of"`
 	Core     bool
-	Slow     bool
+	Release  bool
 	Bare     bool
 	Tools    []string
 	Flags    []string
+	Env      []string
 	Command  []string
 	Folders  []string
+	Sources  []string
 	Patterns []string `toml:"tests"`
 
 	tests []test
@@ -34,14 +37,17 @@ type test struct{ file, name string }
 var (
 	testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\((?:\w+ \*testing\.[TF])?\)`)
 	// These two describe what make test leaves out. They correspond to NOT_QUICK and STORIES in the Makefile.
-	slowName      = regexp.MustCompile(`^Test(Integration|Part[A-Z]|Upgrade$|UpgradeFromOlderReleases$|ImageFormsAMesh$|ReleaseForBoth)`)
+	slowName      = regexp.MustCompile(`^Test(Integration|Part[A-Z]|Upgrade$|UpgradeFromOld|ImageFormsAMesh$|ReleaseForBoth)`)
 	storyPackages = []string{"simtest", "simtest/capacity", "simtest/command"}
 )
 
 // loadTable reads the groups, and gives each test that make test leaves out to the first group that matches it. It fails
-// if a test is in no group, or if an entry matches nothing.
+// if a test or a package is in no group, or if an entry matches nothing.
 func loadTable(tree fs.FS, files []string) ([]*group, error) {
-	var table struct{ Group []*group }
+	var table struct {
+		Group         []*group
+		CoveredByCore []string `toml:"covered_by_core"`
+	}
 	meta, err := toml.DecodeFS(tree, tableFile, &table)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", tableFile, err)
@@ -65,7 +71,7 @@ func loadTable(tree fs.FS, files []string) ([]*group, error) {
 				}
 			}
 		}
-		for _, folder := range g.Folders {
+		for _, folder := range slices.Concat(g.Folders, g.Sources) {
 			if !slices.ContainsFunc(files, func(file string) bool { return contains(folder, file) }) {
 				problems = append(problems, fmt.Sprintf("%s: %s does not exist", g.Name, folder))
 			}
@@ -74,11 +80,39 @@ func loadTable(tree fs.FS, files []string) ([]*group, error) {
 	for _, t := range left {
 		problems = append(problems, fmt.Sprintf("%s in %s is in no group", t.name, t.file))
 	}
+	problems = append(problems, checkPackages(files, table.Group, table.CoveredByCore)...)
 
 	if len(problems) > 0 {
 		return nil, fmt.Errorf("correct %s:\n  %s", tableFile, strings.Join(problems, "\n  "))
 	}
 	return table.Group, nil
+}
+
+// checkPackages reports each package with a source file whose change makes no group due between releases, unless it is listed
+// in coveredByCore. It also reports the entries of that list that are not needed.
+func checkPackages(files []string, groups []*group, coveredByCore []string) (problems []string) {
+	var ungrouped []string
+	for _, file := range files {
+		isSource := strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go")
+		becomesDue := func(g *group) bool { return !g.Core && !g.Release && g.dependsOn(file) }
+		if isSource && !slices.ContainsFunc(groups, becomesDue) {
+			ungrouped = append(ungrouped, path.Dir(file))
+		}
+	}
+	slices.Sort(ungrouped)
+	ungrouped = slices.Compact(ungrouped)
+
+	for _, dir := range ungrouped {
+		if !slices.Contains(coveredByCore, dir) {
+			problems = append(problems, fmt.Sprintf("package %s is in no group; add it to a group's folders, or to covered_by_core", dir))
+		}
+	}
+	for _, dir := range coveredByCore {
+		if !slices.Contains(ungrouped, dir) {
+			problems = append(problems, fmt.Sprintf("covered_by_core: %s is in a group, or is no package", dir))
+		}
+	}
+	return problems
 }
 
 // findSlowTests returns the tests that make test leaves out.
@@ -134,6 +168,10 @@ func (g *group) take(s selector, tests []test) (left []test) {
 func contains(place, file string) bool {
 	isMatch, _ := path.Match(place, file) // a malformed pattern matches nothing, which loadTable reports
 	return isMatch || strings.HasPrefix(file, place+"/")
+}
+
+func containsAny(places []string, file string) bool {
+	return slices.ContainsFunc(places, func(place string) bool { return contains(place, file) })
 }
 
 // packages returns the packages that have the group's tests, in the order of the table.

@@ -49,3 +49,15 @@ func Root(tb testing.TB) {
 		Missing(tb, "root")
 	}
 }
+
+// Proof ends the test unless PROVE is "full", as in the group proof-tests. The reason says why it does not always run.
+func Proof(tb testing.TB, reason string) {
+	tb.Helper()
+	if os.Getenv("PROVE") == "full" {
+		return
+	}
+	if os.Getenv(Variable) != "" {
+		tb.Fatal("this test needs PROVE=full; add it to the group proof-tests in .ci/groups.toml")
+	}
+	tb.Skipf("this test needs PROVE=full, because %s", reason)
+}

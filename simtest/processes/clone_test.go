@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/simtest/need"
 )
 
 // clone copies the data directory of a running office, as a VM snapshot does, and starts the copy at another address.
@@ -66,10 +67,8 @@ func (m *Mesh) awaitTwins(machines ...string) time.Duration {
 }
 
 // A clone runs beside its original and is switched off. Then it runs again, and an administrator chooses the original.
-func TestCloneBesideItsOriginalLosesNoMail(t *testing.T) {
-	if !Full() {
-		t.Skip("the offices wait 45 s for a clone that is switched off; PROVE=full runs this test")
-	}
+func TestIntegrationCloneBesideItsOriginalLosesNoMail(t *testing.T) {
+	need.Proof(t, "the offices wait 45 s for a clone that is switched off")
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	original := m.Adopt("plzen")

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // lossStory records the mail for one user of a company with replicas.
@@ -23,9 +24,7 @@ type lossStory struct {
 }
 
 func newLossStory(t *testing.T, home string) *lossStory {
-	if !Full() {
-		t.Skip("it waits for offices to time out, so it runs only with PROVE=full")
-	}
+	need.Proof(t, "it waits for offices to time out")
 	t.Parallel()
 	m := Up(t, three...)
 	m.typed("praha", "", "replica", "on")
@@ -103,7 +102,7 @@ func (s *lossStory) checkLedger() {
 	s.t.Logf("accepted %d, lost %d, doubled %d", s.ledger.Total(), len(lost), len(doubled))
 }
 
-func TestOfficeThatIsRevertedWithoutItsLineLosesNoMail(t *testing.T) {
+func TestIntegrationOfficeThatIsRevertedWithoutItsLineLosesNoMail(t *testing.T) {
 	s := newLossStory(t, "plzen")
 	s.placeReplicas("plzen", "hq")
 	dir := s.Node("plzen").DataDir
@@ -145,7 +144,7 @@ func TestOfficeThatIsRevertedWithoutItsLineLosesNoMail(t *testing.T) {
 	}
 }
 
-func TestMailboxFromABackupGetsWhatTheRelayKeeps(t *testing.T) {
+func TestIntegrationMailboxFromABackupGetsWhatTheRelayKeeps(t *testing.T) {
 	s := newLossStory(t, "hq")
 	s.placeReplicas("hq", "plzen")
 	s.placeReplicas("plzen", "praha")

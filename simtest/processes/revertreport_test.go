@@ -14,6 +14,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/demo"
+	"posthouse/simtest/need"
 )
 
 // markWait is how long it takes until the peers have seen an office's latest mark.
@@ -27,9 +28,7 @@ type revertStory struct {
 }
 
 func newRevertStory(t *testing.T) *revertStory {
-	if !Full() {
-		t.Skip("it waits for about a minute; set PROVE=full")
-	}
+	need.Proof(t, "it waits for about a minute")
 	t.Parallel()
 	s := &revertStory{Mesh: Up(t, three...), t: t, ledger: NewLedger()}
 	s.agree(30*time.Second, three...)
@@ -105,7 +104,7 @@ func (s *revertStory) awaitAlert(office, name string, parts ...string) {
 	})
 }
 
-func TestRevertIsExplainedAndRecoveredFromTheBackup(t *testing.T) {
+func TestIntegrationRevertIsExplainedAndRecoveredFromTheBackup(t *testing.T) {
 	const private, member = "private@example.org", "member@example.org"
 	s := newRevertStory(t)
 	eva, forwarder := s.User("plzen", 0), s.User("plzen", 2).Address
@@ -141,7 +140,7 @@ func TestRevertIsExplainedAndRecoveredFromTheBackup(t *testing.T) {
 	s.awaitLedger(0, eva)
 }
 
-func TestRevertOfAllOfficesNamesTheNewest(t *testing.T) {
+func TestIntegrationRevertOfAllOfficesNamesTheNewest(t *testing.T) {
 	s := newRevertStory(t)
 	eva, jan, disabled := s.User("praha", 0), s.User("hq", 0), s.User("hq", 2)
 	var reverts []func()

@@ -43,12 +43,9 @@ func (d *domainController) stop() {
 	d.cmd.Wait() // killed
 }
 
-// Users are imported from Samba. The test runs under make prove, on a machine with Debian's samba, samba-dsdb-modules,
-// samba-vfs-modules and samba-ad-provision.
+// Users are imported from Samba.
 func TestPartARealDomainController(t *testing.T) {
-	if !Full() {
-		t.Skip("PROVE=full runs this test")
-	}
+	need.Proof(t, "it sets up a domain controller")
 	need.Root(t)
 	need.Programs(t, "samba-tool")
 	if !namespaced(t) {

@@ -16,9 +16,13 @@ func TestUpgrade(t *testing.T) {
 	upgradeFrom(t, all[len(all)-1:])
 }
 
+func TestUpgradeFromOldestRelease(t *testing.T) {
+	upgradeFrom(t, released(t)[:1])
+}
+
 func TestUpgradeFromOlderReleases(t *testing.T) {
 	all := released(t)
-	upgradeFrom(t, all[:len(all)-1])
+	upgradeFrom(t, all[1:len(all)-1])
 }
 
 // upgradeFrom creates a company with each released version, and updates its offices one by one while mail flows. Then
