@@ -173,28 +173,20 @@ func unfolded(b []byte) func(yield func(string) bool) {
 	return func(yield func(string) bool) {
 		var line []byte
 		for l := range bytes.Lines(b) {
-			l = bytes.Map(printable, l)
+			l = bytes.TrimLeft(bytes.Map(dropControl, l), softBreaks)
 			if len(l) > 0 && (l[0] == ' ' || l[0] == '\t') && line != nil {
 				line = append(line, l[1:]...)
 				continue
 			}
-			if line != nil && !yield(string(line)) {
+			if line != nil && !yield(replaceSoftBreaks(string(line))) {
 				return
 			}
 			line = append(make([]byte, 0, len(l)), l...)
 		}
 		if line != nil {
-			yield(string(line))
+			yield(replaceSoftBreaks(string(line)))
 		}
 	}
-}
-
-// printable drops line ends and other control characters, except tabs.
-func printable(r rune) rune {
-	if r < ' ' && r != '\t' || r == 0x7f {
-		return -1
-	}
-	return r
 }
 
 // The escapes in parameter values (RFC 6868).
@@ -256,7 +248,7 @@ func (p *Property) String() string {
 	return b.String()
 }
 
-var lineBreaks = strings.NewReplacer("\r\n", `\n`, "\n", `\n`, "\r", "")
+var lineBreaks = strings.NewReplacer("\r\n", `\n`, "\n", `\n`, "\v", `\n`, "\f", `\n`, "\r", "")
 
 var (
 	unescape = strings.NewReplacer(`\n`, "\n", `\N`, "\n", `\,`, ",", `\;`, ";", `\\`, `\`)

@@ -81,6 +81,9 @@ func (s *Server) prop(me Principal, r *resource, n xml.Name) (v string, ok bool)
 	}
 	if holds {
 		v, ok = r.col.Props[key(n)]
+		if ok {
+			v = repairXML(v)
+		}
 	}
 	return v, ok
 }
@@ -155,7 +158,7 @@ func (s *Server) davProp(me Principal, r *resource, name string, holds bool) (st
 	case "getetag":
 		return escape(r.etag()), true
 	case "getcontenttype":
-		return r.contentType(), true
+		return escape(r.contentType()), true
 	case "getcontentlength":
 		return fmt.Sprint(len(r.data(""))), true
 	case "getlastmodified":
@@ -332,7 +335,7 @@ func (s *Server) shownElsewhere(ctx context.Context, me Principal, t *resource, 
 		h.ServeHTTP(a, q)
 		if _, rest, ok := strings.Cut(a.body.String(), "<d:response>"); ok && a.code == http.StatusMultiStatus {
 			if x, _, ok := strings.Cut(rest, "</d:multistatus>"); ok {
-				out = append(out, "<d:response>"+x)
+				out = append(out, repairXML("<d:response>"+x))
 			}
 		} else if (sh.Collection.Kind == calendars.Contacts) == (t.kind == contactHome) && a.code != http.StatusNotFound {
 			x := &resource{path: t.path + SharedID(sh) + "/", kind: collection, who: me, owner: sh.Owner, id: sh.ID, col: &sh.Collection,

@@ -91,9 +91,9 @@ func (s *Server) withData(me Principal, x *resource, want *element) string {
 			}
 		}
 		if e.attrs[omitFilesAttribute] != "" {
-			return escape(string(withoutFileContent(x.obj.Data))), true
+			return escape(string(ical.WithoutControls(withoutFileContent(x.obj.Data)))), true
 		}
-		return escape(string(x.data(e.attrs["version"]))), true
+		return escape(string(ical.WithoutControls(x.data(e.attrs["version"])))), true
 	})
 }
 

@@ -4,8 +4,11 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
+	"unicode"
 )
 
 // The namespaces of WebDAV, CalDAV, CardDAV, Apple's Calendar Server and Apple's iCal.
@@ -18,7 +21,13 @@ const (
 	namespaces = ` xmlns:d="DAV:" xmlns:c="` + nsCalDAV + `" xmlns:a="` + nsCardDAV + `" xmlns:s="` + nsServer + `" xmlns:i="` + nsICal + `"`
 )
 
-var prefixes = map[string]string{nsDAV: "d", nsCalDAV: "c", nsCardDAV: "a", nsServer: "s", nsICal: "i"}
+// The reserved namespaces, for which no prefix may be declared (Namespaces in XML 1.0 section 3).
+const (
+	nsXML   = "http://www.w3.org/XML/1998/namespace"
+	nsXMLNS = "http://www.w3.org/2000/xmlns/"
+)
+
+var prefixes = map[string]string{nsDAV: "d", nsCalDAV: "c", nsCardDAV: "a", nsServer: "s", nsICal: "i", nsXML: "xml"}
 
 // Bounds of a request's XML.
 const (
@@ -65,9 +74,12 @@ func parseXML(r io.Reader) (*element, error) {
 			if len(open) > maxDepth {
 				return nil, xmlOverLimit(maxDepth, "levels of XML")
 			}
+			if !isLocalName(t.Name.Local) || t.Name.Space == nsXMLNS { // a response could not repeat it
+				return nil, errXML
+			}
 			e := &element{Name: t.Name, attrs: map[string]string{}}
 			for _, a := range t.Attr {
-				if a.Name.Space != "xmlns" && a.Name.Local != "xmlns" {
+				if a.Name.Space != "xmlns" && a.Name.Local != "xmlns" && isLocalName(a.Name.Local) {
 					e.attrs[a.Name.Local] = a.Value
 				}
 			}
@@ -86,6 +98,17 @@ func parseXML(r io.Reader) (*element, error) {
 		return top.kids[0], nil
 	}
 	return nil, errXML
+}
+
+// isLocalName reports whether a part of a decoded name is valid by itself. encoding/xml checks only the whole, so it accepts "d:1".
+func isLocalName(name string) bool {
+	if name == "" || strings.Contains(name, ":") {
+		return false
+	}
+	if first := rune(name[0]); first <= unicode.MaxASCII {
+		return unicode.IsLetter(first) || first == '_'
+	}
+	return xml.Unmarshal([]byte("<"+name+"/>"), new(struct{})) == nil
 }
 
 // kid returns the first child of that name; a nil element has none.
@@ -115,14 +138,35 @@ func (e *element) is(space, local string) bool { return e.Space == space && e.Lo
 
 var escaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&#34;", "\r", "&#13;")
 
-func escape(s string) string { return escaper.Replace(s) }
+// escape encodes any bytes as text or as an attribute's value.
+func escape(s string) string { return escaper.Replace(replaceForbidden(s)) }
+
+// replaceForbidden replaces invalid UTF-8, and the characters that XML cannot hold even as references (XML 1.0 section 2.2).
+func replaceForbidden(s string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r < ' ' && !strings.ContainsRune("\t\r\n", r):
+			return ' '
+		case r == 0xfffe || r == 0xffff:
+			return unicode.ReplacementChar
+		}
+		return r
+	}, s)
+}
+
+// repairXML encodes inner XML again that was stored or comes from another office. What cannot be parsed becomes text.
+func repairXML(inner string) string {
+	e, err := parseXML(strings.NewReader("<d:prop" + namespaces + ">" + replaceForbidden(inner) + "</d:prop>"))
+	if err != nil {
+		return escape(inner)
+	}
+	return e.inner()
+}
 
 // tag writes an element around inner XML.
 func tag(n xml.Name, inner string) string {
-	if p, ok := prefixes[n.Space]; ok {
-		return "<" + p + ":" + n.Local + ">" + inner + "</" + p + ":" + n.Local + ">"
-	}
-	return `<x:` + n.Local + ` xmlns:x="` + escape(n.Space) + `">` + inner + `</x:` + n.Local + `>`
+	open, end := tagOf(n)
+	return "<" + open + ">" + inner + "</" + end + ">"
 }
 
 // inner encodes the content that a client stored in a property.
@@ -134,8 +178,8 @@ func (e *element) inner() string {
 	for _, k := range e.kids {
 		open, end := tagOf(k.Name)
 		b.WriteString("<" + open)
-		for a, v := range k.attrs {
-			b.WriteString(" " + a + `="` + escape(v) + `"`)
+		for _, a := range slices.Sorted(maps.Keys(k.attrs)) {
+			b.WriteString(" " + a + `="` + escape(k.attrs[a]) + `"`)
 		}
 		b.WriteString(">" + k.inner() + "</" + end + ">")
 	}
@@ -145,6 +189,9 @@ func (e *element) inner() string {
 func tagOf(n xml.Name) (open, end string) {
 	if p, ok := prefixes[n.Space]; ok {
 		return p + ":" + n.Local, p + ":" + n.Local
+	}
+	if n.Space == "" { // a prefix cannot stand for no namespace
+		return n.Local, n.Local
 	}
 	return "x:" + n.Local + ` xmlns:x="` + escape(n.Space) + `"`, "x:" + n.Local
 }

@@ -143,7 +143,7 @@ func (c *converter) contactDate(item *pst.Object, local, universal pst.Tag) time
 func postalAddresses(item *pst.Object) (all []card.Postal) {
 	isListed := map[card.Postal]bool{{}: true}
 	for _, f := range postalFields {
-		text := func(tag pst.Tag) string { return multiline(item.Text(f.set | tag)) }
+		text := func(tag pst.Tag) string { return ical.CleanText(item.Text(f.set | tag)) }
 		address := card.Postal{
 			Box:     text(f.box),
 			Street:  text(f.street),

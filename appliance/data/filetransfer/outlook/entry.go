@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"posthouse/appliance/data/filetransfer/pst"
 	"posthouse/appliance/mailflow/compose"
@@ -158,17 +157,7 @@ func (c *converter) description(item *pst.Object) string {
 	for _, f := range body.Files {
 		c.lose(f.Name, ErrEntryFile)
 	}
-	return multiline(cmp.Or(strings.TrimSpace(body.Text), compose.PlainText(body.HTML, true)))
-}
-
-// multiline removes the control characters that iCalendar and vCard do not allow.
-func multiline(text string) string {
-	return strings.TrimSpace(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return -1
-		}
-		return r
-	}, text))
+	return ical.CleanText(cmp.Or(strings.TrimSpace(body.Text), compose.PlainText(body.HTML, true)))
 }
 
 func (c *converter) addFiles(e *ical.Component, item *pst.Object) {

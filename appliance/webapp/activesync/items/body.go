@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/webapp/activesync/wbxml"
+	"posthouse/freebusy/ical"
 )
 
 // The types of a body (MS-ASAIRS section 2.2.2.41).
@@ -101,9 +102,9 @@ func (c *Converter) renderNote(text string) *wbxml.Node {
 // ReadText returns the content of a Body element as plain text.
 func ReadText(body *wbxml.Node) string {
 	if body.Int("Type", PlainBody) == HTMLBody {
-		return cleanText(compose.PlainText(body.Text("Data"), true))
+		return ical.CleanText(compose.PlainText(body.Text("Data"), true))
 	}
-	return cleanText(body.Text("Data"))
+	return ical.CleanText(body.Text("Data"))
 }
 
 // keepUnseen completes a changed Body with the end of the stored note that the device never had. seen is the checksum of what
@@ -114,7 +115,7 @@ func (c *Converter) keepUnseen(changed fields, stored string, seen uint32) {
 		return
 	}
 
-	stored = cleanText(stored)
+	stored = ical.CleanText(stored)
 	unseen, isFound := cutChecksum(stored, seen)
 	if !isFound {
 		shown := ReadText(c.renderNote(stored))

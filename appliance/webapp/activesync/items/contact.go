@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/webapp/contacts/card"
 	"posthouse/appliance/webapp/thumbnail"
 	"posthouse/freebusy"
+	"posthouse/freebusy/ical"
 )
 
 // maxPictureBytes is the size of an image whose base64 form has the permitted 48 KiB (MS-ASCNTC section 2.2.2.58).
@@ -208,7 +209,7 @@ func (c *Converter) readContact(item *wbxml.Node) fields {
 				f[n.Name] = strings.Join(strings.Fields(n.Value), "")
 			}
 		default:
-			f[n.Name] = cleanText(n.Value)
+			f[n.Name] = ical.CleanText(n.Value)
 		}
 	}
 	return f
@@ -218,7 +219,7 @@ func (c *Converter) readContact(item *wbxml.Node) fields {
 func (c *Converter) ApplyContact(stored card.Card, item *wbxml.Node, b Baseline) error {
 	f := c.readContact(item)
 	for _, name := range []string{"Birthday", "Anniversary"} {
-		text := cleanText(item.Text(name))
+		text := ical.CleanText(item.Text(name))
 		if f[name] == "" && text != "" && !strings.HasPrefix(text, "0001-01-01") {
 			return ErrInvalid // an unreadable date must not clear the stored one
 		}
@@ -269,7 +270,7 @@ func (c *Converter) ApplyContact(stored card.Card, item *wbxml.Node, b Baseline)
 		}
 	}
 	if stored.Property("FN", card.Whole) == "" {
-		stored.SetProperty("FN", card.Whole, cleanText(item.Text("FileAs")))
+		stored.SetProperty("FN", card.Whole, ical.CleanText(item.Text("FileAs")))
 	}
 	if changed.has("Picture") {
 		return applyPicture(stored, changed["Picture"], b)

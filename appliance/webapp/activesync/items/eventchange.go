@@ -53,9 +53,9 @@ func (e *Event) readFields(item *wbxml.Node, component *ical.Component, zone *ti
 		}
 		switch n.Name {
 		case "Subject", "Reminder", "Sensitivity", "BusyStatus":
-			f[n.Name] = cleanText(n.Value)
+			f[n.Name] = ical.CleanText(n.Value)
 		case "Location":
-			f[n.Name] = cleanText(n.Value + n.Text("DisplayName"))
+			f[n.Name] = ical.CleanText(n.Value + n.Text("DisplayName"))
 		case "Body":
 			f.readBody(n)
 		case "Categories":

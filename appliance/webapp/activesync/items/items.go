@@ -12,10 +12,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/freebusy"
+	"posthouse/freebusy/ical"
 )
 
 // Version is a protocol version times ten.
@@ -113,21 +113,11 @@ func (c *Converter) clearOmitted(f fields, names ...string) {
 	}
 }
 
-// cleanText returns a device's text as valid UTF-8, with LF line ends and without other control characters.
-func cleanText(text string) string {
-	return strings.TrimSpace(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return -1
-		}
-		return r
-	}, text))
-}
-
 // readList returns the sorted values of an element's children, one on each line.
 func readList(n *wbxml.Node) string {
 	var values []string
 	for _, child := range n.Elements() {
-		values = append(values, cleanText(child.Value))
+		values = append(values, ical.CleanText(child.Value))
 	}
 	slices.Sort(values)
 	return strings.Join(values, "\n")

@@ -98,7 +98,7 @@ func bareAddress(text string) string {
 	return oneLine(strings.TrimSuffix(strings.TrimSpace(text), ">"))
 }
 
-func oneLine(text string) string { return strings.ReplaceAll(cleanText(text), "\n", " ") }
+func oneLine(text string) string { return strings.ReplaceAll(ical.CleanText(text), "\n", " ") }
 
 // setAttendee invites an address, changes its type or, if kind is "", removes it. item supplies the name.
 func (e *Event) setAttendee(component *ical.Component, address, kind string, item *wbxml.Node) {
