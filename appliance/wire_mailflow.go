@@ -51,6 +51,7 @@ import (
 	"posthouse/transport/relay"
 	"posthouse/transport/route"
 	"posthouse/transport/smtpd"
+	"posthouse/transport/smtpout"
 )
 
 func historyDeps(n *Node) tracking.Deps {
@@ -185,7 +186,10 @@ func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src 
 }
 
 func newRouter(n *Node) *routing.Router {
-	verifier := &callout.Callout{Host: n.cfg.Host, Dial: n.env.DialSearch,
+	verifier := &callout.Callout{
+		Probe: func(ctx context.Context, host string, port uint16, sender, recipient string) *smtpout.Refusal {
+			return n.sending.ProbeOldServer(ctx, host, port, sender, recipient)
+		},
 		LookupHost: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return n.env.SearchResolver.LookupNetIP(ctx, "ip", host)
 		}}

@@ -6,12 +6,14 @@ import (
 	"io"
 	"net"
 	"net/textproto"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	gosmtp "github.com/emersion/go-smtp"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/transport/intake"
@@ -45,6 +47,9 @@ func (s *atPartner) Logout() error                                 { return nil 
 func (s *atPartner) Mail(from string, _ *gosmtp.MailOptions) error { s.from = from; return nil }
 
 func (s *atPartner) Rcpt(to string, _ *gosmtp.RcptOptions) error {
+	if s.from == "" || s.from == "blocked@example.net" {
+		return &gosmtp.SMTPError{Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Sender refused"}
+	}
 	if s.to = to; to != "olga@company.test" && to != "otto@company.test" {
 		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "Never heard of"}
 	}
@@ -120,6 +125,21 @@ func TestIntegrationMailFromTheServerThatGetsMailForUnknownAddresses(t *testing.
 			t.Fatal(err)
 		}
 	}
+
+	blocked, err := m.FromOutside("blocked@example.net", "hq")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer blocked.Close()
+	if err := blocked.Send(NewID(), "olga@company.test"); err != nil {
+		t.Fatalf("a sender whom the partner refuses: %v", err)
+	}
+	m.WaitFor("an alert quotes the refusal", slack, func() bool {
+		status, err := m.Status("hq")
+		return err == nil && slices.ContainsFunc(status.Conditions, func(c alerts.Condition) bool {
+			return c.Name == alerts.OldServerRefuses && strings.Contains(c.Text, "554 5.7.1 Sender refused")
+		})
+	})
 
 	// Neither side has otto, and each assumes that the other does. The loop ends with a bounce.
 	id := NewID()

@@ -70,8 +70,10 @@ func (r *run) connect(ctx context.Context, env *transport.Envelope) (*conn, erro
 		f := connectionFault(err)
 		if r.c.cfg.hasRelay() && !f.Temporary() { // it has not seen the message yet
 			f = routeFault(f)
+		} else if r.c.cfg.hasOldServer() && !f.Temporary() {
+			f = heldFault(f)
 		}
-		if errors.As(err, new(answerTo)) {
+		if IsReply(err) {
 			r.c.deps.Replied(env, f.Result(h.label()))
 		}
 		reached = reached || !errors.As(err, new(noConnection))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -48,13 +49,12 @@ const (
 
 // blame classifies the reply to the command asked, for one recipient.
 func (rp reply) blame(asked, from, to string) blame {
-	enhanced, text := rp.text()
 	switch {
 	case rp.code < 500:
 		return blameNone
 	case rp.refusesRoute(asked):
 		return blameRoute
-	case enhanced == "5.3.4" || enhanced == "5.2.3" || aboutSize.MatchString(text):
+	case rp.refusesSize():
 		return blameMessage
 	case rp.refusesRecipient(asked, from, to):
 		return blameMessage
@@ -62,15 +62,21 @@ func (rp reply) blame(asked, from, to string) blame {
 	return blameUnknown
 }
 
+func (rp reply) refusesSize() bool {
+	enhanced, text := rp.text()
+	return enhanced == "5.3.4" || enhanced == "5.2.3" || aboutSize.MatchString(text)
+}
+
+func namesAddress(text, address string) bool {
+	return slices.ContainsFunc(quotedAddress.FindAllString(text, -1), func(a string) bool { return strings.EqualFold(a, address) })
+}
+
 func (rp reply) refusesRecipient(asked, from, to string) bool {
 	enhanced, text := rp.text()
 	words := quotedAddress.ReplaceAllString(text, "")
-	names := func(address string) bool {
-		return slices.ContainsFunc(quotedAddress.FindAllString(text, -1), func(a string) bool { return strings.EqualFold(a, address) })
-	}
 
 	switch {
-	case asked == "MAIL FROM" || names(from):
+	case asked == "MAIL FROM" || namesAddress(text, from):
 		return false
 	case recipientStatus.MatchString(enhanced):
 		return !strings.Contains(strings.ToLower(words), "sender")
@@ -79,7 +85,7 @@ func (rp reply) refusesRecipient(asked, from, to string) bool {
 	case aboutUs.MatchString(words):
 		return false
 	}
-	return names(to) || asked == "RCPT TO" && aboutRecipient.MatchString(words)
+	return namesAddress(text, to) || asked == "RCPT TO" && aboutRecipient.MatchString(words)
 }
 
 func (b blame) mayConcernUs() bool { return b == blameRoute || b == blameUnknown }
@@ -144,13 +150,20 @@ func (rp reply) refusesRoute(asked string) bool {
 
 func (cfg *Config) hasRelay() bool { return cfg.Smarthost != nil && cfg.Smarthost.IsRelay }
 
-// routeFault converts a refusal to a temporary fault whose text includes the host's codes.
+// routeFault is heldFault for a relay.
 func routeFault(f *transport.Fault) *transport.Fault {
-	quoted := strings.Join(strings.Fields(fmt.Sprintln(f.Code, f.Enhanced, f.Text)), " ")
-	return &transport.Fault{Code: 451, Enhanced: StatusRouteRefused, Text: "The smart host refuses to relay: " + quoted, Cause: f.Cause}
+	held := heldFault(f)
+	held.Text = "The smart host refuses to relay: " + held.Text
+	return held
 }
 
-// Probe is Reach, but also fails if a smart host refuses to relay between two ASCII addresses, unless it objects only to the
+// heldFault converts a refusal to a temporary fault whose text includes the host's codes.
+func heldFault(f *transport.Fault) *transport.Fault {
+	quoted := strings.Join(strings.Fields(fmt.Sprintln(f.Code, f.Enhanced, f.Text)), " ")
+	return &transport.Fault{Code: 451, Enhanced: StatusRouteRefused, Text: quoted, Cause: f.Cause}
+}
+
+// Probe is Reach, but also fails if a smart host refuses to relay between two addresses, unless it objects only to the
 // recipient. from may be the null sender, which is replaced as in a delivery. Probe sends no message.
 func (c *Carrier) Probe(ctx context.Context, domain, from, to string) (host string, isVerified bool, err error) {
 	cn, err := c.connectTo(ctx, domain)
@@ -158,37 +171,68 @@ func (c *Carrier) Probe(ctx context.Context, domain, from, to string) (host stri
 		return "", false, err
 	}
 
-	if c.cfg.hasRelay() && plainArg(from+to) {
+	if c.cfg.hasRelay() {
 		err = cn.probe(from, to)
 	}
 	cn.quit()
 
-	if errors.As(err, new(answerTo)) && from == "" && c.cfg.Smarthost.ReportSender != "" {
+	if IsReply(err) && from == "" && c.cfg.Smarthost.ReportSender != "" {
 		return c.Probe(ctx, domain, c.cfg.Smarthost.ReportSender, to)
 	}
 	return cn.host, cn.verified, err
 }
 
 func (cn *conn) probe(from, to string) error {
-	for _, step := range []struct{ command, address string }{{"MAIL FROM", from}, {"RCPT TO", to}} {
-		rp, err := cn.do(cn.cfg.CommandTimeout, step.command+":<"+step.address+">")
-		if err != nil {
-			return connectionFault(err)
-		}
+	rp, asked, err := cn.offerEnvelope(from, to)
 
-		var f *transport.Fault
-		switch {
-		case rp.ok():
-			continue
-		case cn.signedIn && rp.revokesSignIn():
-			f = rp.signInFault()
-		case rp.blame(step.command, from, to).mayConcernUs():
-			f = routeFault(rp.fault(step.command))
-		default:
-			return nil
-		}
-		f.Text = cn.host + ": " + f.Text
-		return f
+	var f *transport.Fault
+	switch {
+	case errors.Is(err, errUnusableAddress):
+		return nil
+	case err != nil:
+		return connectionFault(err)
+	case cn.signedIn && rp.revokesSignIn():
+		f = rp.signInFault()
+	case rp.blame(asked, from, to).mayConcernUs():
+		f = routeFault(rp.fault(asked))
+	default:
+		return nil
 	}
-	return nil
+	f.Text = cn.host + ": " + f.Text
+	return f
+}
+
+var errUnusableAddress = errors.New("the address cannot be sent to this host")
+
+// offerEnvelope sends MAIL and RCPT with the addresses in the form that a delivery uses. It returns the last reply and its command.
+func (cn *conn) offerEnvelope(from, to string) (rp reply, asked string, err error) {
+	sender, senderErr := cn.parsePath(from)
+	recipient, recipientErr := cn.parsePath(to)
+	if senderErr != nil || recipientErr != nil {
+		return reply{}, "", errUnusableAddress
+	}
+
+	mail := "MAIL FROM:<" + sender + ">"
+	if !ascii(sender + recipient) {
+		mail += " SMTPUTF8"
+	}
+	rp, err = cn.do(cn.cfg.CommandTimeout, mail)
+	if err != nil || !rp.ok() {
+		return rp, "MAIL FROM", err
+	}
+
+	rp, err = cn.do(cn.cfg.CommandTimeout, "RCPT TO:<"+recipient+">")
+	return rp, "RCPT TO", err
+}
+
+// parsePath is path for an unparsed address or the null sender.
+func (cn *conn) parsePath(address string) (string, error) {
+	if address == "" {
+		return "", nil
+	}
+	a, err := mesh.ParseAddress(address)
+	if err != nil {
+		return "", err
+	}
+	return cn.path(a)
 }

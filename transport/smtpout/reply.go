@@ -106,6 +106,9 @@ type answerTo string
 
 func (a answerTo) Error() string { return "in reply to " + string(a) }
 
+// IsReply reports whether an error of Carry is a host's reply, as opposed to a failure to get one.
+func IsReply(err error) bool { return errors.As(err, new(answerTo)) }
+
 // fault converts a negative reply to a fault. asked names the command.
 func (rp reply) fault(asked string) *transport.Fault {
 	enhanced, text := rp.text()

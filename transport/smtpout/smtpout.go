@@ -46,6 +46,9 @@ type Smarthost struct {
 	Token TokenSource
 	// IsRelay keeps mail queued when the host refuses this server or its account; see StatusRouteRefused.
 	IsRelay bool
+	// IsOldServer means that the host belongs to the company and has the recipients' mailboxes. Mail that it refuses stays queued
+	// with StatusRouteRefused, unless the cause is an unknown or disabled recipient, the size or the content.
+	IsOldServer bool
 	// ReportSender replaces the null sender in a second attempt, if a relay refuses the first. Mail for this address must
 	// never be answered. Optional.
 	ReportSender string
@@ -374,6 +377,8 @@ func (r *run) send(ctx context.Context, cn *conn, leg *transport.Leg) (*conn, er
 		if r.c.cfg.hasRelay() {
 			cn = r.repeatWithSender(ctx, cn, t)
 			r.holdUnexplained(t)
+		} else if r.c.cfg.hasOldServer() {
+			t.holdCorrectable()
 		}
 		for i, at := range p.at {
 			results[at] = t.results[i]
@@ -480,7 +485,7 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, hasResults bo
 // refusal returns the result for recipients that got no connection. It has a reply code only if a host replied.
 func (r *run) refusal(err error) transport.Result {
 	res := transport.AsFault(err).Result(r.dest.String())
-	if !errors.As(err, new(answerTo)) {
+	if !IsReply(err) {
 		res.Code = 0
 	}
 	return res

@@ -40,9 +40,14 @@ func newTransfer(leg *transport.Leg, m *message, personal []byte) *transfer {
 }
 
 // noteBlame records what a host's reply to the recipients with these indexes is about.
-func (t *transfer) noteBlame(rp reply, asked string, indexes ...int) {
+func (cn *conn) noteBlame(t *transfer, rp reply, asked string, indexes ...int) {
+	classify := rp.blame
+	if cn.cfg.hasOldServer() {
+		classify = rp.blameAtOldServer
+	}
+
 	for _, i := range indexes {
-		t.blames[i] = rp.blame(asked, t.leg.Envelope.From, t.leg.Rcpts[i].Address)
+		t.blames[i] = classify(asked, t.leg.Envelope.From, t.leg.Rcpts[i].Address)
 	}
 }
 
@@ -176,7 +181,7 @@ func (cn *conn) transact(t *transfer) error {
 					r.Text += " (in reply to MAIL FROM)"
 				}
 				refused = &r
-				t.noteBlame(rp, "MAIL FROM", pending...)
+				cn.noteBlame(t, rp, "MAIL FROM", pending...)
 			}
 		}
 		for k := range n {
@@ -197,7 +202,7 @@ func (cn *conn) transact(t *transfer) error {
 				t.results[i].Outcome = transport.Deferred
 			default:
 				t.results[i] = cn.result(rp, "RCPT TO")
-				t.noteBlame(rp, "RCPT TO", i)
+				cn.noteBlame(t, rp, "RCPT TO", i)
 			}
 		}
 		if refused != nil {
@@ -225,7 +230,7 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 	}
 	if rp.code != 354 {
 		r := cn.result(rp, "DATA")
-		t.noteBlame(rp, "DATA", ok...)
+		cn.noteBlame(t, rp, "DATA", ok...)
 		for _, i := range ok {
 			t.results[i] = r
 		}
@@ -264,7 +269,7 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 		r = transport.Result{Outcome: transport.Relayed, Code: rp.code, Enhanced: enhanced, Text: text, By: cn.host, DSN: cn.has("DSN")}
 	default:
 		r = cn.result(rp, "the message")
-		t.noteBlame(rp, "the message", ok...)
+		cn.noteBlame(t, rp, "the message", ok...)
 	}
 	for _, i := range ok {
 		t.results[i] = r

@@ -57,7 +57,8 @@ With --catch-all, such mail is delivered to a user or group.
 With --unknown-to, such mail is relayed to the old mail server during a migration. If the
 address does not exist there either, the mail is rejected. The old server must accept mail
 from all offices and trust the sender addresses in that mail. If the old server is not
-responding, posthouse status reports the problem.
+responding or refuses the office or the sender, the mail is queued, and posthouse status
+reports the problem.
 
 Setting either option clears the other.
 

@@ -204,7 +204,7 @@ const (
 	RestartsStopped = "restarts.stopped"
 )
 
-// Mail that cannot be delivered yet. Package appliance raises OldServerUnreachable, and
+// Mail that cannot be delivered yet. Package mailflow/outbound raises those about the old server, and
 // monitor/status raises the others.
 const (
 	// MailDelayed reports that mail for an office's mailboxes has been queued for longer than
@@ -221,6 +221,8 @@ const (
 	// OldServerUnreachable reports that the company's previous mail server, which receives the mail
 	// of users who have not been migrated yet, is not responding.
 	OldServerUnreachable = "domain.old-server"
+	// OldServerRefuses reports that mail is queued because the previous mail server refuses it.
+	OldServerRefuses = "domain.old-server-refuses"
 )
 
 // Sending mail to the Internet. Package mailflow/connectivity raises InternetUnreachable, and

@@ -7,18 +7,14 @@ package callout
 
 import (
 	"context"
-	"errors"
-	"net"
 	"net/netip"
-	"net/smtp"
-	"net/textproto"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"posthouse/transport"
+	"posthouse/transport/smtpout"
 )
 
 // askLimit is how long a client waits at RCPT for the other server's reply.
@@ -30,11 +26,10 @@ const asking = "4.4.6"
 
 // Callout verifies recipients with another mail server. It is safe for concurrent use.
 type Callout struct {
-	Host string // this office's host name, sent in HELO
 	// LookupHost resolves a host name to its IP addresses.
 	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Dial connects to the other mail server.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Probe begins a delivery to the other mail server, and returns its refusal of the recipient or nil.
+	Probe func(ctx context.Context, host string, port uint16, sender, recipient string) *smtpout.Refusal
 
 	mu    sync.Mutex
 	asked map[string]int // verifications in progress, by address
@@ -42,9 +37,10 @@ type Callout struct {
 
 // Verify asks the mail server at host and port whether it accepts a recipient address that is unknown
 // here. It returns an SMTP error (*transport.Fault) if that server does not know the address either. If
-// the server does not respond, Verify returns nil, so that the message is accepted and queued. from is
-// the IP address of the sending server, or zero for the company's own users and devices.
-func (c *Callout) Verify(ctx context.Context, from netip.Addr, host string, port uint16, address string) error {
+// the server does not respond or refuses for another reason, Verify returns nil, so that the message is
+// accepted and queued. from is the IP address of the sending server, or zero for the company's own users
+// and devices. sender is the message's envelope sender.
+func (c *Callout) Verify(ctx context.Context, from netip.Addr, host string, port uint16, sender, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	key := strings.ToLower(address)
@@ -53,24 +49,19 @@ func (c *Callout) Verify(ctx context.Context, from netip.Addr, host string, port
 	if again && from.IsValid() && c.is(ctx, host, from) {
 		return transport.Faultf(450, asking, "No such user here; verification with %s is in progress", host)
 	}
-	conn, err := c.Dial(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(int(port))))
-	if err != nil {
+
+	refusal := c.Probe(ctx, host, port, sender, address)
+	if refusal == nil {
 		return nil
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	m, err := smtp.NewClient(conn, host)
-	if err != nil || m.Hello(c.Host) != nil || m.Mail("") != nil {
-		return nil
-	}
-	no, ok := errors.AsType[*textproto.Error](m.Rcpt(address))
+
+	reply := refusal.Reply
+	text := strings.TrimSpace(reply.Enhanced + " " + reply.Text)
 	switch {
-	case !ok:
-		return nil
-	case no.Code >= 500 || strings.HasPrefix(no.Msg, asking):
-		return transport.Faultf(550, "5.1.1", "No such user here, and %s replied: %d %s", host, no.Code, no.Msg)
-	case from.IsValid() && c.is(ctx, host, from): // the server may itself be verifying the address for a waiting client
-		return transport.Faultf(450, "4.1.1", "No such user here, and %s replied: %d %s", host, no.Code, no.Msg)
+	case refusal.IsUnknownRecipient || reply.Enhanced == asking:
+		return transport.Faultf(550, "5.1.1", "No such user here, and %s replied: %d %s", host, reply.Code, text)
+	case reply.Temporary() && from.IsValid() && c.is(ctx, host, from): // the server may itself be verifying the address for a waiting client
+		return transport.Faultf(450, "4.1.1", "No such user here, and %s replied: %d %s", host, reply.Code, text)
 	}
 	return nil
 }

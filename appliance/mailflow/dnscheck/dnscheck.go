@@ -6,9 +6,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/netip"
-	"net/smtp"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -23,8 +23,10 @@ import (
 	"posthouse/mailstore/davd"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport"
 	"posthouse/transport/link"
 	"posthouse/transport/mtasts"
+	"posthouse/transport/smtpout"
 )
 
 // preparationPeriod is how long a check that found no MX record for an office counts as current.
@@ -204,15 +206,20 @@ func listenPort(address string, standard int) int {
 
 // verifyCertificate returns an error unless other mail servers would trust the certificate of an office.
 func (c *Checker) verifyCertificate(ctx context.Context, host string) error {
-	conn, err := c.h.Env.DialAbsolute(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(cmp.Or(c.h.Config.SMTPOutPort, 25))))
+	env := c.h.Env
+	office := &smtpout.Smarthost{Host: host, Port: uint16(cmp.Or(c.h.Config.SMTPOutPort, 25)), RequireTLS: true}
+	deps := smtpout.Deps{Resolver: env.Resolver, Dial: env.Dial, Logger: c.h.Log, Rand: env.Random, TLS: &tls.Config{Time: c.h.Now}}
+	client, err := smtpout.New(smtpout.Config{Hostname: c.h.Config.Host, Smarthost: office}, deps)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	client, err := smtp.NewClient(conn, host)
-	if err != nil {
-		return err
+
+	_, _, err = client.Reach(ctx, host)
+	for { // the innermost cause names the defect of the certificate
+		fault, ok := errors.AsType[*transport.Fault](err)
+		if !ok || fault.Cause == nil || smtpout.IsReply(err) {
+			return err
+		}
+		err = fault.Cause
 	}
-	return client.StartTLS(&tls.Config{ServerName: host, Time: c.h.Now})
 }

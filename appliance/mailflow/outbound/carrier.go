@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
+	"posthouse/transport/smtpout"
 )
 
 var errDomainJoining = transport.Faultf(451, "4.3.2", "The recipient's server is joining the company")
@@ -59,7 +60,16 @@ func (c carrier) Carry(ctx context.Context, d transport.Destination, src transpo
 	}
 	defer c.s.state.Watch(check)()
 	check(domain.Change{Parts: domain.Values})
+
+	isOldServer := c.path.oldServer != ""
+	if isOldServer {
+		src = oldServerSource{src, c}
+	}
 	err := c.smtp.Carry(ctx, d, externalSource{routing.EndingSource{Source: src, Until: until}, c.s})
+
+	if isOldServer && smtpout.IsReply(err) {
+		c.recordOldRefusal(transport.MessageID{}, transport.AsFault(err).Result(c.path.oldServer))
+	}
 	c.s.recordFailure(c.route, err)
 	return err
 }

@@ -45,12 +45,9 @@ func (s *Sender) routeFor(to string) (r routeVersion, secret string, _ error) {
 
 // client returns the SMTP client for mail to a domain, and its route unless the mail goes to the old server.
 func (s *Sender) client(to string) (*smtpout.Carrier, routeVersion, error) {
-	cfg, d := s.baseClient()
 	if host, port := routing.OldServer(s.state, to, s.h.Config.SMTPOutPort); host != "" {
-		cfg.Smarthost = &smtpout.Smarthost{Host: host, Port: port}
-		d.Resolver, d.Choose = s.h.Env.SearchResolver, nil
+		cfg, d := s.oldServerClient(host, port)
 		d.Reached = func(domain string, err error) { s.reportOldServer(domain, host, err) }
-		d.Sender = nil // the company's own server gets the original sender
 		c, err := smtpout.New(cfg, d)
 		return c, routeVersion{}, err
 	}
@@ -58,6 +55,8 @@ func (s *Sender) client(to string) (*smtpout.Carrier, routeVersion, error) {
 	if err != nil {
 		return nil, r, err
 	}
+
+	cfg, d := s.baseClient()
 	if r.Domain == apitypes.DefaultRoute { // another route's success or failure says nothing about the Internet connection
 		d.Reached = func(domain string, err error) { s.Line.RecordAttempt(s.h.Now(), r.Host, domain, err) }
 	}

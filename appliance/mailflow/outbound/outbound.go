@@ -70,6 +70,7 @@ type Sender struct {
 	applied         table // the routes that retryRerouted last saw
 
 	failures       sync.Map // failure by the route's domain
+	oldRefusals    sync.Map // oldRefusal by the company's domain
 	streaks        streaks
 	holds          *holds
 	pools          sync.Map // *smtpout.Pool by poolKey
@@ -112,6 +113,7 @@ func (s *Sender) Part() part.Part {
 func (s *Sender) Conditions(now time.Time, isWaiting bool, add func(alerts.Condition)) {
 	t, _ := readTable(s.state) // client returns the error
 	s.routeConditions(t, isWaiting, add)
+	s.oldServerConditions(now, isWaiting, add)
 	if c, ok := s.source.Condition(now); ok && s.SendsDirectly() {
 		c.Severity = min(c.Severity, s.d.MaxSeverity())
 		add(c)
@@ -200,16 +202,6 @@ func (s *Sender) checkStore() error {
 		return err
 	}
 	return fmt.Errorf("outgoing mail is queued until disk space is available: %w", transport.ErrNoSpace)
-}
-
-func (s *Sender) reportOldServer(name, host string, err error) {
-	if err == nil {
-		s.h.Alerts.Clear(alerts.OldServerUnreachable, name)
-		return
-	}
-	s.h.Alerts.Set(alerts.Warningf(alerts.OldServerUnreachable, name,
-		"Mail for users who have not been migrated yet is queued: the old server %s is not responding.", host).
-		WithNext("Start that server, or specify another one: posthouse domain set %s --unknown-to HOST.", name))
 }
 
 // envelopeSender returns the envelope sender for a recipient. It is always one of the company's addresses, because

@@ -40,7 +40,7 @@ type Deps struct {
 	// Outbound returns how an office sends mail to the Internet.
 	Outbound func(mesh.NodeID) mesh.Outbound
 	// Verify asks the server at host and port whether it accepts mail for address; see callout.Callout.Verify.
-	Verify func(ctx context.Context, client netip.Addr, host string, port uint16, address string) error
+	Verify func(ctx context.Context, client netip.Addr, host string, port uint16, sender, address string) error
 	// ApplyRules applies the company's rules to a message. A permanent *transport.Fault rejects it. It may be nil.
 	ApplyRules func(*Message) error
 	// Stamp records in a submitted message what this office knows about its author. It may be nil.

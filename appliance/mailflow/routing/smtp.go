@@ -101,7 +101,7 @@ func (r *Router) verifyAtOldServer(ctx context.Context, s *smtpd.Session, a mesh
 	if s.Origin == transport.OriginOutside {
 		client = s.Remote
 	}
-	return r.d.Verify(ctx, client, host, port, a.String())
+	return r.d.Verify(ctx, client, host, port, envelopeOf(s).From, a.String())
 }
 
 // Senders implements smtpd.Senders.

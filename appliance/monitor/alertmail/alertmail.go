@@ -73,7 +73,7 @@ func (w *Tracker) Reported() (reported []alerts.Stored) {
 // needsTraffic reports whether only a new message or connection reveals an alert, so that its absence after a restart proves nothing.
 func needsTraffic(name string) bool {
 	switch name {
-	case alerts.RouteFailing, alerts.ProviderRejects, alerts.InternetUnreachable, alerts.OldServerUnreachable:
+	case alerts.RouteFailing, alerts.ProviderRejects, alerts.InternetUnreachable, alerts.OldServerUnreachable, alerts.OldServerRefuses:
 		return true
 	case alerts.SSOClientRejected, alerts.SSOAddressUnverified, alerts.ProxyUnlisted, alerts.ProxyHeaderMissing:
 		return true
