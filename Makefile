@@ -66,9 +66,11 @@ TESTS = $$($(GO) list ./simtest/processes ./appliance/admin/cli ./mesh/election 
 	grep -vxF "$$($(GO) list $(STORIES))")
 
 # A go command keeps a second copy of all that it compiles until it ends, so building first needs less disk space.
+# -parallel limits the space too, because each test on real processes starts three offices.
 test: ## run unit tests and the main job on real processes; needs only Go
+	@.ci/space
 	$(GO) build ./...
-	$(GOTEST) -p 3 -parallel 6 -skip '$(NOT_QUICK)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
+	$(GOTEST) -p 3 -parallel 2 -skip '$(NOT_QUICK)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
 
 integration: ## run the slow tests: more on real processes, command-line scripts and exhaustive crash tests; needs only Go
 	$(GOTEST) -p 3 -parallel 4 -run '^TestIntegration' -timeout 30m $(TESTFLAGS) -- \
