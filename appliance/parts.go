@@ -83,19 +83,8 @@ func (ps parts) removeRows(ctx context.Context, store *rows.Store, m mesh.Mailbo
 			continue
 		}
 		for _, prefix := range p.MailboxRows(m) {
-			var keys []string
-			if err := store.Scan(prefix, func(key string, _ []byte) bool { keys = append(keys, key); return true }); err != nil {
+			if err := store.DeleteAll(ctx, prefix, []string{prefix}, nil); err != nil {
 				return err
-			}
-			for batch := range slices.Chunk(keys, 5000) { // one log record holds all keys of a batch
-				if err := store.Update(ctx, prefix, func(t *rows.Tx) error {
-					for _, key := range batch {
-						t.Delete(key)
-					}
-					return nil
-				}); err != nil {
-					return err
-				}
 			}
 		}
 	}

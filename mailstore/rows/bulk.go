@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/fxamacker/cbor/v2"
@@ -31,4 +32,35 @@ func (s *Store) Page(prefix, from string, limit int, f func(key string, value []
 		return "", err
 	}
 	return next, s.Range(prefix, from, next, f)
+}
+
+// BatchRows is how many rows one transaction should remove from a list that has no bound.
+const BatchRows = 5000
+
+// DeleteAll removes the rows under the prefixes, except for the keys in keep, in as many updates of space as that takes.
+func (s *Store) DeleteAll(ctx context.Context, space string, prefixes []string, keep map[string]bool) error {
+	for _, prefix := range prefixes {
+		for from := prefix; from != ""; {
+			var keys []string
+			next, err := s.Page(prefix, from, BatchRows, func(key string, _ []byte) bool {
+				if !keep[key] {
+					keys = append(keys, key)
+				}
+				return true
+			})
+			if err == nil && len(keys) > 0 {
+				err = s.Update(ctx, space, func(t *Tx) error {
+					for _, key := range keys {
+						t.Delete(key)
+					}
+					return nil
+				})
+			}
+			if err != nil {
+				return err
+			}
+			from = next
+		}
+	}
+	return nil
 }

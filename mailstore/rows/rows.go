@@ -34,6 +34,12 @@ const (
 
 const recordVersion = 1
 
+// maxChanges bounds a transaction. Releases before 1.6 stop at a longer record, although they can write one.
+const maxChanges = 1 << 17
+
+// decoding accepts every record that fits in the log.
+var decoding, _ = cbor.DecOptions{MaxArrayElements: log.MaxMeta}.DecMode()
+
 // record is KindRows.
 type record struct {
 	Version uint8    `cbor:"1,keyasint"`
@@ -79,7 +85,7 @@ func (s *Store) Watch(prefix string, f func(key string, value []byte)) {
 // Apply implements journal.Engine.
 func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	var r record
-	if err := cbor.Unmarshal(rec.Meta, &r); err != nil {
+	if err := decoding.Unmarshal(rec.Meta, &r); err != nil {
 		return fmt.Errorf("record of rows: %w", err)
 	}
 	if r.Version != recordVersion {
@@ -283,8 +289,8 @@ func (s *Store) Update(ctx context.Context, space string, f func(*Tx) error) err
 		size += int64(len(k) + len(v) + 8)
 		puts = puts || v != nil
 	}
-	if size > log.MaxMeta {
-		return errors.New("too many rows change at once")
+	if size > log.MaxMeta || len(r.Changes) > maxChanges {
+		return errors.New("a change exceeds the limit of 131,072 rows or 16 MiB")
 	}
 	meta, err := cbor.Marshal(&r)
 	if err != nil {

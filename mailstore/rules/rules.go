@@ -460,25 +460,31 @@ func recent(v []byte, now time.Time, limit time.Duration) bool {
 
 func stamp(now time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(now.Unix())) }
 
-// sweep removes expired records of forwards and replies, once a day.
+// sweep removes expired records of forwards and replies, once a day, and on every call while more than a batch is left.
 func (s *Store) sweep(t *rows.Tx, m mesh.MailboxID, now time.Time) error {
 	s.mu.Lock()
 	due := now.Sub(s.swept[m]).Abs() > 24*time.Hour
-	s.swept[m] = now
 	s.mu.Unlock()
 	if !due {
 		return nil
 	}
+
+	expired := 0
 	for key, limit := range map[string]time.Duration{toldKey(m): replyInterval, sentKey(m): rememberForwardsFor} {
 		if err := t.Scan(key, func(key string, v []byte) bool {
 			if !recent(v, now, limit) {
 				t.Delete(key)
+				expired++
 			}
-			return true
-		}); err != nil {
+			return expired < rows.BatchRows
+		}); err != nil || expired == rows.BatchRows {
 			return err
 		}
 	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.swept[m] = now
 	return nil
 }
 

@@ -205,9 +205,12 @@ func (h *History) flush(ctx context.Context) error {
 			key += "+"
 		}
 		t.Put(key, b)
+
+		expired := 0 // later flushes remove the rest
 		return r.Range(chunkPrefix, "", chunkKey(h.trustedNow().Add(-keep)), func(k string, _ []byte) bool {
 			t.Delete(k)
-			return true
+			expired++
+			return expired < rows.BatchRows
 		})
 	})
 	if err != nil {
