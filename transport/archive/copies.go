@@ -84,29 +84,11 @@ func respond(to io.Writer, fs log.FS, dir string, names []string, end int64, wha
 		if what != "list" && what != name {
 			continue
 		}
-		f, err := fs.OpenFile(filepath.Join(dir, name))
-		if err != nil {
-			return err
+		size := int64(-1)
+		if i == len(names)-1 {
+			size = end
 		}
-		defer f.Close()
-		size := end
-		if i < len(names)-1 || end < 0 {
-			if size, err = f.Size(); err != nil {
-				return err
-			}
-			if _, err := fs.Stat(filepath.Join(dir, name+tailSuffix)); err == nil { // its end may be torn
-				size = intactEnd(f, size)
-			}
-		}
-		if what == "list" {
-			fmt.Fprintf(w, "%s %d\n", name, size)
-			continue
-		}
-		at, err := strconv.ParseInt(offset, 10, 64)
-		if err != nil || at < 0 || at > size {
-			return errors.New("there is no such place in the archive")
-		}
-		if _, err := io.Copy(w, io.NewSectionReader(f, at, size-at)); err != nil {
+		if err := respondFor(w, fs, filepath.Join(dir, name), size, what, offset); err != nil {
 			return err
 		}
 	}
@@ -114,6 +96,35 @@ func respond(to io.Writer, fs log.FS, dir string, names []string, end int64, wha
 		fmt.Fprintln(w)
 	}
 	return w.Flush()
+}
+
+// respondFor writes one file's part of a response. size is -1 for the whole file.
+func respondFor(w io.Writer, fs log.FS, path string, size int64, what, offset string) error {
+	f, err := fs.OpenFile(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	if size < 0 {
+		if size, err = f.Size(); err != nil {
+			return err
+		}
+		if _, err := fs.Stat(path + tailSuffix); err == nil { // its end may be torn
+			size = intactEnd(f, size)
+		}
+	}
+	if what == "list" {
+		_, err = fmt.Fprintf(w, "%s %d\n", filepath.Base(path), size)
+		return err
+	}
+
+	at, err := strconv.ParseInt(offset, 10, 64)
+	if err != nil || at < 0 || at > size {
+		return errors.New("there is no such place in the archive")
+	}
+	_, err = io.Copy(w, io.NewSectionReader(f, at, size-at))
+	return err
 }
 
 // synced syncs the archive and returns its files and the size of the last one. Only synced data is served, or after a
@@ -245,12 +256,19 @@ func endsBefore(fs log.FS, dir string, names []string, name string, size int64) 
 	return err == nil && follows(fs, filepath.Join(dir, names[i+1]), last)
 }
 
+// maxListBytes bounds the memory for the list of an office that may have been stolen. It allows for 80 TB of full files.
+const maxListBytes = 32 << 20
+
 // list returns the names of the files that dial reaches, in order, and their sizes.
 func list(ctx context.Context, dial Dial) (names []string, sizes map[string]int64, err error) {
 	sizes = map[string]int64{}
 	err = ask(ctx, dial, "list", func(r io.Reader) error {
-		s := bufio.NewScanner(io.LimitReader(r, 1<<20))
-		for s.Scan() {
+		s := bufio.NewScanner(r)
+		for total := 0; s.Scan(); {
+			total += len(s.Bytes()) + 1
+			if total > maxListBytes {
+				return errors.New("the list of the archive's files exceeds 32 MiB")
+			}
 			if s.Text() == "" {
 				return nil
 			}
