@@ -1,12 +1,15 @@
 package simtest
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"testing"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/mailstore/rows"
 )
 
 // A mailbox's old home is isolated during a move: once while the mailbox is copied, and on the way back during the
@@ -126,6 +129,34 @@ func TestMailboxSurvivesPowerCutAtEveryStepOfMove(t *testing.T) {
 			w.Until("all mail is there", 5*time.Minute, func() bool { return w.got(who, "old", 20) && w.got(who, fmt.Sprint("during ", k), 1) })
 			t.Logf("%s lost its power %v after the lock: the mailbox of %s is at %s", dies, after, from, w.homeOf(t, who))
 			w.sameUIDs(t, who, validity, before)
+		}
+	})
+}
+
+// Every round describes the whole mailbox. Here that takes about a minute, as it does for a large mailbox at 2 Mbit/s.
+func TestMoveFinishesAlthoughEveryRoundIsSlow(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		w.storeAttachments(t, "hq", "hq", "old", 1)
+		node := w.Office("hq").process().node
+		space := part.SettingsRows(w.Office("hq").mailbox("hq@" + Domain))
+		err := node.Rows().Update(Ctx(), space, func(tx *rows.Tx) error {
+			for i := range 15_000 {
+				value := fmt.Append(nil, i)
+				tx.Put(fmt.Sprintf("%scollected/test/%x", space, sha256.Sum256(value)), value)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		w.SetLine("hq", "plzen", Quality{Latency: 20 * time.Millisecond, Bandwidth: 128e3})
+		if _, err := api.MoveMailbox.Call(Ctx(), w.Office("hq").API(), apitypes.MoveRequest{User: "hq@" + Domain, To: "plzen"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Minute)
+		if m := w.lastMove(t, "hq"); m.State != apitypes.MoveDone || m.ReadOnlyDuration < 30*time.Second {
+			t.Errorf("the move is %+v", m)
 		}
 	})
 }

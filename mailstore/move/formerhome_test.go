@@ -75,7 +75,7 @@ func (h *home) deliver(subject string, place ...mailstore.Place) {
 	h.tb.Helper()
 	d := mailstore.Delivery{Rcpts: []transport.Recipient{{Mailbox: failedOver}}, Places: place, Trace: fmt.Appendf(nil, "X-Home: %p\r\n", h)}
 	d.Draft, d.Structure = h.draft(subject)
-	copy(d.Envelope.ID[:], sum([]byte(subject)))
+	copy(d.Envelope.ID[:], rows.Sum([]byte(subject)))
 	results, err := h.Store.Deliver(h.tb.Context(), &d)
 	if err != nil || results[0].Outcome != transport.Delivered {
 		h.tb.Errorf("deliver %s: %v, %v", subject, results, err)

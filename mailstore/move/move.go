@@ -12,7 +12,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -46,6 +45,9 @@ type Deps struct {
 // maxFrame bounds the bytes that one end holds at once. The state of a million messages takes about 10 MB.
 const maxFrame = 64 << 20
 
+// ErrFrameSize reports that nothing was written, because the value does not fit in a frame.
+var ErrFrameSize = errors.New("the description of the mailbox exceeds 64 MiB")
+
 var decoding = func() cbor.DecMode {
 	m, err := cbor.DecOptions{MaxNestedLevels: 8, MaxArrayElements: 1 << 21, MaxMapPairs: 64}.DecMode()
 	if err != nil {
@@ -61,7 +63,7 @@ func Write(w io.Writer, v any) error {
 		return err
 	}
 	if len(b) > maxFrame {
-		return errors.New("the mailbox has too many messages to be moved")
+		return ErrFrameSize
 	}
 	if _, err = w.Write(binary.BigEndian.AppendUint32(nil, uint32(len(b)))); err == nil {
 		_, err = w.Write(b)
@@ -91,17 +93,13 @@ type plan struct {
 	Last  bool            `cbor:"1,keyasint,omitempty"`
 	State mailstore.State `cbor:"2,keyasint"`
 	Bytes int64           `cbor:"3,keyasint"` // of all messages
-	Rows  []rowName       `cbor:"4,keyasint,omitempty"`
+	Rows  []rows.Name     `cbor:"4,keyasint,omitempty"`
 	// Deleted holds the keys of the recoverable deleted messages, and DeletedBytes their total size.
 	// Older versions neither send nor read these fields.
 	Deleted      [][]byte `cbor:"5,keyasint,omitempty"`
 	DeletedBytes int64    `cbor:"6,keyasint,omitempty"`
-}
-
-type rowName struct {
-	_   struct{} `cbor:",toarray"`
-	Key string
-	Sum []byte
+	// HasRowPages replaces Rows if they do not fit. The pages of rows.Store.SendPages then follow the last item.
+	HasRowPages bool `cbor:"7,keyasint,omitempty"`
 }
 
 // lack lists what the new home is missing.
@@ -113,6 +111,8 @@ type lack struct {
 	// version.
 	Deleted        []int `cbor:"4,keyasint,omitempty"`
 	AcceptsDeleted bool  `cbor:"5,keyasint,omitempty"`
+	// AcceptsRowPages confirms plan.HasRowPages. An older version would delete its rows at the end of that round.
+	AcceptsRowPages bool `cbor:"6,keyasint,omitempty"`
 }
 
 type lackFolder struct {
@@ -142,18 +142,6 @@ type answer struct {
 type Refusal struct{ Text string }
 
 func (r *Refusal) Error() string { return r.Text }
-
-func sum(b []byte) []byte { h := sha256.Sum256(b); return h[:12] }
-
-func (d *Deps) names(m mesh.MailboxID) (out []rowName, err error) {
-	for _, p := range d.RowPrefixes(m) {
-		err = errors.Join(err, d.Rows.Scan(p, func(k string, v []byte) bool {
-			out = append(out, rowName{Key: k, Sum: sum(v)})
-			return true
-		}))
-	}
-	return out, err
-}
 
 // Conn is a stream to the other end.
 type Conn struct {
@@ -202,7 +190,7 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	}
 	p := plan{Last: last, State: *st}
 	_, p.Bytes = mb.Usage()
-	if p.Rows, err = d.names(m); err != nil {
+	if p.Rows, err = d.Rows.AppendNames(nil, d.RowPrefixes(m)...); err != nil {
 		return 0, err
 	}
 	deleted, err := mb.Deleted()
@@ -210,7 +198,14 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 		return 0, err
 	}
 	p.Deleted, p.DeletedBytes = deletedKeys(deleted), deletedBytes(deleted)
-	if err := c.Write(&p); err != nil {
+
+	names := p.Rows
+	err = c.Write(&p)
+	if errors.Is(err, ErrFrameSize) {
+		p.Rows, p.HasRowPages = nil, true
+		err = c.Write(&p)
+	}
+	if err != nil {
 		return 0, err
 	}
 	var l lack
@@ -219,6 +214,9 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	}
 	if l.Error != "" {
 		return 0, &Refusal{l.Error}
+	}
+	if p.HasRowPages && !l.AcceptsRowPages {
+		return 0, rows.ErrPagesUnsupported
 	}
 	if !l.AcceptsDeleted {
 		omitted = len(deleted)
@@ -232,6 +230,9 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	}
 	if err == nil {
 		err = c.Write(&item{})
+	}
+	if err == nil && p.HasRowPages {
+		err = d.Rows.SendPages(c, names)
 	}
 	var a answer // the peer may have said why it stopped reading
 	if bad := c.Read(&a); bad == nil && a.Error != "" {
@@ -363,7 +364,7 @@ func Receive(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, renew, read
 	if err = d.take(ctx, c, m, in, &p); err == nil && (p.Last || d.Replica == nil) {
 		err = in.Finish(ctx, p.Last)
 	}
-	if err == nil && p.Last {
+	if err == nil && p.Last && !p.HasRowPages {
 		err = d.checkRows(m, &p)
 	}
 	if err == nil && p.Last {
@@ -399,7 +400,7 @@ func (d *Deps) compare(ctx context.Context, m mesh.MailboxID, p *plan) (*mailsto
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &lack{AcceptsDeleted: true}
+	l := &lack{AcceptsDeleted: true, AcceptsRowPages: p.HasRowPages}
 	if l.Deleted, err = in.SyncDeleted(ctx, p.Deleted); err != nil {
 		return nil, nil, err
 	}
@@ -420,7 +421,7 @@ func (d *Deps) compare(ctx context.Context, m mesh.MailboxID, p *plan) (*mailsto
 		if err != nil {
 			return nil, nil, err
 		}
-		if v == nil || !bytes.Equal(sum(v), x.Sum) {
+		if !x.Matches(v) {
 			l.Rows = append(l.Rows, i)
 		}
 	}
@@ -500,18 +501,10 @@ func (d *Deps) take(ctx context.Context, c *Conn, m mesh.MailboxID, in *mailstor
 			if err := write(); err != nil {
 				return err
 			}
-			return d.Rows.Update(ctx, space(m), func(t *rows.Tx) error {
-				var err error
-				for _, p := range d.RowPrefixes(m) {
-					err = errors.Join(err, t.Scan(p, func(k string, _ []byte) bool {
-						if !named[k] {
-							t.Delete(k)
-						}
-						return true
-					}))
-				}
-				return err
-			})
+			if p.HasRowPages {
+				return d.takeRowPages(ctx, c, m, p.Last)
+			}
+			return d.Rows.DeleteAll(ctx, space(m), d.RowPrefixes(m), named)
 		}
 		if len(batch)+len(deleted) >= batchMessages || size >= batchBytes || valued >= batchRows {
 			if err := write(); err != nil {
@@ -547,14 +540,50 @@ func (d *Deps) message(ctx context.Context, from io.Reader, x *item) (out mailst
 	return mailstore.Copied{Folder: x.Folder, UID: x.UID, Received: time.Unix(x.Received, 0), Draft: draft, Structure: st}, err
 }
 
+var errRowsMissing = errors.New("calendars or rules are missing from the copy")
+
+// takeRowPages makes the local rows match those that the source lists in pages.
+func (d *Deps) takeRowPages(ctx context.Context, c *Conn, m mesh.MailboxID, isLast bool) error {
+	values, size := map[string][]byte{}, 0
+	write := func(t *rows.Tx) error {
+		for key, value := range values {
+			if value == nil {
+				t.Delete(key)
+			} else {
+				t.Put(key, value)
+			}
+		}
+		clear(values)
+		size = 0
+		return nil
+	}
+
+	var writeErr error
+	isExact, err := d.Rows.ReceivePages(c, d.RowPrefixes(m), func(key string, value []byte) bool {
+		values[key] = value
+		size += len(key) + len(value)
+		if size >= batchRows {
+			writeErr = d.Rows.Update(ctx, space(m), write)
+		}
+		return writeErr == nil
+	})
+	if err = cmp.Or(writeErr, err); err != nil {
+		return err
+	}
+	if isLast && !isExact {
+		return errRowsMissing
+	}
+	return d.Rows.Update(ctx, space(m), write)
+}
+
 // checkRows checks that the local rows match the plan.
 func (d *Deps) checkRows(m mesh.MailboxID, p *plan) error {
-	here, err := d.names(m)
+	here, err := d.Rows.AppendNames(nil, d.RowPrefixes(m)...)
 	if err != nil {
 		return err
 	}
-	if !slices.EqualFunc(here, p.Rows, func(a, b rowName) bool { return a.Key == b.Key && bytes.Equal(a.Sum, b.Sum) }) {
-		return errors.New("calendars or rules are missing from the copy")
+	if !slices.EqualFunc(here, p.Rows, func(a, b rows.Name) bool { return a.Key == b.Key && bytes.Equal(a.Sum, b.Sum) }) {
+		return errRowsMissing
 	}
 	return nil
 }

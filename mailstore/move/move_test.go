@@ -37,7 +37,7 @@ func FuzzReceive(f *testing.F) {
 	for _, v := range []any{
 		&plan{Last: true, State: mailstore.State{Epoch: 3, Counter: 6, Subscribed: []string{"INBOX"}, Folders: []mailstore.FolderState{inbox},
 			Delivered: bytes.Repeat([]byte{7}, 20)}, Bytes: 30,
-			Rows: []rowName{{Key: "cal/" + m.String() + "/c/x", Sum: sum([]byte("v"))}}},
+			Rows: []rows.Name{{Key: "cal/" + m.String() + "/c/x", Sum: rows.Sum([]byte("v"))}}},
 		&item{Folder: 1, UID: 1, Received: 1795348800, Size: 13}, "Subject: a\r\n\r\n"[:13], &item{Folder: 1, UID: 2, Size: 0},
 		&item{Key: "cal/" + m.String() + "/c/x", Value: []byte("v")}, &item{},
 	} {

@@ -101,7 +101,7 @@ func (r *handoverReceiver) run(ctx context.Context, c *Conn) error {
 			return err
 		}
 	}
-	return receiveRows(c, func(old rows.Reader) error {
+	return r.receiveRows(ctx, c, func(old rows.Reader) error {
 		if err := r.save(ctx); err != nil {
 			return err
 		}

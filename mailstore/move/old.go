@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -267,7 +264,7 @@ func (d *Deps) merge(
 			return err
 		}
 		if len(part.Messages) == 0 {
-			return receiveRows(c, func(old rows.Reader) error {
+			return d.receiveRows(ctx, c, func(old rows.Reader) error {
 				if err := box.RememberDeliveries(ctx, part.Delivered); err != nil {
 					return err
 				}
@@ -315,28 +312,6 @@ func (b *folderBatch) findMissing(have *mailstore.Copies, deliveries *mailstore.
 		missing = append(missing, i)
 	}
 	return missing, nil
-}
-
-// receiveRows reads what sendRows has sent, and passes it to restore.
-func receiveRows(c *Conn, restore func(rows.Reader) error) error {
-	old, size := oldRows{}, 0
-	for {
-		var x item
-		if err := c.Read(&x); err != nil {
-			return err
-		}
-		size += len(x.Key) + len(x.Value)
-		switch {
-		case x.Key == "" && size > maxRows:
-			return errors.New("there are too many calendars")
-		case x.Key == "":
-			return restore(old)
-		case size > maxRows:
-			clear(old)
-		default:
-			old[x.Key] = x.Value
-		}
-	}
 }
 
 // add reads the missing messages and adds them in one write.
@@ -390,21 +365,4 @@ func discard(batch []mailstore.AppendMessage) {
 	for _, m := range batch {
 		m.Draft.Discard()
 	}
-}
-
-// maxRows bounds the memory for an old mailbox's rows, such as calendars, in bytes.
-const maxRows = 256 << 20
-
-// oldRows implements rows.Reader.
-type oldRows map[string][]byte
-
-func (o oldRows) Get(key string) ([]byte, error) { return o[key], nil }
-
-func (o oldRows) Scan(prefix string, f func(key string, value []byte) bool) error {
-	for _, k := range slices.Sorted(maps.Keys(o)) {
-		if strings.HasPrefix(k, prefix) && !f(k, o[k]) {
-			break
-		}
-	}
-	return nil
 }

@@ -26,13 +26,13 @@ var decoding = func() cbor.DecMode {
 	return mode
 }()
 
-// writeFrame writes the length of a value's CBOR, in 4 bytes, and then the CBOR.
+// writeFrame writes the length of a value's CBOR, in 4 bytes, and then the CBOR. After errFrameSize, it has written nothing.
 func writeFrame(w io.Writer, v any) error {
 	b, err := cbor.Marshal(v)
 	if err != nil {
 		return err
 	}
-	if len(b) > maxFrameBytes {
+	if len(b) > maxFrameBytes || countElements(b) > maxElements {
 		return errFrameSize
 	}
 	if _, err = w.Write(binary.BigEndian.AppendUint32(nil, uint32(len(b)))); err == nil {

@@ -2,9 +2,12 @@ package replica
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/mailstore"
 )
@@ -18,11 +21,13 @@ func TestOversizedRoundsAreRefused(t *testing.T) {
 	long := inbox
 	long.Use = mailstore.SpecialUse(strings.Repeat("x", 600<<10))
 	empty := map[int]any{4: map[int]any{10: make([]struct{}, maxElements/2+1)}}
+	tooMany, err := cbor.Marshal(map[int]any{1: []any{empty, empty}})
+	must(t, err)
 	for name, input := range map[string][]byte{
 		"a special use that does not fit in a row": encodeExchange(t, delta(long)),
 		"more bytes than announced": encodeExchange(t, delta(inbox, mailstore.DeltaMessage{Folder: 1, UID: 1, Size: 1}),
 			&header{Size: 4}, "a: b\x00"),
-		"many empty elements": encodeExchange(t, map[int]any{1: []any{empty, empty}}),
+		"many empty elements": append(binary.BigEndian.AppendUint32(nil, uint32(len(tooMany))), tooMany...),
 	} {
 		h := &memoryHolder{d: openStores(t, func(Deps) {})}
 		err := NewConn(stream{bytes.NewReader(input), io.Discard}).Receive(t.Context(), h.d, h)

@@ -270,7 +270,7 @@ func read(tb testing.TB, d Deps) contents {
 			text := textOf(tb, m, err)
 			c.live[serialOf(text)] = true
 			c.lines = append(c.lines, fmt.Sprintf("%d %d %v %v %x", i.UID, i.ModSeq, slices.Sorted(slices.Values(i.Flags)), i.Received,
-				rowSum([]byte(text))))
+				rows.Sum([]byte(text))))
 		}
 	}
 	deleted, err := mb.Deleted()
@@ -282,7 +282,7 @@ func read(tb testing.TB, d Deps) contents {
 		}
 	}
 	must(tb, d.Rows.Scan(rowPrefix, func(key string, value []byte) bool {
-		c.lines = append(c.lines, fmt.Sprintf("%s=%x", key, rowSum(value)))
+		c.lines = append(c.lines, fmt.Sprintf("%s=%x", key, rows.Sum(value)))
 		return true
 	}))
 	return c

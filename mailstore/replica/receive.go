@@ -81,6 +81,7 @@ func (c *Conn) Receive(ctx context.Context, d Deps, h Holder) error {
 	defer bodies.Close()
 	for i := range q.Plans {
 		p := &q.Plans[i]
+		p.Delta = cmp.Or(p.PagedDelta, p.Delta)
 		checkpoint, unlock, err := h.Lock(p.Mailbox, p.Version)
 		if err != nil {
 			answers[i] = refusal(err)
@@ -119,7 +120,7 @@ func (in *incoming) begin(ctx context.Context, d Deps, h Holder) (a answer, err 
 			a.WantsRound = mb.Epoch() != in.checkpoint.Position.Epoch // this node's store was renewed
 		}
 		if in.WantsDigest && !in.checkpoint.IsDiverged {
-			names, err := listAllRows(d, in.Mailbox)
+			names, err := d.Rows.AppendNames(nil, d.RowPrefixes(in.Mailbox)...)
 			a.RowsDigest = digest(names)
 			return a, err
 		}
@@ -224,7 +225,7 @@ func (c *Conn) receiveAll(ctx context.Context, d Deps, rounds []*incoming) error
 				in.err = in.update.Add(ctx, index, x.draft, x.structure, x.delivered())
 			}
 		}
-		if len(in.missingRows) == 0 {
+		if len(in.missingRows) == 0 && in.PagedDelta == nil {
 			slots <- struct{}{}
 			wg.Go(func() {
 				defer func() { <-slots }()
@@ -239,6 +240,11 @@ func (c *Conn) receiveAll(ctx context.Context, d Deps, rounds []*incoming) error
 			return err
 		}
 		in.finishRows(ctx, d)
+		if in.PagedDelta != nil {
+			if err := c.receiveRowPages(ctx, d, in); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

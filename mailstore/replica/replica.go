@@ -97,12 +97,15 @@ type plan struct {
 	// Rows has the changed rows, oldest first.
 	Rows []row `cbor:"6,keyasint,omitempty"`
 	// ListsRows reports that RowList names every row.
-	ListsRows bool      `cbor:"7,keyasint,omitempty"`
-	RowList   []rowName `cbor:"8,keyasint,omitempty"`
+	ListsRows bool        `cbor:"7,keyasint,omitempty"`
+	RowList   []rows.Name `cbor:"8,keyasint,omitempty"`
 	// WantsDigest asks for answer.RowsDigest along with the checkpoint.
 	WantsDigest bool `cbor:"9,keyasint,omitempty"`
 	// IsDiverged replaces a delta that cannot be made; see mailstore.ErrDiverged.
 	IsDiverged bool `cbor:"10,keyasint,omitempty"`
+	// PagedDelta replaces Delta if RowList does not fit. The pages of rows.Store.SendPages then follow the messages. An older
+	// version sees no delta, so it changes nothing and answers with its checkpoint.
+	PagedDelta *mailstore.Delta `cbor:"11,keyasint,omitempty"`
 }
 
 // row is the new value of a row, or nil if it was deleted.
@@ -110,12 +113,6 @@ type row struct {
 	_     struct{} `cbor:",toarray"`
 	Key   string
 	Value []byte
-}
-
-type rowName struct {
-	_   struct{} `cbor:",toarray"`
-	Key string
-	Sum []byte
 }
 
 type reply struct {
@@ -200,18 +197,19 @@ func (c *Conn) send(v any) error {
 	return c.w.Flush()
 }
 
-func rowSum(value []byte) []byte { sum := sha256.Sum256(value); return sum[:12] }
+// rowStream implements rows.Stream.
+type rowStream struct{ *Conn }
 
-// listRows appends the names of the rows under a prefix.
-func listRows(d Deps, prefix string, names []rowName) ([]rowName, error) {
-	err := d.Rows.Scan(prefix, func(key string, value []byte) bool {
-		names = append(names, rowName{Key: key, Sum: rowSum(value)})
-		return true
-	})
-	return names, err
+func (s rowStream) Write(v any) error { return writeFrame(s.w, v) }
+
+func (s rowStream) Read(v any) error {
+	if err := s.w.Flush(); err != nil {
+		return err
+	}
+	return unexpected(readFrame(s.r, v))
 }
 
-func digest(names []rowName) []byte {
+func digest(names []rows.Name) []byte {
 	h := sha256.New()
 	for _, n := range names {
 		h.Write(append(append([]byte(n.Key), 0), n.Sum...))

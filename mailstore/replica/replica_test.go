@@ -347,7 +347,7 @@ func FuzzReceive(f *testing.F) {
 		Folders: []mailstore.FolderDelta{{FolderPosition: mailstore.FolderPosition{ID: 1, UIDNext: 3, ModSeq: 9}, ListsAll: true,
 			Changed: []byte{1, 5, 3, 1}, Expunged: [][2]mailstore.UID{{2, 2}}}}}
 	good := encodeExchange(f,
-		&request{Plans: []plan{{Mailbox: testMailbox, Delta: first, ListsRows: true, RowList: []rowName{{Key: rowPrefix + "x"}}}}},
+		&request{Plans: []plan{{Mailbox: testMailbox, Delta: first, ListsRows: true, RowList: []rows.Name{{Key: rowPrefix + "x"}}}}},
 		&header{Size: 4}, "a: b\x00", &header{}, "\x00", &row{Key: rowPrefix + "x", Value: []byte("v")},
 		&request{Plans: []plan{{Mailbox: testMailbox, Round: 1, Delta: second, Rows: []row{{Key: rowPrefix + "x"}}}}})
 	h := &memoryHolder{d: openStores(f, func(Deps) {})}
@@ -367,6 +367,10 @@ func FuzzReceive(f *testing.F) {
 		f.Fatalf("only %d of two valid rounds were accepted", h.checkpoint.Round)
 	}
 	f.Add(good)
+	for _, key := range []string{rowPrefix + "x", "epoch"} {
+		f.Add(encodeExchange(f, &request{Plans: []plan{{Mailbox: testMailbox, PagedDelta: first}}},
+			&header{}, "\x00", &header{}, "\x00", []rows.Name{{Key: key}}, []byte("v"), []rows.Name{}))
+	}
 	f.Add(encodeExchange(f, &request{Plans: []plan{{Mailbox: testMailbox, Delta: first, Rows: []row{{Key: "epoch", Value: []byte{1}}}}}},
 		&header{}, "\x00", &header{}, "\x00"))
 	offered, offer := *first, &mailstore.BodyOffer{Delivered: deliveryID(1)}

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,20 +8,10 @@ import (
 	"strings"
 
 	"posthouse/mailstore/rows"
-	"posthouse/mesh"
 )
 
 // rowBatchBytes bounds a transaction of listed rows. The changed rows of a round are always one transaction.
 const rowBatchBytes = 1 << 20
-
-func listAllRows(d Deps, m mesh.MailboxID) (names []rowName, err error) {
-	for _, prefix := range d.RowPrefixes(m) {
-		if names, err = listRows(d, prefix, names); err != nil {
-			return nil, err
-		}
-	}
-	return names, nil
-}
 
 // checkRows refuses rows that do not belong to the mailbox.
 func (in *incoming) checkRows(d Deps) error {
@@ -34,7 +23,7 @@ func (in *incoming) checkRows(d Deps) error {
 		return !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 	}
 	if slices.ContainsFunc(in.Rows, func(r row) bool { return isForeign(r.Key) }) ||
-		slices.ContainsFunc(in.RowList, func(r rowName) bool { return isForeign(r.Key) }) {
+		slices.ContainsFunc(in.RowList, func(r rows.Name) bool { return isForeign(r.Key) }) {
 		return errors.New("a row does not belong to the mailbox")
 	}
 	return nil
@@ -56,7 +45,7 @@ func (in *incoming) findMissingRows(d Deps) (missing []int, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !isChanged[name.Key] && (value == nil || !bytes.Equal(rowSum(value), name.Sum)) {
+		if !isChanged[name.Key] && !name.Matches(value) {
 			missing = append(missing, i)
 		}
 	}
@@ -79,6 +68,17 @@ func (c *Conn) receiveRows(ctx context.Context, d Deps, in *incoming) error {
 	return nil
 }
 
+// receiveRowPages makes the rows match those that the home lists in pages. After an error, the connection is unusable.
+func (c *Conn) receiveRowPages(ctx context.Context, d Deps, in *incoming) error {
+	_, err := d.Rows.ReceivePages(rowStream{c}, d.RowPrefixes(in.Mailbox), func(key string, value []byte) bool {
+		in.repaired++
+		in.queueRow(ctx, d, row{Key: key, Value: value})
+		return in.err == nil
+	})
+	in.writeRows(ctx, d)
+	return err
+}
+
 func (in *incoming) queueRow(ctx context.Context, d Deps, r row) {
 	in.rowValues = append(in.rowValues, r)
 	if in.rowBytes += len(r.Key) + len(r.Value); in.rowBytes >= rowBatchBytes {
@@ -93,8 +93,8 @@ func (in *incoming) finishRows(ctx context.Context, d Deps) {
 		for _, name := range in.RowList {
 			isWanted[name.Key] = true
 		}
-		var present []rowName
-		present, in.err = listAllRows(d, in.Mailbox)
+		var present []rows.Name
+		present, in.err = d.Rows.AppendNames(nil, d.RowPrefixes(in.Mailbox)...)
 		for _, name := range present {
 			if !isWanted[name.Key] {
 				in.repaired++

@@ -7,13 +7,20 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/log"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
 
-// Send performs up to MaxRounds rounds for different mailboxes in one exchange, and sets their results.
+// Send performs up to MaxRounds rounds for different mailboxes, in one exchange if they fit, and sets their results.
 // mark is zero, or was taken after the rounds were prepared. After an error the connection cannot be used
 // again, and every round has failed.
 func (c *Conn) Send(rounds []*Round, mark Mark) error {
+	for _, r := range rounds {
+		if d := r.plan.Delta; d != nil {
+			r.source.d.Store.AddSums(d, &r.source.checkpoint.Position)
+		}
+	}
+
 	answers, err := c.exchange(rounds, mark)
 	for i, r := range rounds {
 		if err != nil {
@@ -42,17 +49,52 @@ func (c *Conn) readAnswers(n int) ([]answer, error) {
 	return r.Answers, nil
 }
 
-func (c *Conn) exchange(rounds []*Round, mark Mark) ([]answer, error) {
+// sendRequest opens an exchange. It shortens the plan of a single round that does not fit in a frame.
+func (c *Conn) sendRequest(rounds []*Round, mark Mark) error {
 	q := request{Mark: mark}
 	for _, r := range rounds {
-		if d := r.plan.Delta; d != nil {
-			r.source.d.Store.AddSums(d, &r.source.checkpoint.Position)
-		}
 		q.Plans = append(q.Plans, r.plan)
 	}
-	if err := c.send(&q); err != nil {
+	err := c.send(&q)
+	if err != errFrameSize || len(rounds) > 1 {
+		return err
+	}
+
+	p := &q.Plans[0]
+	for i := range p.Delta.Messages {
+		if m := &p.Delta.Messages[i]; m.DeletedOn != 0 {
+			m.Offer = nil // it is optional, and twice as long as the rest
+		}
+	}
+	err = c.send(&q)
+	if err != errFrameSize || !p.ListsRows {
+		return err
+	}
+
+	rounds[0].hasRowPages = true
+	p.PagedDelta, p.Delta = p.Delta, nil
+	p.ListsRows, p.RowList = false, nil
+	return c.send(&q)
+}
+
+func (c *Conn) exchangeHalves(rounds []*Round, mark Mark) ([]answer, error) {
+	first, err := c.exchange(rounds[:len(rounds)/2], mark)
+	if err != nil {
 		return nil, err
 	}
+	second, err := c.exchange(rounds[len(rounds)/2:], mark)
+	return append(first, second...), err
+}
+
+func (c *Conn) exchange(rounds []*Round, mark Mark) ([]answer, error) {
+	err := c.sendRequest(rounds, mark)
+	if err == errFrameSize && len(rounds) > 1 {
+		return c.exchangeHalves(rounds, mark)
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	answers, err := c.readAnswers(len(rounds))
 	if err != nil {
 		return nil, err
@@ -60,6 +102,10 @@ func (c *Conn) exchange(rounds []*Round, mark Mark) ([]answer, error) {
 	var accepted []int
 	for i, r := range rounds {
 		if r.plan.Delta == nil || answers[i].err() != nil {
+			continue
+		}
+		if r.hasRowPages && answers[i].Checkpoint != nil {
+			r.Err = rows.ErrPagesUnsupported
 			continue
 		}
 		accepted = append(accepted, i)
@@ -112,6 +158,9 @@ func (c *Conn) sendMessages(r *Round, indexes []int) error {
 func (c *Conn) sendMissing(r *Round, a *answer) error {
 	if err := c.sendMessages(r, a.Missing); err != nil {
 		return err
+	}
+	if r.hasRowPages {
+		return r.source.d.Rows.SendPages(rowStream{c}, r.plan.RowList)
 	}
 	for _, i := range a.MissingRows {
 		key := r.plan.RowList[i].Key

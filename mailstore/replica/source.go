@@ -60,10 +60,11 @@ type Round struct {
 	Err      error
 	Repaired int
 
-	source *Source
-	plan   plan
-	batch  *batch
-	sent   int64 // bytes of messages
+	source      *Source
+	plan        plan
+	batch       *batch
+	sent        int64 // bytes of messages
+	hasRowPages bool  // see plan.PagedDelta
 }
 
 // Bytes estimates how much the round reads and sends.
@@ -167,7 +168,7 @@ func (s *Source) collectRows(ctx context.Context, r *Round, listsAll bool) error
 		// An empty transaction excludes the others, so that the round carries only whole ones.
 		if err := s.d.Rows.Update(ctx, prefix, func(*rows.Tx) (err error) {
 			if s.backlog.collectRows(r.batch, prefix); p.ListsRows {
-				p.RowList, err = listRows(s.d, prefix, p.RowList)
+				p.RowList, err = s.d.Rows.AppendNames(p.RowList, prefix)
 			}
 			return err
 		}); err != nil {

@@ -9,7 +9,6 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/replicas/arrival"
 	"posthouse/mailstore/move"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -19,12 +18,7 @@ func (v *Mover) drop(ctx context.Context, m mesh.MailboxID) error {
 	if err := v.Store.Mail().Remove(ctx, m); err != nil {
 		return err
 	}
-	return v.Store.Rows().Update(ctx, "move/"+m.String(), func(t *rows.Tx) (err error) {
-		for _, p := range part.RowPrefixes(m) {
-			err = errors.Join(err, t.Scan(p, func(k string, _ []byte) bool { t.Delete(k); return true }))
-		}
-		return err
-	})
+	return v.Store.Rows().DeleteAll(ctx, "move/"+m.String(), part.RowPrefixes(m), nil)
 }
 
 func (v *Mover) serves(ctx context.Context, u *domain.User, version uint64) *moveReply {

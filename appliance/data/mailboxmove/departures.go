@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -31,7 +32,7 @@ const (
 	moveRounds  = 8                // maximum number of rounds on each stream before the mailbox is held
 	moveSmall   = 1 << 20          // bytes; a smaller round is the last one in the background
 	moveShort   = time.Second      // a shorter round is followed by the last one
-	moveLast    = 30 * time.Second // limits the last round; the mailbox is then released for another attempt
+	moveLast    = 30 * time.Second // plus twice the shortest round limits the last one; the mailbox is then released
 	moveRetry   = 30 * time.Second // maximum delay between attempts
 )
 
@@ -296,7 +297,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 		v.set(j, func(m *apitypes.Move) { before = *m })
 		_, err = move.Send(copying, v.deps(), c, j.box, false, tell)
 		v.set(j, func(m *apitypes.Move) { sentBytes = m.Bytes - before.Bytes })
-		return sentBytes, err
+		return sentBytes, replicas.NameOlderOffice(err, j.to.Name)
 	}
 	if err := v.copyInBackground(copying, u, j.to, round); err != nil {
 		return false, err
@@ -316,11 +317,13 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if err != nil {
 		return false, err
 	}
+	var durations []time.Duration
 	for range moveRounds {
 		began := time.Now()
 		if _, err := round(c); err != nil {
 			return false, err
 		}
+		durations = append(durations, time.Since(began))
 		if time.Since(began) < moveShort {
 			break
 		}
@@ -345,7 +348,8 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if !stop() {
 		return false, context.Cause(copying)
 	}
-	return v.switchHome(ctx, j, u, c, s, tell)
+	// Even a round without changes describes the whole mailbox.
+	return v.switchHome(ctx, j, u, c, s, tell, moveLast+2*slices.Min(durations))
 }
 
 // copyInBackground performs rounds on a stream of class link.Copy until little is left. It returns once the destination
@@ -409,11 +413,11 @@ func offerCopy(s *link.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
 
 // switchHome holds the mailbox, sends the last changes, and proposes the new home.
 func (v *Mover) switchHome(
-	ctx context.Context, j *moveJob, u *domain.User, c *move.Conn, s *link.Conn, tell move.Progress,
+	ctx context.Context, j *moveJob, u *domain.User, c *move.Conn, s *link.Conn, tell move.Progress, timeout time.Duration,
 ) (moved bool, err error) {
 	setPhase(ctx, "send the last changes")
 	began := time.Now()
-	limited, cancel := context.WithTimeout(ctx, moveLast)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer endWith(limited, s)()
 	d := departure{To: j.to.ID, Version: u.HomeVersion}

@@ -32,6 +32,9 @@ type rowBaseline struct {
 // maxRuleBytes bounds the rows in a baseline and the changes of a handover. It exceeds what the features' own limits allow.
 const maxRuleBytes = rows.MaxValue
 
+// digestBytes is at least what a row adds to a stored baseline. The minimum keeps that within the 2^17 pairs that CBOR decodes.
+func digestBytes(name string) int { return max(len(name)+12, maxRuleBytes>>17) }
+
 func baselineKey(m mesh.MailboxID, version uint64) string {
 	return fmt.Sprintf("%srows/%016x", handoverRows(m), version)
 }
@@ -63,10 +66,11 @@ func getBaseline(r rows.Reader, key string) (b rowBaseline, err error) {
 func (v *Mover) recordRows(ctx context.Context, m mesh.MailboxID, record *takeover.Record) error {
 	space, key := part.SettingsRows(m), baselineKey(m, record.Version)
 	return v.Store.Rows().Update(ctx, space, func(t *rows.Tx) error {
-		digests, size := map[string]uint64{}, 0
+		digests, size := map[string]uint64{}, digestBytes("") // for the header
 		for _, rule := range v.HandoverRules() {
 			if err := t.Scan(rule.Prefix(m), func(key string, value []byte) bool {
-				if size += len(key); size < maxRuleBytes { // what a stolen office has replicated must not prevent the takeover
+				size += digestBytes(key[len(space):])
+				if size < maxRuleBytes { // what a stolen office has replicated must not prevent the takeover
 					digests[key[len(space):]] = digestOf(value)
 				}
 				return size < maxRuleBytes

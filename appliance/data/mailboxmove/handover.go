@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -209,7 +210,7 @@ func (v *Mover) copyDeleted(ctx context.Context, u *domain.User, to mesh.NodeID)
 	}
 	for _, last := range []bool{false, true} {
 		if _, err := move.Send(ctx, v.deps(), c, u.Mailbox, last, func(int, int64, int64) {}); err != nil {
-			return err
+			return replicas.NameOlderOffice(err, v.Company.State().NodeName(to))
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ type source struct {
 	read    func(index int, w io.Writer) error
 }
 
-// ask sends a request to an office, and passes its offers to use.
+// ask sends a request to an office, and passes its offers to use, in one or more calls.
 func (s *Service) ask(ctx context.Context, office mesh.NodeID, mb *mailstore.Mailbox, q *request, use func(*source) error) error {
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second) // the office is asked again
 	defer cancel()
@@ -42,6 +42,32 @@ func (s *Service) ask(ctx context.Context, office mesh.NodeID, mb *mailstore.Mai
 	}
 	c, closeStream := open(ctx, stream)
 	defer closeStream()
+	q.Mailbox, q.Epoch, q.AcceptsMore = mb.ID(), mb.Epoch(), true
+	if err := c.Write(q); err != nil {
+		return err
+	}
+
+	sendsRows, err := receiveOffers(c, func(from *source) error {
+		// Any office can claim to have a former replica, so its messages must match a checksum.
+		u, ok := s.Company.State().UserByMailbox(mb.ID())
+		from.SharesUIDs = from.SharesUIDs && (s.Offices.IsCandidate(office) || ok && slices.Contains(u.Before, office))
+		return use(from)
+	})
+	if err != nil || !q.WantsLost || !sendsRows {
+		return err
+	}
+	// Rules and other settings are not taken, because a stolen office could use them to forward mail.
+	return move.Merge(ctx, s.moveDeps(), c, mb, "", func(old rows.Reader) error {
+		if u, ok := s.Company.State().UserByMailbox(mb.ID()); !ok || u.Deleted != 0 {
+			return nil
+		}
+		_, err := s.Store.Calendars().Restore(ctx, mb.ID(), old, mb.ID())
+		return err
+	})
+}
+
+// receiveOffers passes each reply of sendOffers to use.
+func receiveOffers(c *move.Conn, use func(*source) error) (sendsRows bool, err error) {
 	from := &source{}
 	from.read = func(index int, w io.Writer) error {
 		err := c.Write(index)
@@ -57,27 +83,19 @@ func (s *Service) ask(ctx context.Context, office mesh.NodeID, mb *mailstore.Mai
 		}
 		return err
 	}
-	q.Mailbox, q.Epoch = mb.ID(), mb.Epoch()
-	if err := errors.Join(c.Write(q), c.Read(&from.reply)); err != nil {
-		return err
-	}
-	// Any office can claim to have a former replica, so its messages must match a checksum.
-	u, ok := s.Company.State().UserByMailbox(mb.ID())
-	from.SharesUIDs = from.SharesUIDs && (s.Offices.IsCandidate(office) || ok && slices.Contains(u.Before, office))
-	if err := use(from); err != nil {
-		return err
-	}
-	if err := c.Write(endOfMessages); err != nil || !q.WantsLost || !from.SendsRows {
-		return err
-	}
-	// Rules and other settings are not taken, because a stolen office could use them to forward mail.
-	return move.Merge(ctx, s.moveDeps(), c, mb, "", func(old rows.Reader) error {
-		if u, ok := s.Company.State().UserByMailbox(mb.ID()); !ok || u.Deleted != 0 {
-			return nil
+
+	for {
+		from.reply = reply{}
+		if err := c.Read(&from.reply); err != nil {
+			return false, err
 		}
-		_, err := s.Store.Calendars().Restore(ctx, mb.ID(), old, mb.ID())
-		return err
-	})
+		if err := use(from); err != nil {
+			return false, err
+		}
+		if err := c.Write(endOfMessages); err != nil || !from.HasMore {
+			return from.SendsRows, err
+		}
+	}
 }
 
 // fetch reads an offered message and passes it to use, with the SHA-256 that this office has computed.
@@ -268,29 +286,35 @@ func (s *Service) compare(ctx context.Context, m mesh.MailboxID, office mesh.Nod
 	for _, x := range deleted {
 		have[x.Info.Size] = append(have[x.Info.Size], x.Message)
 	}
-	return s.ask(ctx, office, mb, q, func(from *source) error { return s.addLost(ctx, mb, from, have) })
+	progress := &comparison{unread: have, isPresent: map[[sha256.Size]byte]bool{}, budgetBytes: 2*mb.Quota() + 1<<30} // as for a handover
+	return s.ask(ctx, office, mb, q, func(from *source) error { return s.addLost(ctx, mb, from, progress) })
 }
 
 // contents has a mailbox's messages by size. The date is left out, because the queue delivers a message again if only the
 // record of its delivery was lost.
 type contents map[int64][]func() (*mailstore.Message, error)
 
-// addLost adds the offered messages that are not in have.
-func (s *Service) addLost(ctx context.Context, mb *mailstore.Mailbox, from *source, have contents) error {
-	isPresent := map[[sha256.Size]byte]bool{}
-	budget := 2*mb.Quota() + 1<<30 // as for a handover
+// comparison is what addLost remembers between the replies of one office.
+type comparison struct {
+	unread      contents
+	isPresent   map[[sha256.Size]byte]bool
+	budgetBytes int64
+}
+
+// addLost adds the offered messages that the mailbox lacks.
+func (s *Service) addLost(ctx context.Context, mb *mailstore.Mailbox, from *source, c *comparison) error {
 	for i := range from.Offers {
 		o := &from.Offers[i]
-		for _, read := range have[o.Stamp.Size] {
+		for _, read := range c.unread[o.Stamp.Size] {
 			if m, err := read(); err == nil { // an unreadable message is not a copy
 				sum, err := mailstore.Sum(m.Body)
-				isPresent[sum] = err == nil
+				c.isPresent[sum] = err == nil
 			}
 		}
-		if delete(have, o.Stamp.Size); isPresent[o.Sum] {
+		if delete(c.unread, o.Stamp.Size); c.isPresent[o.Sum] {
 			continue
 		}
-		if budget -= o.Stamp.Size; budget < 0 && mb.Quota() > 0 {
+		if c.budgetBytes -= o.Stamp.Size; c.budgetBytes < 0 && mb.Quota() > 0 {
 			return errors.New("the replica offers far more mail than the quota allows")
 		}
 		f, err := mb.Numbered(o.Folder)

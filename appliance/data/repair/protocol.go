@@ -20,7 +20,7 @@ import (
 )
 
 // On a stream, the home sends a request and receives a reply. It then sends the index of each offer that it wants, and
-// receives the message in pieces. After the index endOfMessages, the rows follow as in move.Give if the reply says so.
+// receives the message in pieces. After the index endOfMessages, another reply or the rows (as in move.Give) follow if the reply says so.
 const (
 	service       = "repair/1"
 	endOfMessages = -1
@@ -38,6 +38,8 @@ type request struct {
 	WantsLost  bool          `cbor:"4,keyasint,omitempty"`
 	Known      []knownFolder `cbor:"5,keyasint,omitempty"`
 	RowsDigest []byte        `cbor:"6,keyasint,omitempty"`
+	// AcceptsMore allows reply.HasMore. An older home would take the first reply for all offers.
+	AcceptsMore bool `cbor:"7,keyasint,omitempty"`
 }
 
 type knownFolder struct {
@@ -59,6 +61,8 @@ type reply struct {
 	// SharesUIDs reports that a folder ID and UID mean the same message in the copy as at the home.
 	SharesUIDs bool `cbor:"2,keyasint,omitempty"`
 	SendsRows  bool `cbor:"3,keyasint,omitempty"`
+	// HasMore reports that the offers did not fit in one reply, and that another follows.
+	HasMore bool `cbor:"4,keyasint,omitempty"`
 }
 
 // offer describes an intact message of a copy.
@@ -193,16 +197,36 @@ func (s *Service) serve(ctx context.Context, stream *link.Conn) error {
 	if err != nil && !errors.Is(err, mailstore.ErrNoMailbox) {
 		return err
 	}
-	for err = c.Write(&r); err == nil; {
+	err = sendOffers(c, r, q.AcceptsMore)
+	if errors.Is(err, move.ErrFrameSize) {
+		return fmt.Errorf("%w; update Posthouse at %s", err, s.Company.State().NodeName(stream.Peer()))
+	}
+	if err == nil && r.SendsRows {
+		noFolder := func(mailstore.FolderInfo) (string, mailstore.SpecialUse) { return "", "" }
+		_, err = move.GivePart(ctx, s.moveDeps(), c, mb, move.Part{Folder: noFolder}, nil)
+	}
+	return err
+}
+
+// sendOffers sends a reply, in parts if necessary and allowed, and the messages that the home requests.
+func sendOffers(c *move.Conn, r reply, maySplit bool) error {
+	err := c.Write(&r)
+	if half := len(r.Offers) / 2; errors.Is(err, move.ErrFrameSize) && maySplit && half > 0 {
+		first := r
+		first.Offers, first.HasMore = r.Offers[:half], true
+		if err := sendOffers(c, first, true); err != nil {
+			return err
+		}
+		r.Offers = r.Offers[half:]
+		return sendOffers(c, r, true)
+	}
+
+	for err == nil {
 		var i int
 		if err = c.Read(&i); err != nil || i < 0 || i >= len(r.Offers) {
 			break
 		}
 		err = r.Offers[i].writeTo(pieceWriter{c})
-	}
-	if err == nil && r.SendsRows {
-		noFolder := func(mailstore.FolderInfo) (string, mailstore.SpecialUse) { return "", "" }
-		_, err = move.GivePart(ctx, s.moveDeps(), c, mb, move.Part{Folder: noFolder}, nil)
 	}
 	return err
 }

@@ -55,6 +55,9 @@ var stateRow = setting.Row{Name: stateKey}
 // Declared lists what the package stores.
 var Declared = setting.Declare(stateRow)
 
+// stateDecoding accepts every state that fits in a row.
+var stateDecoding, _ = cbor.DecOptions{MaxArrayElements: rows.MaxValue, MaxMapPairs: rows.MaxValue}.DecMode()
+
 // state is stored in the row stateKey.
 type state struct {
 	// Damaged has the log records of each mailbox's damaged messages, and whether an administrator has acknowledged them.
@@ -125,7 +128,7 @@ func (s *Service) Open(ctx context.Context) error {
 	var st state
 	value, err := s.Store.Rows().Get(stateKey)
 	if value != nil {
-		err = cbor.Unmarshal(value, &st)
+		err = stateDecoding.Unmarshal(value, &st)
 	}
 	gaps, gapsErr := s.Store.Journal().Gaps()
 	if err = errors.Join(err, gapsErr); err != nil {

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/mime"
+	"posthouse/mailstore/move"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -136,5 +139,58 @@ func TestARepairIsReportedAcrossRestartsUntilItIsAcknowledged(t *testing.T) {
 	restart()
 	if list := h.Alerts.Conditions(); len(list) > 0 {
 		t.Errorf("after the acknowledgment and a restart: %v", list)
+	}
+}
+
+func TestOfficeStartsWithManyDamagedMessages(t *testing.T) {
+	hq := parttest.NewOffice(t)
+	hq.Open()
+	m, records := mesh.MailboxID{1}, map[uint64]bool{}
+	for record := range uint64(140_000) {
+		records[record] = false
+	}
+	s := New(hq.Host(), Deps{})
+	s.state.Damaged = map[mesh.MailboxID]map[uint64]bool{m: records}
+	must(t, s.save(t.Context()))
+
+	s = New(hq.Host(), Deps{})
+	must(t, s.Open(t.Context()))
+	if n := len(s.state.Damaged[m]); n != len(records) {
+		t.Errorf("%d of %d damaged messages are known", n, len(records))
+	}
+}
+
+func TestIntegrationOffersOfAMillionMessages(t *testing.T) {
+	r := reply{Offers: make([]offer, 1_000_000), SendsRows: true}
+	for i := range r.Offers {
+		r.Offers[i] = offer{Folder: 1, FolderName: "INBOX", UID: mailstore.UID(i + 1), Stamp: stamp{Received: 1.8e9, Size: 80_000},
+			Flags: []mailstore.Flag{mailstore.Seen}}
+	}
+	var older bytes.Buffer
+	if err := sendOffers(move.NewConn(&older), r, false); !errors.Is(err, move.ErrFrameSize) || older.Len() > 0 {
+		t.Fatalf("an older home gets %d bytes: %v", older.Len(), err)
+	}
+
+	here, there := net.Pipe()
+	defer here.Close()
+	sent := make(chan error, 1)
+	go func() {
+		defer there.Close()
+		sent <- sendOffers(move.NewConn(there), r, true)
+	}()
+	var last mailstore.UID
+	sendsRows, err := receiveOffers(move.NewConn(here), func(from *source) error {
+		for _, x := range from.Offers {
+			if x.UID != last+1 {
+				t.Fatalf("UID %d follows %d", x.UID, last)
+			}
+			last = x.UID
+		}
+		return nil
+	})
+	must(t, err)
+	must(t, <-sent)
+	if int(last) != len(r.Offers) || !sendsRows {
+		t.Errorf("%d offers arrived; rows follow: %t", last, sendsRows)
 	}
 }
