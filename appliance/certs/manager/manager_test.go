@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -22,6 +23,7 @@ import (
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/resolver"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -159,19 +161,50 @@ func TestNameConstraintAlertOmitsX509Error(t *testing.T) {
 	}
 }
 
-func TestUnverifiedOfficeAnswersNoChallenge(t *testing.T) {
-	hq := parttest.NewOffice(t)
-	hq.Apply(&domain.SetSettings{Values: map[string]string{ACMESetting.Name: "https://ca.test/directory"}})
-	hq.AddUnverifiedOffice("plzen")
-	c := New(hq.Host(), Deps{RequestChallenge: func(_ context.Context, office mesh.NodeID, _ []byte) ([]byte, error) {
-		return []byte(hq.State.NodeName(office)), nil
-	}})
-	const name = "autoconfig." + parttest.Domain
-	if from, ok := c.findChallengeResponse(t.Context(), name, "token"); ok {
-		t.Errorf("%s has answered", from)
+// zone resolves each of its names to one address.
+type zone struct {
+	resolver.Resolver
+	addresses map[string]string
+}
+
+func (z zone) LookupNetIP(_ context.Context, _, name string) ([]netip.Addr, error) {
+	address, err := netip.ParseAddr(z.addresses[name])
+	if err != nil {
+		return nil, err
 	}
-	hq.AddOffice("brno", false)
-	if from, _ := c.findChallengeResponse(t.Context(), name, "token"); from != "brno" {
-		t.Errorf("%q has answered, want brno", from)
+	return []netip.Addr{address}, nil
+}
+
+func TestOnlyEntitledOfficesAnswerAChallenge(t *testing.T) {
+	const shared, discovery = "mail." + parttest.Domain, "autoconfig." + parttest.Domain
+	const same, other = "192.0.2.1", "192.0.2.2"
+	for _, tc := range []struct {
+		role, name, officeAddress string
+		want                      bool
+	}{
+		{"candidate", shared, other, true},
+		{"candidate", discovery, other, true},
+		{"candidate", "hq." + parttest.Domain, same, false},
+		{"branch", shared, other, false},
+		{"branch", shared, same, false},
+		{"branch", discovery, same, true},
+		{"branch", discovery, other, false},
+		{"branch", discovery, "", false},
+		{"unverified", discovery, same, false},
+	} {
+		hq := parttest.NewOffice(t)
+		hq.Apply(&domain.SetSettings{ClientName: new(shared), Values: map[string]string{ACMESetting.Name: "https://ca.test/directory"}})
+		if tc.role == "unverified" {
+			hq.AddUnverifiedOffice("brno")
+		} else {
+			hq.AddOffice("brno", tc.role == "candidate")
+		}
+		brno, _ := hq.State.NodeByName("brno")
+		hq.Env.PublicResolver = zone{addresses: map[string]string{tc.name: same, brno.Host: tc.officeAddress}}
+
+		c := New(hq.Host(), Deps{RequestChallenge: func(context.Context, mesh.NodeID, []byte) ([]byte, error) { return []byte("key"), nil }})
+		if _, got := c.findChallengeResponse(t.Context(), strings.ToUpper(tc.name), "token"); got != tc.want {
+			t.Errorf("%+v: got %v", tc, got)
+		}
 	}
 }

@@ -29,7 +29,7 @@ import (
 
 // Each office orders public certificates for its own host names, and for the discovery names that resolve to it. Only the
 // master orders the one for the shared host name; see package sharedcert. The CA may send the challenge for a shared name
-// to any office, which then looks up the response at the others.
+// to any office, which then looks up the response at the offices that are entitled to the name.
 
 // ACMESetting selects the public CA; see apitypes.Settings.ACME.
 var ACMESetting = setting.Key[string]{Name: "certificates.acme", Codec: setting.Text,
@@ -232,7 +232,7 @@ func hostOnly(hostPort string) string {
 const maxTokenBytes = 256
 
 // findChallengeResponse returns the response to an ACME challenge. It asks the other offices only about shared names, or
-// another office could obtain a certificate for this office's own name. An unverified office may obtain none of them.
+// another office could obtain a certificate for this office's own name.
 func (c *Manager) findChallengeResponse(ctx context.Context, name, token string) (string, bool) {
 	name = strings.ToLower(name)
 	if text, ok := acme.ChallengeResponse(name, token); ok {
@@ -252,10 +252,13 @@ func (c *Manager) findChallengeResponse(ctx context.Context, name, token string)
 	var found atomic.Pointer[string]
 	var wg sync.WaitGroup
 	for _, m := range c.h.Offices.View().Members {
-		if m.ID == c.h.Offices.Self() || m.State != mesh.Serving || c.state.IsUnverified(m.ID) {
+		if m.ID == c.h.Offices.Self() || m.State != mesh.Serving {
 			continue
 		}
 		wg.Go(func() {
+			if !c.isEntitled(ctx, m.ID, name) {
+				return
+			}
 			if text, err := c.d.RequestChallenge(ctx, m.ID, []byte(token)); err == nil {
 				answer := string(text)
 				found.Store(&answer)
@@ -268,6 +271,27 @@ func (c *Manager) findChallengeResponse(ctx context.Context, name, token string)
 		return *answer, true
 	}
 	return "", false
+}
+
+// isEntitled reports whether an office may have a certificate for one of the sharedNames. A branch-only office may be
+// stolen, so it gets only a discovery name that DNS points to it. The addresses that it reports itself do not count.
+func (c *Manager) isEntitled(ctx context.Context, id mesh.NodeID, name string) bool {
+	office, ok := c.state.Node(id)
+	switch {
+	case !ok || c.state.IsUnverified(id):
+		return false
+	case office.Candidate():
+		return true
+	case name == c.sharedHost():
+		return false
+	}
+
+	ofName, nameErr := c.h.Env.PublicResolver.LookupNetIP(ctx, "ip", name)
+	ofOffice, officeErr := c.h.Env.PublicResolver.LookupNetIP(ctx, "ip", office.Host)
+	if nameErr != nil || officeErr != nil {
+		return false
+	}
+	return slices.ContainsFunc(ofName, func(a netip.Addr) bool { return slices.Contains(ofOffice, a) })
 }
 
 // AnswerChallenge gives another office the response to a challenge for one of this office's orders for a shared name.
