@@ -54,14 +54,7 @@ func newRecovery(cl *Cluster) *Recovery {
 		SavePositions: func(seen map[mesh.NodeID]rollback.Position) error {
 			return cl.tryUpdateRecord(func(r *record.Record) { r.PeerPositions = seen })
 		},
-		Peers: func() (ids []mesh.NodeID) {
-			for _, m := range cl.Peers.View.Load().Members {
-				if m.ID != cl.id() && m.State == mesh.Serving {
-					ids = append(ids, m.ID)
-				}
-			}
-			return ids
-		},
+		Peers:       func() []mesh.NodeID { return readmissionWitnesses(cl.state, cl.Peers.View.Load(), r.IsRolledBack) },
 		QueryStatus: r.queryStatus, LogEnd: func() uint64 { return cl.Store.Journal().Applied() },
 		PublishLogEnd: r.publishLogEnd,
 		OnRollback:    cl.Lifecycle.Changes.Send,
@@ -69,6 +62,27 @@ func newRecovery(cl *Cluster) *Recovery {
 		Logger:        cl.logger("mesh"),
 	})
 	return r
+}
+
+// readmissionWitnesses returns the offices that may confirm that a rolled-back node was readmitted. Branch-only offices,
+// which may be stolen, count only while no candidate can be asked: the company might otherwise stay without a master.
+func readmissionWitnesses(state *domain.Machine, view *mesh.View, isRolledBack func(mesh.NodeID) bool) []mesh.NodeID {
+	var candidates, branches []mesh.NodeID
+	for _, m := range view.Members {
+		x, ok := state.Node(m.ID)
+		switch {
+		case !ok, m.ID == view.Self, m.State != mesh.Serving, isRolledBack(m.ID):
+		case x.Candidate():
+			candidates = append(candidates, m.ID)
+		case !state.IsUnverified(m.ID):
+			branches = append(branches, m.ID)
+		}
+	}
+
+	if len(candidates) > 0 {
+		return candidates
+	}
+	return branches
 }
 
 func (r *Recovery) incarnation(id mesh.NodeID) uint64 {

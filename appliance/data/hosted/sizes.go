@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -18,9 +17,17 @@ const sizesTimeout = 2 * time.Second
 // Sizes returns the size in bytes of each mailbox at this office and at the offices that respond. A branch-only office
 // reports only its own.
 func (ms *Mailboxes) Sizes(ctx context.Context) map[string]int64 {
-	all := map[string]int64{}
+	byOffice := map[string]map[string]int64{}
 	api.CallAll(ctx, ms.h.Offices, sizesTimeout, api.MailboxSizes.Call, ms.localSizes, // only localSizes could fail, and it does not
-		func(_ string, some map[string]int64) { maps.Copy(all, some) })
+		func(office string, sizes map[string]int64) { byOffice[office] = sizes })
+
+	all := map[string]int64{}
+	for _, u := range ms.state.Users() {
+		mailbox := u.Mailbox.String()
+		if size, ok := byOffice[ms.state.NodeName(u.Home)][mailbox]; ok { // an office is trusted only about its own users
+			all[mailbox] = size
+		}
+	}
 	return all
 }
 

@@ -123,8 +123,10 @@ func (rs *Restorer) restoring(ctx context.Context, r apitypes.RestoreRequest) (o
 		return api.RestoreStatus.Call(ctx, c, apitypes.RestoreRequest{})
 	}
 	_, err = api.CallAll(ctx, rs.Offices, api.OfficeTimeout, ask, func(context.Context) (apitypes.RestoreState, error) { return out, nil },
-		func(_ string, s apitypes.RestoreState) {
-			if strings.EqualFold(s.User, u.Address) && !out.Running {
+		func(office string, s apitypes.RestoreState) {
+			x, ok := rs.Company.State().NodeByName(office)
+			isTrusted := ok && (x.Candidate() || x.ID == u.Home)
+			if isTrusted && strings.EqualFold(s.User, u.Address) && !out.Running {
 				out = s
 			}
 		})

@@ -109,6 +109,8 @@ type offices struct {
 	o *office
 }
 
+func (offices) IsCandidate(mesh.NodeID) bool { return true }
+
 func (f offices) View() *mesh.View {
 	const self = 100
 	v := &mesh.View{Self: self, Members: []mesh.Member{{ID: self, Offline: f.o.gone}}}

@@ -30,14 +30,14 @@ type fetchRequest struct {
 	LastModified string `json:"modified,omitempty"`
 }
 
-// fetchElsewhere asks the other offices for a calendar that this one cannot reach. It returns nil if none of them can.
+// fetchElsewhere asks the other candidates for a calendar that this one cannot reach. It returns nil if none of them can.
 func (f *Feeds) fetchElsewhere(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) *http.Response {
 	body, err := json.Marshal(fetchRequest{x.Address, x.ETag, x.Modified})
 	u, isUser := f.h.Company.State().UserByMailbox(m)
 	if err != nil || !isUser {
 		return nil
 	}
-	for _, id := range internet.OtherOffices(f.h.Offices.View()) {
+	for _, id := range internet.OtherCandidates(f.h.Offices) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+id.String()+readPath, bytes.NewReader(body))
 		if err != nil {
 			return nil

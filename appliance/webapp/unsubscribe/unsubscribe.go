@@ -45,7 +45,7 @@ var (
 	ErrNotPublic = errors.New("list server is not on the Internet")
 	// ErrUnreachable means that the list's web or name server did not respond.
 	ErrUnreachable = errors.New("list server is unreachable")
-	// ErrOffline means that the list's server cannot be contacted because no reachable office has
+	// ErrOffline means that the list's server cannot be contacted because neither this office nor a reachable candidate has
 	// Internet access.
 	ErrOffline = errors.New("no office has Internet access")
 )
@@ -105,7 +105,7 @@ func (s *Service) OneClick(ctx context.Context, user string, message io.Reader) 
 }
 
 func (s *Service) unreachable() error {
-	if internet.IsOffline(s.h.Offices.View()) && len(internet.OtherOffices(s.h.Offices.View())) == 0 {
+	if internet.IsOffline(s.h.Offices.View()) && len(internet.OtherCandidates(s.h.Offices)) == 0 {
 		return ErrOffline
 	}
 	return ErrUnreachable
@@ -123,7 +123,7 @@ type route interface {
 // still tries by itself in the end, because a firewall may block only mail.
 func (s *Service) routes(user string) []route {
 	var others []route
-	for _, office := range internet.OtherOffices(s.h.Offices.View()) {
+	for _, office := range internet.OtherCandidates(s.h.Offices) {
 		if len(others) < maxOffices {
 			others = append(others, officeRoute{s.h.Offices, office, user})
 		}

@@ -286,3 +286,17 @@ func FuzzOneClick(f *testing.F) {
 		}
 	})
 }
+
+func TestBranchOnlyOfficeIsNotAsked(t *testing.T) {
+	list := unsubscribetest.New(t)
+	h := branch(t, true, func(hq *parttest.Office) part.Host {
+		plzen := hq.AddOffice("plzen", false)
+		plzen.Serve(part.Part{Calls: unsubscribe.New(list.Connect(plzen)).Calls()})
+		hq.IsCutOff.Store(true)
+		return list.Connect(hq)
+	})
+
+	if err := oneClick(t, h, list.Sign(newsletter)); !errors.Is(err, unsubscribe.ErrOffline) || len(list.Requests()) > 0 {
+		t.Errorf("got %v after %d requests", err, len(list.Requests()))
+	}
+}
