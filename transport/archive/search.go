@@ -14,11 +14,12 @@ import (
 
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mesh/textsearch"
 )
 
 // Query selects archived messages.
 type Query struct {
-	Text     string    // words that must all occur in the addresses, subject, ID or body, ignoring case
+	Text     string    // words that must all occur in the addresses, subject, ID or body; see package textsearch
 	From, To time.Time // To is exclusive; a zero time means no bound
 	// Newest searches backward from the newest message.
 	Newest bool
@@ -34,7 +35,7 @@ func Search(ctx context.Context, fs log.FS, dir string, q Query) (out []Record, 
 	if err != nil {
 		return nil, err
 	}
-	words := strings.Fields(strings.ToLower(q.Text))
+	words := textsearch.Words(q.Text, strings.ToLower)
 	for i := range names {
 		if q.Newest {
 			i = len(names) - 1 - i
@@ -58,7 +59,7 @@ func firstNumber(name string) uint64 {
 	return n
 }
 
-func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query, words []string, out *[]Record) error {
+func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query, words textsearch.Query, out *[]Record) error {
 	f, err := fs.OpenFile(name)
 	if err != nil {
 		return err
@@ -74,6 +75,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		return err
 	}
 	places = append(places[:len(entries)], unindexed...)
+	terms := words.Terms()
 	for i := range places {
 		if q.Newest {
 			i = len(places) - 1 - i
@@ -81,7 +83,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		if len(*out) >= q.Limit {
 			return nil
 		}
-		if q.wasSeen(number+uint64(i)) || i < len(entries) && !(q.includes(entries[i].at) && entries[i].filter.mayContain(words)) {
+		if q.wasSeen(number+uint64(i)) || i < len(entries) && !(q.includes(entries[i].at) && entries[i].filter.mayContain(terms)) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -130,22 +132,18 @@ func (q *Query) includes(unixSeconds int64) bool {
 	return (q.From.IsZero() || !at.Before(q.From)) && (q.To.IsZero() || at.Before(q.To))
 }
 
-// envelopeText returns the addresses, subject and ID of a message, in lower case.
-func (x *Record) envelopeText() string {
-	return strings.ToLower(x.From + " " + strings.Join(x.To, " ") + " " + x.Subject + " " + x.Message)
-}
+// envelope returns the addresses, subject and ID of a message.
+func (x *Record) envelope() []string { return append([]string{x.From, x.Subject, x.Message}, x.To...) }
 
-func (x *Record) matches(q *Query, words []string) bool {
+// envelopeText returns the envelope as it is indexed.
+func (x *Record) envelopeText() string { return strings.ToLower(strings.Join(x.envelope(), " ")) }
+
+func (x *Record) matches(q *Query, words textsearch.Query) bool {
 	if x.Kind != Taken || !q.includes(x.At) {
 		return false
 	}
-	head := x.envelopeText()
-	left := slices.DeleteFunc(slices.Clone(words), func(w string) bool { return strings.Contains(head, w) })
-	if len(left) == 0 {
-		return true
-	}
-	body := x.words()
-	return !slices.ContainsFunc(left, func(w string) bool { return !strings.Contains(body, w) })
+	missing := words.Missing(x.envelope()...)
+	return missing.IsEmpty() || missing.Matches(x.words())
 }
 
 // words returns the readable text of a message, in lower case.
@@ -154,6 +152,11 @@ func (x *Record) words() string {
 	if err != nil {
 		return ""
 	}
+	return BodyText(text)
+}
+
+// BodyText returns the text parts of a raw message as Search reads them, in lower case.
+func BodyText(text []byte) string {
 	r := bytes.NewReader(text)
 	s, err := mime.Parse(r, int64(len(text)))
 	if err != nil || s.Root == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/textsearch"
 )
 
 // These limits split a bulk or long-running command, so that its entries stay readable and keep their times.
@@ -75,7 +76,7 @@ func (a act) continuesWith(s step) bool {
 }
 
 // find returns the act as one entry, and whether it has the words. The entry has the redundant lines only if the words need them.
-func (a act) find(words []string) (apitypes.AuditEntry, bool) {
+func (a act) find(words textsearch.Query) (apitypes.AuditEntry, bool) {
 	e := a[0].shown
 	if len(a) == 1 {
 		return e, hasWords(&e, words)

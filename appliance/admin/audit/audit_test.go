@@ -372,3 +372,10 @@ func TestStoredFormat(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestWholeAddressFindsOnlyItsEntries(t *testing.T) {
+	hq := start(t, parttest.NewOffice(t))
+	hq.record("eva", "Exported anna@company.test.")
+	hq.record("jan", "Exported joanna@company.test.")
+	hq.expect("exported anna@company.test", "hq|eva|203.0.113.7|Exported anna@company.test.|")
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/textsearch"
 )
 
 const (
@@ -68,7 +69,7 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 
 // fill adds one page of the entries that match q to list, starting at the given key.
 func (l *Log) fill(ctx context.Context, list *apitypes.AuditList, from string, q apitypes.AuditSearch) error {
-	words := strings.Fields(strings.ToLower(q.Words))
+	words := textsearch.Words(q.Words, strings.ToLower)
 	by := l.storedActor(q.By)
 	isFound := func(e *entry) bool {
 		x, _ := l.result("", e)
@@ -145,9 +146,8 @@ func isActor(actor, name string) bool {
 	return name == "" || ok && (rest == "" || rest[0] == '@' || rest[0] == ' ')
 }
 
-func hasWords(e *apitypes.AuditEntry, words []string) bool {
-	text := strings.ToLower(strings.Join(append([]string{e.Text, e.By, e.From, e.Office}, e.Details...), " "))
-	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
+func hasWords(e *apitypes.AuditEntry, words textsearch.Query) bool {
+	return words.Matches(append([]string{e.Text, e.By, e.From, e.Office}, e.Details...)...)
 }
 
 // VisibleEvents returns the recent actions at the offices that the caller in ctx may manage, oldest first. It omits the changes

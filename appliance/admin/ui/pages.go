@@ -16,8 +16,9 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/users/namesearch"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/mailstore/access"
+	"posthouse/mesh/textsearch"
 )
 
 // functions are what templates may call beside the built-in ones.
@@ -235,7 +236,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, code int, name s
 const mostRows = 200 // of a table
 
 func has(q string, texts ...string) bool {
-	return q == "" || namesearch.Matches(strings.Join(texts, " "), q)
+	return textsearch.Words(q, access.Fold).Matches(texts...)
 }
 
 type choice struct{ Value, Text string }

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/filtering/senderfile"
 	"posthouse/mesh"
+	"posthouse/mesh/textsearch"
 )
 
 const sendersPath = "/mail/senders"
@@ -50,10 +51,10 @@ func (s *Server) sendersPage(ctx context.Context, x *frame, r *http.Request) err
 	entries := slices.Concat(lists.Allowed, lists.Blocked)
 	b := sendersBody{Query: strings.TrimSpace(r.FormValue("find")), Total: len(entries), UsedPercent: 100 * lists.UsedBytes / lists.MaxBytes}
 	at := strings.LastIndexByte(b.Query, '@') + 1
-	find := strings.ToLower(b.Query[:at]) + mesh.DomainKey(b.Query[at:]) // entries have domains in ASCII form
+	find := textsearch.Phrase(b.Query[:at]+mesh.DomainKey(b.Query[at:]), strings.ToLower) // entries have domains in ASCII form
 	for i, entry := range entries {
 		switch {
-		case !strings.Contains(entry, find):
+		case !find.Matches(entry):
 		case len(b.Rows) < mostRows:
 			b.Rows = append(b.Rows, senderRow{entry, i < len(lists.Allowed)})
 		default:

@@ -46,7 +46,7 @@ func (s *Server) loadTwoFactor(ctx context.Context, r *http.Request) (any, error
 			v.Enrolled++
 		}
 		switch {
-		case !strings.Contains(strings.ToLower(a.Account+" "+a.Name+" "+a.Office), strings.ToLower(v.Query)):
+		case !has(v.Query, a.Account, a.Name, a.Office):
 		case a.IsEnrolled && !a.NeedsReset:
 			enrolled = append(enrolled, a)
 		default:

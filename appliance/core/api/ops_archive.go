@@ -18,6 +18,9 @@ var (
 	// results, from its own archive or its copies of other offices' archives. Internal: used
 	// between offices.
 	SearchOfficeArchivePage = newOp[apitypes.OfficeArchiveSearch, []apitypes.ArchivedMessage]("archive/look/here", companyAdmin, readOnly)
+	// SearchOfficeArchiveExactly is like SearchOfficeArchivePage, but exists only in versions in which a whole address
+	// matches no other. Internal: used between offices.
+	SearchOfficeArchiveExactly = newOp[apitypes.OfficeArchiveSearch, []apitypes.ArchivedMessage]("archive/match/here", companyAdmin, readOnly)
 	// ShowArchived returns the full source of an archived message. The access is recorded in the
 	// archive.
 	ShowArchived = newOp[apitypes.ArchivedRef, apitypes.ArchivedContent]("archive/text", auditor, readOnly)

@@ -90,7 +90,7 @@ type ArchiveChange struct {
 
 // ArchiveSearch searches the archive.
 type ArchiveSearch struct {
-	// Text holds the words to find in the sender, recipients, subject or body.
+	// Text holds the words to find in the sender, recipients, subject or body. A whole address matches only that address.
 	Text string `json:"text"`
 	// From is the start of the period to search.
 	From time.Time `json:"from,omitzero"`

@@ -12,7 +12,7 @@ const (
 )
 
 // TraceRequest searches the delivery history of all offices. A message must meet all given conditions, and at least one is required.
-// Words match in part, ignoring case and accents.
+// Words match in part, ignoring case and accents. A whole address matches only that address.
 type TraceRequest struct {
 	// Text holds the words to find in the senders, recipients, subject or message ID.
 	Text string `json:"text"`

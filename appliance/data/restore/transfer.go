@@ -24,6 +24,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
+	"posthouse/mesh/textsearch"
 )
 
 // The backup key opens the mail of all offices, so a branch-only office never receives it. A master candidate opens the
@@ -356,6 +357,6 @@ func within(name, folder string) bool {
 
 // about reports whether a message has text in its subject or sender.
 func about(e *mime.Envelope, text string) bool {
-	has := func(s string) bool { return strings.Contains(strings.ToLower(s), strings.ToLower(text)) }
+	has := textsearch.Phrase(text, strings.ToLower).Matches
 	return has(e.Subject) || slices.ContainsFunc(e.From, func(a mime.Address) bool { return has(a.Name) || has(a.Mailbox+"@"+a.Host) })
 }

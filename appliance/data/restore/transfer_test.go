@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"posthouse/mailstore/mime"
 )
 
 func TestARestoreEndsWhenTheOtherOfficeStalls(t *testing.T) {
@@ -30,4 +32,13 @@ func TestARestoreEndsWhenTheOtherOfficeStalls(t *testing.T) {
 			t.Errorf("read after %v: %v", time.Since(began), err)
 		}
 	})
+}
+
+func TestWholeAddressSelectsOnlyItsMessages(t *testing.T) {
+	e := &mime.Envelope{Subject: "New contract", From: []mime.Address{{Mailbox: "joanna", Host: "x.test"}}}
+	for text, want := range map[string]bool{"": true, "new con": true, "anna": true, "joanna@x.test": true, "anna@x.test": false} {
+		if about(e, text) != want {
+			t.Errorf("%q: want %v", text, want)
+		}
+	}
 }

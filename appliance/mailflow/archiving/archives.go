@@ -86,7 +86,7 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 		Ops: []api.Route{
 			api.Archive.Handle(a.status), api.OfficeArchive.Handle(a.here), api.ChangeArchive.HandleWithConfirmation(confirmReduction, a.change),
 			api.SearchArchive.Handle(a.search), api.SearchOfficeArchive.Handle(a.searchHere), api.SearchOfficeArchivePage.Handle(a.lookHere),
-			api.ShowArchived.Handle(a.text),
+			api.SearchOfficeArchiveExactly.Handle(a.lookHere), api.ShowArchived.Handle(a.text),
 			api.VerifyArchive.Handle(a.verify), api.VerifyOfficeArchive.Handle(a.verifyHere),
 		},
 		Services: []part.Service{{Name: archive.Service, Serve: func(_ context.Context, c *link.Conn) error {

@@ -1,9 +1,7 @@
 package archiving
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -108,32 +106,16 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 	q.Page, q.Limit = "", each+1
 	found, older := Results{}, ""
 	look := func() ([]string, error) {
-		type part struct {
-			ms  []apitypes.ArchivedMessage
-			cut bool // an older version has more matches than it can return
-		}
-		return api.CallAll(ctx, a.Offices, readLimit, func(ctx context.Context, c *api.Client) (p part, err error) {
-			if p.ms, err = api.SearchOfficeArchivePage.Call(ctx, c, q); errors.Is(err, api.ErrUnknownPath) {
-				p.ms, err = api.SearchOfficeArchive.Call(ctx, c, apitypes.ArchiveSearch{Text: r.Text, From: r.From, To: r.To, Copies: q.Copies})
-				p.cut = IsTruncated(p.ms, maxArchived)
-			}
-			return p, err
-		}, func(ctx context.Context) (part, error) {
-			ms, err := a.lookHere(ctx, q)
-			return part{ms: ms}, err
-		}, func(office string, p part) {
-			if p.cut {
+		return api.CallAll(ctx, a.Offices, readLimit, func(ctx context.Context, c *api.Client) (officeMatches, error) {
+			return a.searchOffice(ctx, c, q)
+		}, func(ctx context.Context) (officeMatches, error) {
+			messages, err := a.lookHere(ctx, q)
+			return officeMatches{messages: messages}, err
+		}, func(office string, matches officeMatches) {
+			if matches.isTruncated {
 				older = office
 			}
-			own := ""
-			if x, ok := a.state.NodeByName(office); ok && len(q.Copies) == 0 {
-				own = x.ID.String()
-				found.Add(own)
-			}
-			for _, m := range p.ms {
-				_, id, _ := strings.Cut(m.Copy, "/")
-				found.Add(cmp.Or(id, own), m)
-			}
+			a.addMatches(found, office, matches.messages, len(q.Copies) > 0)
 		})
 	}
 	// An office that completes its archive during the search must count as incomplete, so this comes first.
@@ -180,6 +162,33 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 		out.NextPage = next.String()
 	}
 	return out, nil
+}
+
+// addMatches adds an office's response to found. A branch-only office is believed only about its own archive, or its
+// records could displace those of another.
+func (a *Archives) addMatches(found Results, office string, messages []apitypes.ArchivedMessage, areCopies bool) {
+	x, ok := a.state.NodeByName(office)
+	switch {
+	case !ok:
+	case !areCopies:
+		for i := range messages {
+			messages[i].Office, messages[i].Copy = office, ""
+		}
+		found.Add(x.ID.String(), messages...)
+	case x.Candidate() || x.ID == a.Offices.Self():
+		for _, m := range messages {
+			found.Add(a.archiveOf(m), m)
+		}
+	}
+}
+
+// archiveOf returns the key of a message's archive in Results and Cursor.
+func (a *Archives) archiveOf(m apitypes.ArchivedMessage) string {
+	_, id, isCopy := strings.Cut(m.Copy, "/")
+	if x, ok := a.state.NodeByName(m.Office); ok && !isCopy {
+		return x.ID.String()
+	}
+	return id
 }
 
 // lackingSources names the silent offices because of which a search may miss records of an unreachable or restored office.

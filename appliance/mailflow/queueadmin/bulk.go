@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mailstore/access"
 	"posthouse/mesh/panics"
+	"posthouse/mesh/textsearch"
 	"posthouse/transport/queue"
 )
 
@@ -44,11 +44,11 @@ func (qs quarantine) search(ctx context.Context, s apitypes.QuarantineSearch) (a
 }
 
 func matches(s apitypes.QuarantineSearch, m apitypes.QuarantinedMessage) bool {
-	from, to := access.Fold(m.From+"\n"+m.Author), access.Fold(strings.Join(m.Recipients, "\n"))
-	text := access.Fold(m.Subject+"\n"+m.Reason) + "\n" + from + "\n" + to
+	fields := append([]string{m.Subject, m.Reason, m.From, m.Author}, m.Recipients...)
 	return (s.Office == "" || s.Office == m.Office) &&
-		strings.Contains(from, access.Fold(s.From)) && strings.Contains(to, access.Fold(s.To)) &&
-		!slices.ContainsFunc(strings.Fields(access.Fold(s.Text)), func(word string) bool { return !strings.Contains(text, word) })
+		textsearch.Phrase(s.From, access.Fold).Matches(m.From, m.Author) &&
+		textsearch.Phrase(s.To, access.Fold).Matches(m.Recipients...) &&
+		textsearch.Words(s.Text, access.Fold).Matches(fields...)
 }
 
 // bulkAction releases or deletes quarantined messages.

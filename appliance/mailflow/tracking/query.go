@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/textsearch"
 )
 
 // Query is a search of the message history. A message matches if each field is satisfied by one of its steps at or after Since.
-// Words match in part, ignoring case and accents.
+// Words match in part, ignoring case and accents. A whole address matches only that address.
 type Query struct {
 	Text      string    // words in the senders, recipients, subject or ID
 	Sender    string    // words in the envelope sender or the From header
@@ -46,36 +47,49 @@ func (q Query) conditions() []func(*Step) bool {
 	if q.DisplayName != nil {
 		name = memoize(func(address string) string { return plain(q.DisplayName(address)) })
 	}
-	user := func(address string) string { return plain(address) + " " + name(address) }
-	sender := func(s *Step) string { return user(s.From) + " " + plain(s.AuthorName+" <"+s.Author+">") }
-	containsAll := func(text string, words []string) bool {
-		return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) })
-	}
+	sender := func(s *Step) []string { return []string{s.From, name(s.From), s.AuthorName, "<" + s.Author + ">"} }
+
 	all := slices.Clone(q.Conditions)
-	if words := strings.Fields(plain(q.Sender)); len(words) > 0 {
-		all = append(all, func(s *Step) bool { return containsAll(sender(s), words) })
+	if words := textsearch.Words(q.Sender, plain); !words.IsEmpty() {
+		all = append(all, func(s *Step) bool { return words.Matches(sender(s)...) })
 	}
-	if words := strings.Fields(plain(q.Recipient)); len(words) > 0 {
+	if words := textsearch.Words(q.Recipient, plain); !words.IsEmpty() {
 		all = append(all, func(s *Step) bool {
-			return slices.ContainsFunc(s.To, func(a string) bool { return containsAll(user(a), words) })
+			return slices.ContainsFunc(s.To, func(a string) bool { return words.Matches(a, name(a)) })
 		})
 	}
-	if words := strings.Fields(plain(q.Text)); len(words) > 0 || len(all) == 0 {
+	if words := textsearch.Words(q.Text, plain); !words.IsEmpty() || len(all) == 0 {
 		all = append(all, func(s *Step) bool {
-			fields := []string{s.MessageID, sender(s), plain(s.Subject)}
+			fields := append(sender(s), s.MessageID, s.Subject)
 			for _, a := range s.To {
-				fields = append(fields, user(a))
+				fields = append(fields, a, name(a))
 			}
-			text, id := strings.Join(fields, " "), ""
+
+			id := ""
 			if s.Action == accepted {
 				id = strings.Trim(plain(s.Detail), "<>")
 			}
-			return !slices.ContainsFunc(words, func(w string) bool {
-				return !strings.Contains(text, w) && (id == "" || strings.Trim(w, "<>") != id)
-			})
+			isNotID := func(term string) bool { return id == "" || strings.Trim(plain(term), "<>") != id }
+			return !slices.ContainsFunc(words.Missing(fields...).Terms(), isNotID)
 		})
 	}
 	return all
+}
+
+// isNearMiss reports whether an older office has found m only because one of its addresses resembles one in r.
+func isNearMiss(r apitypes.TraceRequest, m *apitypes.TracedMessage) bool {
+	senders, others := []string{m.From, m.Author, m.AuthorName}, []string{m.Subject}
+	var recipients []string
+	for _, s := range m.Steps {
+		recipients = append(recipients, s.To...)
+		if s.Action == accepted {
+			others = append(others, s.Detail)
+		}
+	}
+
+	return textsearch.Words(r.Sender, plain).IsNearMiss(senders...) ||
+		textsearch.Words(r.Recipient, plain).IsNearMiss(recipients...) ||
+		textsearch.Words(r.Text, plain).IsNearMiss(slices.Concat(senders, recipients, others)...)
 }
 
 // match returns the newest messages whose steps, as each supplies them, satisfy q. It returns one more than

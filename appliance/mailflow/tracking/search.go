@@ -76,6 +76,10 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 	err = tr.addQueued(ctx, found)
 	for _, id := range selection.IDs {
 		m := found[id]
+		if isNearMiss(r, m) {
+			continue
+		}
+
 		m.Steps = SimplifySteps(m.Steps)
 		if !r.DelayedUntil.IsZero() && !wasDelayed(m, r.DelayedUntil) {
 			continue

@@ -255,3 +255,30 @@ func TestQuarantineStepHasItsOwnTime(t *testing.T) {
 		t.Errorf("got %+v, %v", m.Steps, err)
 	}
 }
+
+func TestWholeAddressTracesOnlyItsMail(t *testing.T) {
+	const anna, joanna = "anna@company.test", "joanna@company.test"
+	office := parttest.NewOffice(t)
+	olderOffice := office.AddOffice("older", true)
+	hq, older := newTracing(office), newTracing(olderOffice)
+	olderOffice.Serve(part.Part{Ops: []api.Route{
+		api.OfficeTraceMatches.Handle(func(context.Context, apitypes.TraceRequest) ([]string, error) { return []string{"c", "d"}, nil }),
+		api.OfficeTraceSteps.Handle(older.stepsHere),
+	}})
+
+	deliver := func(tr tracing, id, address string) {
+		tr.h.Add(Step{MessageID: id, Subject: id, Action: delivered, From: address, Author: address, To: []string{address}})
+	}
+	deliver(hq, "a", anna)
+	for i := range apitypes.MaxTraceMatches {
+		deliver(hq, fmt.Sprint(i), joanna)
+	}
+	deliver(older, "c", anna)
+	deliver(older, "d", joanna)
+
+	for _, r := range []apitypes.TraceRequest{{Text: anna}, {Sender: anna}, {Recipient: anna}} {
+		if got, found := outcomes(t.Context(), t, hq, r); got != "a delivered; c delivered" || found.IsLimited {
+			t.Errorf("%+v: got %.80q", r, got)
+		}
+	}
+}

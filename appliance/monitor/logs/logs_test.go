@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 )
 
 var start = time.Date(2027, 1, 4, 8, 0, 0, 0, time.UTC)
@@ -137,4 +138,24 @@ func FuzzSanitize(f *testing.F) {
 			t.Errorf("got %q", got)
 		}
 	})
+}
+
+func TestWholeAddressFindsOnlyItsEntries(t *testing.T) {
+	log, s := newLog()
+	log.Info("a", "login", "anna@company.test")
+	log.Info("b", "login", "joanna@company.test")
+
+	hq := parttest.NewOffice(t)
+	s.Host = hq.Host()
+	hq.AddOffice("older", true).Serve(part.Part{Ops: []api.Route{
+		api.SearchOfficeLog.Handle(func(ctx context.Context, _ apitypes.LogSearch) (apitypes.Log, error) {
+			return s.searchLocal(ctx, apitypes.LogSearch{Text: "anna@"})
+		}),
+	}})
+
+	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
+	found, err := s.Search(ctx, apitypes.LogSearch{Text: "anna@company.test"})
+	if err != nil || len(found.Entries) != 2 || found.Entries[0].Message+found.Entries[1].Message != "aa" {
+		t.Errorf("found %+v, %v", found.Entries, err)
+	}
 }

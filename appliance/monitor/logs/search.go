@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/mesh/textsearch"
 )
 
 // maxParts bounds the component names that are accepted from one office.
@@ -45,7 +46,9 @@ func (s Service) Search(ctx context.Context, q apitypes.LogSearch) (apitypes.Log
 	}
 	out.MissingOffices, err = api.Collect(ctx, s.Offices, q.Office,
 		func(ctx context.Context, c *api.Client) (apitypes.Log, error) {
-			return api.SearchOfficeLog.Call(ctx, c, q)
+			found, err := api.SearchOfficeLog.Call(ctx, c, q)
+			found.Entries = slices.DeleteFunc(found.Entries, f.isNearMiss)
+			return found, err
 		},
 		func(ctx context.Context) (apitypes.Log, error) { return s.searchLocal(ctx, q) },
 		func(office string, found apitypes.Log) { merge(&out, office, found, f.limit) })
@@ -106,7 +109,7 @@ func (s Service) searchLocal(_ context.Context, q apitypes.LogSearch) (out apity
 type filter struct {
 	apitypes.LogSearch
 	level slog.Level
-	words []string // in lower case
+	words textsearch.Query
 	limit int
 }
 
@@ -122,7 +125,7 @@ func newFilter(q apitypes.LogSearch) (filter, error) {
 	case !q.Until.IsZero() && q.Until.Before(q.Since):
 		return filter{}, apitypes.Errorf(apitypes.Usage, "log.period", "The end of the period is before its start.")
 	}
-	return filter{q, level, strings.Fields(strings.ToLower(q.Text)), cmp.Or(q.Limit, apitypes.DefaultLogEntries)}, nil
+	return filter{q, level, textsearch.Words(q.Text, strings.ToLower), cmp.Or(q.Limit, apitypes.DefaultLogEntries)}, nil
 }
 
 func (f filter) matches(e entry) bool {
@@ -130,11 +133,12 @@ func (f filter) matches(e entry) bool {
 		e.at.Before(f.Since) || !f.Until.IsZero() && !e.at.Before(f.Until) {
 		return false
 	}
-	if len(f.words) == 0 {
-		return true
-	}
-	text := strings.ToLower(e.message + " " + e.details)
-	return !slices.ContainsFunc(f.words, func(word string) bool { return !strings.Contains(text, word) })
+	return f.words.IsEmpty() || f.words.Matches(e.message+" "+e.details)
+}
+
+// isNearMiss reports whether an older office has found e only because it has a longer address than the one searched for.
+func (f filter) isNearMiss(e apitypes.LogEntry) bool {
+	return f.words.IsNearMiss(e.Message + " " + e.Details)
 }
 
 // parseLevel returns slog.LevelInfo and false for an unknown name.
