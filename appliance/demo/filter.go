@@ -137,7 +137,7 @@ func (f *Filter) ready(ctx context.Context) error {
 		return true
 	}
 	for !answers() {
-		if gone(f.RspamdPID) || gone(f.ClamdPID) {
+		if HasExited(f.RspamdPID) || HasExited(f.ClamdPID) {
 			return fmt.Errorf("rspamd or clamd exited during startup; last log line: %s", lastLine(f.Dir+".log"))
 		}
 		select {

@@ -84,7 +84,7 @@ func (s *State) launchGuide(ctx context.Context, dir string, o Options) (err err
 		if s.GuideLink() != "" {
 			return nil
 		}
-		if gone(s.Guide.PID) {
+		if HasExited(s.Guide.PID) {
 			cancel(errors.New("the guide exited during startup"))
 		}
 		return fmt.Errorf("last log line: %s", lastLine(logFile))

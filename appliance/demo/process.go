@@ -60,16 +60,16 @@ func signal(pid int, word string, sig syscall.Signal, limit time.Duration) bool 
 	}
 	syscall.Kill(pid, sig)
 	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(step) {
-		if gone(pid) {
+		if HasExited(pid) {
 			return true
 		}
 	}
 	return false
 }
 
-// gone reports whether a process has exited and released its resources. An exiting process first loses its command line
+// HasExited reports whether a process has exited and released its resources. An exiting process first loses its command line
 // and then becomes a zombie, while its other threads still hold the ports and locks that the next start needs.
-func gone(pid int) bool {
+func HasExited(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return true
@@ -114,7 +114,7 @@ func waitReady(ctx context.Context, n *Node) error {
 		return true
 	}
 	for !ready() {
-		if gone(n.PID) { // alive would fail, because a new process has no command line yet
+		if HasExited(n.PID) { // alive would fail, because a new process has no command line yet
 			return fmt.Errorf("%s exited during startup; last log line: %s", n.Name, lastLine(n.LogFile))
 		}
 		select {

@@ -51,7 +51,7 @@ func TestAKilledProcessHoldsNoPortAnyMore(t *testing.T) {
 				t.Fatal("the process holds no port")
 			}
 		}
-		if signal(c.Process.Pid, os.Args[0], syscall.SIGKILL, 5*time.Second); !gone(c.Process.Pid) {
+		if signal(c.Process.Pid, os.Args[0], syscall.SIGKILL, 5*time.Second); !HasExited(c.Process.Pid) {
 			t.Fatal("not gone")
 		}
 		l, err := net.Listen("tcp", at)

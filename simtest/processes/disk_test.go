@@ -2,7 +2,6 @@ package processes
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -187,12 +186,6 @@ func canMountDisks(t *testing.T) bool {
 	t.Helper()
 	need.Root(t)
 	return namespaced(t)
-}
-
-// running reports whether a process is alive, which includes being blocked on a frozen disk.
-func running(pid int) bool {
-	args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return err == nil && len(args) > 0
 }
 
 // onDisk moves an office's data directory to a disk of its own.

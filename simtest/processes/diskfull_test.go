@@ -138,7 +138,7 @@ func TestPartFullDiskDefersMailAndRecovers(t *testing.T) {
 	// The mail that hq deferred arrives when hq announces that it has space.
 	after := settle(t, m, l, 20*time.Second)
 	checkBodies(t, m, l)
-	if now := m.Node("hq").PID; now != pid || !running(pid) {
+	if now := m.Node("hq").PID; now != pid || demo.HasExited(pid) {
 		t.Errorf("hq was process %d and is %d now", pid, now)
 	}
 	for c := range answers {
@@ -191,7 +191,8 @@ func startOnAFullDisk(t *testing.T, m *Mesh, d *disk, l *Ledger, to demo.User) {
 	}()
 	m.WaitFor("the node explains itself, or has made room", 10*time.Second, func() bool {
 		st, err := m.Status("hq")
-		return err == nil && running(m.Node("hq").PID) && (strings.Contains(st.Health.Summary, "full") || st.Health.OK && d.free(t) >= 16<<20)
+		return err == nil && !demo.HasExited(m.Node("hq").PID) &&
+			(strings.Contains(st.Health.Summary, "full") || st.Health.OK && d.free(t) >= 16<<20)
 	})
 	pid := m.Node("hq").PID
 	time.Sleep(2 * time.Second)
@@ -201,7 +202,7 @@ func startOnAFullDisk(t *testing.T, m *Mesh, d *disk, l *Ledger, to demo.User) {
 	if err := <-started; err != nil {
 		t.Errorf("hq did not start by itself when there was room: %v", err)
 	}
-	if m.Node("hq").PID != pid || !running(pid) {
+	if m.Node("hq").PID != pid || demo.HasExited(pid) {
 		t.Error("hq is another process")
 	}
 	m.WaitFor("mail is taken", 5*time.Second, func() bool { return try(m, l, "hq", to.Address, 0) == nil })

@@ -185,7 +185,7 @@ func sendWork(t *testing.T, m *Mesh) *Ledger {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		m.WaitFor("the outside is gone", 5*time.Second, func() bool { return !running(pid) })
+		m.WaitFor("the outside is gone", 5*time.Second, func() bool { return demo.HasExited(pid) })
 		send("friend@example.net", 10, 0)
 	}
 	for k := range 3 {
@@ -222,7 +222,7 @@ func TestIntegrationIndexIsRebuiltFromLog(t *testing.T) {
 		if err := syscall.Kill(pid, sig); err != nil {
 			t.Fatal(err)
 		}
-		m.WaitFor("hq ends", 30*time.Second, func() bool { return !running(pid) })
+		m.WaitFor("hq ends", 30*time.Second, func() bool { return demo.HasExited(pid) })
 	}
 
 	t.Run("verify and rebuild refuse while the node runs", func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"posthouse/appliance/data/offline"
+	"posthouse/appliance/demo"
 )
 
 // flip is one bit of one file in a data directory.
@@ -162,7 +163,7 @@ func TestIntegrationFlippedBitIsHarmlessOrReported(t *testing.T) {
 			return
 		}
 		syscall.Kill(pid, sig)
-		m.WaitFor("hq ends", 30*time.Second, func() bool { return !running(pid) })
+		m.WaitFor("hq ends", 30*time.Second, func() bool { return demo.HasExited(pid) })
 	}
 	images := []string{hq.DataDir + ".killed", hq.DataDir + ".stopped"}
 	// The second copy of the domain state follows within seconds.

@@ -87,7 +87,7 @@ func cutPower(t *testing.T, m *Mesh, d *disk, l *Ledger, random *rand.Rand, roun
 	if round%2 == 0 {
 		// The process ends first, so every sync that it had begun completes.
 		kill()
-		for running(pid) {
+		for !demo.HasExited(pid) {
 			time.Sleep(time.Millisecond)
 		}
 	} else {
@@ -95,7 +95,7 @@ func cutPower(t *testing.T, m *Mesh, d *disk, l *Ledger, random *rand.Rand, roun
 		before := kill
 		kill = func() { time.Sleep(30 * time.Millisecond); before() }
 	}
-	d.cut(kill, func() bool { return !running(pid) })
+	d.cut(kill, func() bool { return demo.HasExited(pid) })
 	close(stop)
 	wg.Wait()
 	m.Start("hq")

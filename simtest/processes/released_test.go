@@ -114,7 +114,7 @@ func (m *Mesh) stop(office string) {
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 		m.tb.Fatal(err)
 	}
-	m.WaitFor(office+" ends", 30*time.Second, func() bool { return !running(pid) })
+	m.WaitFor(office+" ends", 30*time.Second, func() bool { return demo.HasExited(pid) })
 }
 
 // replace stops an office and starts it with another program.

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -79,21 +78,16 @@ func TestIntegrationADemoEndsWithItsTerminal(t *testing.T) {
 			pids := []int{s.Outside.PID, s.Nodes[0].PID}
 			for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 				_, err := os.Stat(dir)
-				if os.IsNotExist(err) && !running(pids[0]) && !running(pids[1]) {
+				if os.IsNotExist(err) && demo.HasExited(pids[0]) && demo.HasExited(pids[1]) {
 					return
 				}
 				if time.Since(began) > time.Minute {
-					t.Fatalf("after a minute: folder %v, outside world runs: %t, office runs: %t", err, running(pids[0]), running(pids[1]))
+					t.Fatalf("after a minute: folder %v, outside world runs: %t, office runs: %t",
+						err, !demo.HasExited(pids[0]), !demo.HasExited(pids[1]))
 				}
 			}
 		})
 	}
-}
-
-// running reports whether a process lives; a zombie has no command line.
-func running(pid int) bool {
-	args, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
-	return err == nil && len(args) > 0
 }
 
 func TestIntegrationDemosThatStartTogetherGetDifferentNetworks(t *testing.T) {
