@@ -209,7 +209,6 @@ func (g *Gossip) Run(ctx context.Context) error {
 	var telling sync.WaitGroup
 	telling.Go(func() { g.forwardEvents(drained, events) })
 	wg.Go(func() { g.work(ctx, sf) })
-	wg.Go(func() { g.askForMissed(ctx, sf) })
 	<-ctx.Done()
 
 	g.mu.Lock()
@@ -414,12 +413,17 @@ func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
 	retry := time.NewTimer(0)
 	retry.Stop()
 	defer retry.Stop()
+	ask := time.NewTicker(joinRetry)
+	defer ask.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.wake:
 		case <-retry.C:
+		case <-ask.C:
+			g.askForMissed(sf)
+			continue
 		}
 		g.mu.Lock()
 		tags, retag := g.tags, g.tagsChanged
@@ -474,7 +478,8 @@ func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
 	}
 }
 
-// join exchanges the lists of members with a peer.
+// join exchanges the lists of members with a peer. Only the goroutine of work may call it: Serf holds a mutex during the
+// exchange, and a second caller that waited for it would stop virtual time.
 func (g *Gossip) join(sf *serf.Serf, peer mesh.NodeID) (hasJoined bool) {
 	addr := g.deps.Network.Addr(peer).String()
 	_, err := sf.Join([]string{peer.String() + "/" + addr}, true)

@@ -451,3 +451,31 @@ func TestANodeThatWasAnnouncedBeforeItsAdmissionIsFound(t *testing.T) {
 		}
 	})
 }
+
+// slowDials is a network on which opening a stream takes 8 s.
+type slowDials struct{ gossip.Network }
+
+func (s slowDials) Dial(ctx context.Context, to mesh.NodeID) (net.Conn, error) {
+	time.Sleep(8 * time.Second)
+	return s.Network.Dial(ctx, to)
+}
+
+// Two joins at once would hang this test, because virtual time stops while a goroutine waits for Serf's mutex.
+func TestAskingForAMissedNodeDoesNotOverlapAnotherJoin(t *testing.T) {
+	overMemory(t, 3, func(t *testing.T, w *world) {
+		w.until("all are alive", time.Minute, w.allAlive)
+		n := w.nodes[0]
+		n.stop()
+		n.start(w, slowDials{n.network})
+		n.SetAdmitted([]mesh.NodeID{1, 2})
+		n.SetPeerUp(2, true)
+		time.Sleep(21 * time.Second)
+
+		n.SetAdmitted([]mesh.NodeID{1, 2, 3, 4})
+		n.SetPeerUp(4, true) // it does not exist, so the joins repeat
+		time.Sleep(time.Minute)
+		if got := n.status(3); got != gossip.Alive {
+			t.Errorf("the missed node is %q", got)
+		}
+	})
+}

@@ -1,11 +1,9 @@
 package gossip
 
 import (
-	"context"
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/serf/serf"
 
@@ -19,16 +17,9 @@ const (
 
 // askForMissed asks a peer about the nodes that were announced before their admission was known here. An announcement is not repeated,
 // so a node without a direct connection would look unreachable for up to two minutes.
-func (g *Gossip) askForMissed(ctx context.Context, sf *serf.Serf) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(joinRetry):
-		}
-		if peer, ok := g.nextToAsk(); ok {
-			g.join(sf, peer)
-		}
+func (g *Gossip) askForMissed(sf *serf.Serf) {
+	if peer, ok := g.nextToAsk(); ok {
+		g.join(sf, peer)
 	}
 }
 
