@@ -210,14 +210,8 @@ func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr net.Ad
 	if err != nil {
 		return nil, wireError(err)
 	}
-	took := time.Since(began)
-	s, err := e.greet(ctx, conn, want, class)
-	if err == nil {
-		e.mu.Lock()
-		s.peer.times.observeHandshake(took)
-		e.mu.Unlock()
-	}
-	return s, err
+	e.observeHandshake(conn, time.Since(began))
+	return e.greet(ctx, conn, want, class)
 }
 
 // directWait limits how long a stream waits for a first direct attempt before it looks for a path through another node.

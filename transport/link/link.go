@@ -330,7 +330,13 @@ const (
 	refuseAbove   = 512
 )
 
-type halfOpenKey struct{}
+// incoming describes the handshake of an incoming connection. It is in the connection's context, under incomingKey.
+type incoming struct {
+	began time.Time
+	done  func() // stops counting it as half-open
+}
+
+type incomingKey struct{}
 
 // newTransport returns a QUIC transport on conn, which counts its incoming handshakes in halfOpen.
 func newTransport(conn net.PacketConn, halfOpen *atomic.Int64) *quic.Transport {
@@ -349,7 +355,7 @@ func newTransport(conn net.PacketConn, halfOpen *atomic.Int64) *quic.Transport {
 			}
 			done := sync.OnceFunc(func() { halfOpen.Add(-1) })
 			context.AfterFunc(ctx, done)
-			return context.WithValue(ctx, halfOpenKey{}, done), nil
+			return context.WithValue(ctx, incomingKey{}, incoming{began: time.Now(), done: done}), nil
 		},
 	}
 }
@@ -473,14 +479,18 @@ func (e *Endpoint) acceptLoop(ctx context.Context, ln *quic.Listener) {
 		if err != nil {
 			return // only when ctx ends or the listener was closed
 		}
-		if done, ok := conn.Context().Value(halfOpenKey{}).(func()); ok {
-			done()
-		}
+		handshake := conn.Context().Value(incomingKey{}).(incoming)
+		handshake.done()
+		took := time.Since(handshake.began)
+
 		// The accept queue holds only 32 connections, so this loop must not block.
 		if conn.ConnectionState().TLS.NegotiatedProtocol == alpnJoin {
 			e.spawn(func(ctx context.Context) { e.acceptJoin(ctx, conn) })
 		} else {
-			e.spawn(func(ctx context.Context) { e.acceptMesh(ctx, conn) })
+			e.spawn(func(ctx context.Context) {
+				e.observeHandshake(conn, took)
+				e.acceptMesh(ctx, conn)
+			})
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/quic-go/quic-go"
+
 	"posthouse/transport/link/repair"
 )
 
@@ -21,8 +23,17 @@ const (
 // the queue that a handshake causes also lengthens its round trips. Endpoint.mu guards it.
 type pathTimes struct{ handshake, rtt time.Duration }
 
-func (t *pathTimes) observeHandshake(took time.Duration) {
-	t.handshake = min(took, cmp.Or(t.handshake, took))
+// observeHandshake records how long a connection's handshake took. Both ends do so, because a node whose dials
+// yield to the peer's may never complete one of its own.
+func (e *Endpoint) observeHandshake(conn *quic.Conn, took time.Duration) {
+	p, err := e.peerOf(conn)
+	if err != nil {
+		return // the hello fails with the same error
+	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	p.times.handshake = min(took, cmp.Or(p.times.handshake, took))
 }
 
 func (t *pathTimes) observeRTT(s *session) {

@@ -88,18 +88,40 @@ func TestDialingLostPeersLeavesMostOfANarrowLine(t *testing.T) {
 		for class := Bulk; class < classes; class++ {
 			s.callUntilDirect(s.narrow, s.peers[0], class)
 		}
-		began, before := time.Now(), s.up.carried()
-		for range 300 {
-			s.narrow.SendDatagram(s.peers[1].id, []byte("ping"))
-			time.Sleep(time.Second)
-		}
-		share := float64(s.up.carried()-before) / s.up.rate / time.Since(began).Seconds()
-		if t.Logf("dials take %.0f%% of the uplink", 100*share); share > 0.5 {
-			t.Error("that is too much")
-		}
-		s.peers[1].start()
-		s.until("the peer is back", time.Minute, func() bool { return s.narrow.up(s.peers[1].id) })
+		s.checkDialsToLostPeers()
 	})
+}
+
+// A node's own dials can all lose the race against those of its peer. Here, it has no address to dial.
+func TestAcceptedHandshakesRevealANarrowLine(t *testing.T) {
+	behindNarrowLine(t, 3, func(t *testing.T, s *narrowSite) {
+		members := s.world.peers()
+		members[1].Addrs = nil
+		s.narrow.SetPeers(s.narrow.id, members[:2])
+		s.narrow.start()
+		s.peers[0].start()
+		s.connected()
+
+		s.narrow.SetPeers(s.narrow.id, members)
+		s.checkDialsToLostPeers()
+	})
+}
+
+// checkDialsToLostPeers checks that dials to the stopped peers leave half of the uplink, and that a peer connects when it starts.
+func (s *narrowSite) checkDialsToLostPeers() {
+	began, before := time.Now(), s.up.carried()
+	for range 300 {
+		s.narrow.SendDatagram(s.peers[1].id, []byte("ping"))
+		time.Sleep(time.Second)
+	}
+	share := float64(s.up.carried()-before) / s.up.rate / time.Since(began).Seconds()
+	s.t.Logf("dials take %.0f%% of the uplink", 100*share)
+	if share > 0.5 {
+		s.t.Error("that is too much")
+	}
+
+	s.peers[1].start()
+	s.until("the peer is back", time.Minute, func() bool { return s.narrow.up(s.peers[1].id) })
 }
 
 func TestCongestionIsNotMistakenForASizeLimit(t *testing.T) {
