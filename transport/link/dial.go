@@ -210,7 +210,7 @@ func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr net.Ad
 	if err != nil {
 		return nil, wireError(err)
 	}
-	e.observeHandshake(conn, time.Since(began))
+	e.observeHandshake(conn, time.Since(began), true)
 	return e.greet(ctx, conn, want, class)
 }
 

@@ -16,24 +16,29 @@ import (
 
 // line is the bottleneck in front of one node, with a drop-tail buffer. All other nodes share it.
 type line struct {
-	mu       sync.Mutex
-	rate     float64       // bytes per second
-	rtt      time.Duration // when empty
-	buffer   time.Duration
-	loss     float64
-	jitter   time.Duration // the mean of a random extra delay that changes every 10 ms, as on a radio link
-	extra    time.Duration // its current value
-	arrival  time.Time     // of the last packet, less the round trip
-	isUplink bool          // it carries the node's outgoing packets instead
-	random   *rand.Rand
-	free     time.Time // when the last packet has been transmitted
-	bytes    int
+	mu        sync.Mutex
+	rate      float64       // bytes per second
+	rtt       time.Duration // when empty
+	buffer    time.Duration
+	loss      float64
+	jitter    time.Duration // the mean of a random extra delay that changes every 10 ms, as on a radio link
+	extra     time.Duration // its current value
+	arrival   time.Time     // of the last packet, less the round trip
+	isUplink  bool          // it carries the node's outgoing packets instead
+	random    *rand.Rand
+	free      time.Time // when the last packet has been transmitted
+	bytes     int
+	overflows atomic.Int64 // packets that found the buffer full
 }
 
 func (l *line) drops() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Until(l.free) > l.buffer || l.random.Float64() < l.loss
+	if time.Until(l.free) > l.buffer {
+		l.overflows.Add(1)
+		return true
+	}
+	return l.random.Float64() < l.loss
 }
 
 func (l *line) carries(p simnet.Packet) bool {

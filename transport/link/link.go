@@ -488,7 +488,7 @@ func (e *Endpoint) acceptLoop(ctx context.Context, ln *quic.Listener) {
 			e.spawn(func(ctx context.Context) { e.acceptJoin(ctx, conn) })
 		} else {
 			e.spawn(func(ctx context.Context) {
-				e.observeHandshake(conn, took)
+				e.observeHandshake(conn, took, false)
 				e.acceptMesh(ctx, conn)
 			})
 		}

@@ -15,17 +15,22 @@ const (
 	// A line counts as narrow from minHandshakeCost, which is about 500 kbit/s. maxHandshakeCost is about 50 kbit/s.
 	minHandshakeCost = 100 * time.Millisecond
 	maxHandshakeCost = time.Second
+	// The pacer treats a path as narrow from narrowPathCost. That is lower, because only one direction may be slow.
+	narrowPathCost = 50 * time.Millisecond
 	// roundCosts is the pause per unreachable peer, in handshakes. It leaves most of the line for other traffic.
 	roundCosts = 8
 )
 
 // pathTimes holds the shortest times that were measured to a peer, or 0. They may be of different connections, because
 // the queue that a handshake causes also lengthens its round trips. Endpoint.mu guards it.
-type pathTimes struct{ handshake, rtt time.Duration }
+type pathTimes struct{ dialed, accepted, rtt time.Duration }
+
+// handshake prefers the time of a dialed handshake. That of an accepted one omits the first packet, so it cannot prove that a path is wide.
+func (t *pathTimes) handshake() time.Duration { return cmp.Or(t.dialed, t.accepted) }
 
 // observeHandshake records how long a connection's handshake took. Both ends do so, because a node whose dials
 // yield to the peer's may never complete one of its own.
-func (e *Endpoint) observeHandshake(conn *quic.Conn, took time.Duration) {
+func (e *Endpoint) observeHandshake(conn *quic.Conn, took time.Duration, isDialer bool) {
 	p, err := e.peerOf(conn)
 	if err != nil {
 		return // the hello fails with the same error
@@ -33,7 +38,11 @@ func (e *Endpoint) observeHandshake(conn *quic.Conn, took time.Duration) {
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	p.times.handshake = min(took, cmp.Or(p.times.handshake, took))
+	shortest := &p.times.accepted
+	if isDialer {
+		shortest = &p.times.dialed
+	}
+	*shortest = min(took, cmp.Or(*shortest, took))
 }
 
 func (t *pathTimes) observeRTT(s *session) {
@@ -49,10 +58,10 @@ func (e *Endpoint) handshakeCost() (cost time.Duration) {
 		if s := p.current(Control); s != nil {
 			p.times.observeRTT(s)
 		}
-		if p.times.handshake == 0 {
+		if p.times.handshake() == 0 {
 			continue
 		}
-		excess := p.times.handshake - p.times.rtt
+		excess := p.times.handshake() - p.times.rtt
 		if excess < minHandshakeCost || p.times.rtt == 0 {
 			return 0
 		}
@@ -92,8 +101,9 @@ func (s *session) isCongested() bool {
 // isLongAndWide reports whether a handshake beside the control connection s is worth sending twice. The caller holds e.mu.
 func (s *session) isLongAndWide() bool {
 	roundTrip := s.conn.ConnectionStats().MinRTT
-	handshake := s.peer.times.handshake
-	isWide := handshake > 0 && handshake-roundTrip < minHandshakeCost // an unmeasured path may be narrow
+	handshake := s.peer.times.dialed
+	// An unmeasured path may be narrow. So may one whose round trips exceed a handshake, because they have all waited in a queue.
+	isWide := handshake > 0 && (handshake-roundTrip).Abs() < minHandshakeCost
 	hasRoom := isWide && !s.isCongested() && !s.peer.isMetered
 	return hasRoom && s.socket == nil && roundTrip >= repair.LongRoundTrip
 }

@@ -31,6 +31,7 @@ const (
 	packet        = 1150       // stream bytes that fit in a packet
 	burst         = 5 * packet // sent at once after a pause: a typical message, or 0.8 s at 64 kbit/s
 	initialWindow = burst + packet
+	narrowWindow  = 2 * packet // replaces initialWindow on a narrow path
 	maxWindow     = 64 << 20
 	chunk         = 28 * packet // maximum bytes in one paced write
 
@@ -48,6 +49,8 @@ type pacer struct {
 	stats  func() quic.ConnectionStats
 	uplink *uplink
 	turn   chan struct{} // held by the writer that is next
+	// handshake is the peer's fastest one, or 0. It is set before the first write.
+	handshake time.Duration
 
 	mu       sync.Mutex
 	window   float64   // bytes
@@ -57,10 +60,13 @@ type pacer struct {
 	next     time.Time // when the next chunk is due
 	heldAt   time.Time // when a writer last had to wait, for the pacer or for QUIC
 	sentAt   time.Time // of the last chunk
+	isNarrow bool      // the path's buffer probably holds only a few packets
 
 	polledAt   time.Time
 	received   uint64    // packets at that time
 	receivedAt time.Time // when that number was seen to change
+	lostBytes  uint64    // at polledAt; narrow paths only
+	overflowAt time.Time // of the last loss beside a queue; narrow paths only
 
 	base          time.Duration // round trip without our queue
 	lowest, prior time.Duration // lowest round trip in this period and in the one before; 0 if unknown
@@ -169,6 +175,7 @@ func (p *pacer) admit(now time.Time, n int) (admitted int, _ time.Duration) {
 	if p.sentAt.IsZero() && p.window == initialWindow && now.Before(p.uplink.busyUntil()) {
 		p.window, n = max(packet, p.least), min(n, packet) // several first bursts together would overflow a narrow line
 	}
+	p.detectNarrowPath(st)
 	p.observe(now, st)
 	hasDrained := p.renewBaseline(now, st)
 	// QUIC does not report acknowledgments, so a waiting writer polls for them.
@@ -194,6 +201,18 @@ func (p *pacer) admit(now time.Time, n int) (admitted int, _ time.Duration) {
 	return n, 0
 }
 
+// detectNarrowPath compares the handshake with the shortest round trip so far. The first ones may have waited in a queue.
+func (p *pacer) detectNarrowPath(st quic.ConnectionStats) {
+	if p.isNarrow || p.handshake-min(st.MinRTT, p.base) < narrowPathCost {
+		return
+	}
+
+	p.isNarrow = true
+	if p.window == initialWindow {
+		p.window = narrowWindow
+	}
+}
+
 // observe removes the flights that were sent more than a round trip before the last packet arrived, and adjusts the window.
 func (p *pacer) observe(now time.Time, st quic.ConnectionStats) {
 	rtt := max(st.LatestRTT, time.Microsecond)
@@ -216,9 +235,39 @@ func (p *pacer) observe(now time.Time, st quic.ConnectionStats) {
 		total = max(total, delivered)
 	}
 	p.inFlight -= delivered
-	if delivered > 0 && isTimely {
-		p.adjust(rtt, total, float64(delivered)/min(p.window, float64(st.CongestionWindow)))
+
+	if p.isNarrow {
+		p.observeLoss(now, st, isTimely)
 	}
+	if delivered > 0 && isTimely {
+		limit := p.windowLimit(now, rtt, delivered)
+		p.adjust(rtt, total, float64(delivered)/min(p.window, float64(st.CongestionWindow)))
+		p.window = min(p.window, limit)
+	}
+}
+
+// observeLoss shrinks the window by the bytes that a full buffer has dropped, but at most by half. The round trip cannot
+// show that excess, and QUIC's own window takes seconds to shrink to a few packets.
+func (p *pacer) observeLoss(now time.Time, st quic.ConnectionStats, isTimely bool) {
+	lost := float64(st.BytesLost) - float64(p.lostBytes) // negative if a packet has arrived after all
+	p.lostBytes = st.BytesLost
+	hasQueue := st.LatestRTT-st.MinRTT > congestedDelay
+	if lost > 0 && hasQueue && isTimely {
+		p.window = max(p.window-lost, p.window/2, p.least)
+		p.overflowAt = now
+	}
+}
+
+// windowLimit returns the size to which the delivered bytes may raise the window. On a narrow path, the short round trip of
+// one small packet would otherwise raise it to several times the buffer.
+func (p *pacer) windowLimit(now time.Time, rtt time.Duration, delivered int) float64 {
+	switch {
+	case !p.isNarrow:
+		return maxWindow
+	case now.Sub(p.overflowAt) < 2*rtt: // QUIC is retransmitting
+		return p.window
+	}
+	return p.window + float64(delivered)/2
 }
 
 // adjust updates the baseline and the window, given that the round trip was rtt with total bytes in flight.

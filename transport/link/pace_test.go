@@ -89,6 +89,30 @@ func TestALossDuringThePauseExtendsIt(t *testing.T) {
 	}
 }
 
+func TestOnlyAnOverflowOfANarrowPathShrinksTheWindow(t *testing.T) {
+	for name, c := range map[string]struct {
+		isNarrow bool
+		rtt      time.Duration
+		lost     uint64
+		want     float64
+	}{
+		"an overflow":      {true, 300 * time.Millisecond, packet, initialWindow - packet},
+		"a large overflow": {true, 300 * time.Millisecond, 10 * packet, initialWindow / 2},
+		"a random loss":    {true, 40 * time.Millisecond, packet, initialWindow},
+		"a wide path":      {false, 300 * time.Millisecond, packet, initialWindow},
+	} {
+		st := quic.ConnectionStats{LatestRTT: c.rtt, MinRTT: 30 * time.Millisecond, BytesLost: c.lost}
+		p := newPacer(Bulk.priority(), func() quic.ConnectionStats { return st }, new(uplink), st.MinRTT, 0)
+		p.isNarrow = c.isNarrow
+		p.polledAt = time.Now()
+
+		p.observe(p.polledAt, st)
+		if p.window != c.want {
+			t.Errorf("%s: the window has %.0f bytes, want %.0f", name, p.window, c.want)
+		}
+	}
+}
+
 func bulkBeside(t *testing.T, rate float64, size int, share, later float64, most time.Duration) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]

@@ -242,6 +242,7 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.No
 	for class := Bulk; class < classes; class++ {
 		if s.features.supported(class) == s.class {
 			s.pacers[class] = newPacer(class.priority(), conn.ConnectionStats, &e.uplink, rtt, p.windows[class])
+			s.pacers[class].handshake = p.times.handshake()
 		}
 	}
 	return s

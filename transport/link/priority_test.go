@@ -102,6 +102,28 @@ func TestMailToManyOfficesKeepsTheDelayOnANarrowUplinkBounded(t *testing.T) {
 	}
 }
 
+// A full buffer drops heartbeats as well as mail.
+func TestMailFromManyOfficesRarelyOverflowsANarrowLine(t *testing.T) {
+	behindLine(t, &line{rate: mbit / 4, rtt: 20 * time.Millisecond, buffer: 300 * time.Millisecond}, 4, func(s *site) {
+		for _, n := range s.senders {
+			s.send(n, Bulk, []byte("hello"))
+		}
+		time.Sleep(5 * time.Second)
+
+		s.overflows.Store(0)
+		for _, n := range s.senders {
+			s.flood(n, Bulk)
+		}
+		time.Sleep(4 * time.Second)
+
+		dropped := s.overflows.Load()
+		s.t.Logf("%d packets were dropped", dropped)
+		if dropped > 100 {
+			s.t.Error("that is as many as the line carries in this time")
+		}
+	})
+}
+
 func TestACopyFillsAnIdleLineWithLittleDelay(t *testing.T) {
 	for _, l := range []*line{dsl(), {rate: 8 * mbit, rtt: 150 * time.Millisecond, buffer: time.Minute}} {
 		behindLine(t, l, 1, func(s *site) {
