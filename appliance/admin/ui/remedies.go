@@ -124,6 +124,7 @@ func serverRemedies() []remedy {
 		newRemedy(i18n.Text("An office gets no updates"), "/help/updates#install-or-replace-the-signing-key", alerts.UpdatesUnavailable),
 		newRemedy(i18n.Text("An office needs an update"), updatesPath,
 			alerts.MeshUnreadable, alerts.OfficeDowngraded, alerts.RestorePointsUnsupported, alerts.ReplicationUnsupported,
+			alerts.LargeBackupUnsupported,
 			alerts.SecurityNotEnforced, alerts.SettingsIgnored),
 		newRemedy(i18n.Text("The webhook is failing"), alertSettingsPath, alerts.WebhookFailing),
 		newRemedy(i18n.Text("The heartbeat is failing"), alertSettingsPath, alerts.HeartbeatFailing),

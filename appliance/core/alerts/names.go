@@ -353,6 +353,9 @@ const (
 	// RestorePointsUnsupported reports that the office that stores this office's backups runs a
 	// version of Posthouse that keeps only the latest backup.
 	RestorePointsUnsupported = "backup.no-points"
+	// LargeBackupUnsupported reports that an office tried to make or read a backup that has too many files for its
+	// version of Posthouse.
+	LargeBackupUnsupported = "backup.older"
 	// OfficeRestored reports that an office was restored from a backup.
 	OfficeRestored = "office.restored"
 	// RestoreAwaited reports that mailboxes at this office defer their mail until they are restored from a backup.

@@ -106,6 +106,7 @@ func (s *Source) addArchive(add func(name string, content *io.SectionReader) err
 
 // ArchiveBytes returns the part of SizeBytes that only the restore of a machine needs.
 func (x *Summary) ArchiveBytes() (total int64) {
+	total = x.Omitted.ArchiveBytes
 	for _, file := range x.Files {
 		if isArchived(file) {
 			_, size := parseArchived(file)
@@ -163,7 +164,7 @@ type (
 	}
 	storedManifest struct {
 		plainManifest
-		Archive []pointFile `json:"archive,omitempty"`
+		Archive []*pointFile `json:"archive,omitempty"`
 	}
 )
 
@@ -189,7 +190,7 @@ func (x *Summary) UnmarshalJSON(b []byte) error {
 // MarshalJSON implements json.Marshaler.
 func (m manifest) MarshalJSON() ([]byte, error) {
 	s := storedManifest{plainManifest: plainManifest(m)}
-	s.Files, s.Archive = cutArchive(m.Files, func(f pointFile) string { return f.Name })
+	s.Files, s.Archive = cutArchive(m.Files, func(f *pointFile) string { return f.Name })
 	return json.Marshal(s)
 }
 

@@ -39,6 +39,10 @@ import (
 // Each chunk is preceded by its length (4 bytes). An empty chunk ends the file. A missing file is empty. The reply to put and
 // keep is "ok" or "full". SOURCE, compare, at, points and read need Summary.Protocol 2. No request
 // deletes or changes a restore point.
+//
+// A line has at most 8 MiB. "list NODE pages" accepts a paged Summary, and "list NODE brief" asks for a brief one (summary.go).
+// Older versions ignore that word. With Summary.TakesPages, keep takes a paged Summary, and "compare pages" takes pairs of a
+// name and a SOURCE, and replies, in pages.
 const Service = "backup/1"
 
 const (
@@ -72,6 +76,13 @@ type Summary struct {
 	// uses it to estimate the space that restore points need.
 	Turnover Turnover `json:"turnover,omitzero"`
 
+	// Omitted is set if this is a brief summary that lists only some of the files; see Describe.
+	Omitted Omitted `json:"omitted,omitzero"`
+	// Paged is set only in the stub of a paged summary, and holds the brief summary.
+	Paged *Summary `json:"paged,omitempty"`
+
+	versionByFile map[string]int // nil until indexVersions is called
+
 	// The remaining fields describe the destination. They are set in replies and never stored.
 
 	Protocol    int  `json:"protocol,omitempty"`     // the destination's protocol version: 2, or 0 if it lacks restore points and checksums
@@ -79,6 +90,7 @@ type Summary struct {
 	IsFull      bool `json:"full,omitempty"`         // the destination is full: it has no space for more files
 
 	KeepsArchive bool `json:"keeps_archive,omitempty"` // the destination keeps the files of mail archives; see archive.go
+	TakesPages   bool `json:"takes_pages,omitempty"`   // the destination accepts lists of any length
 
 	// DamagedManifest is set if this backup is used instead of a newer one in a bucket, and names that one's list of files.
 	DamagedManifest string `json:"damaged_manifest,omitempty"`

@@ -328,6 +328,9 @@ func (c conn) Close() error                { return nil }
 func FuzzServe(f *testing.F) {
 	f.Add([]byte("put a.seg.age\n\x00\x00\x00\x01x\x00\x00\x00\x00"))
 	f.Add([]byte("keep\n{\"files\":[\"a.seg.age\"]}\n"))
+	paged := bytes.NewBufferString("keep\n")
+	(&Summary{Files: []string{"a.seg.age"}}).writePaged(paged)
+	f.Add(paged.Bytes())
 	f.Add([]byte("get 0000000000000001 ../../x.age\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		fs := simfs.New()

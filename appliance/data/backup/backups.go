@@ -98,6 +98,7 @@ type Backups struct {
 	isLoaded bool
 	extra    extraSchedule
 	stored   map[string]storedState // by NODE directory
+	refused  map[mesh.NodeID]refusal
 	// progress is that of the running or paused backup, or zero before it has compared its files.
 	progress apitypes.CopyProgress
 	meter    copyrate.Meter
@@ -116,12 +117,13 @@ type Backups struct {
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
 func New(h part.Host, d Deps) *Backups {
 	state := h.Company.State()
-	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}}
+	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}, refused: map[mesh.NodeID]refusal{}}
 	b.is.IsUnknown = true
 	b.kept = &Store{
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
 		ExtraDir:  func() string { return settingFolder.Get(state) },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
+		onOlder: b.noteOlder, knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{},
 		// Mail takes priority. Only an office that was rolled back to an older version sends a backup to a relay server.
 		lacksSpace: func() bool { return b.Store.Journal().Full() || b.isRelay() },
 	}
@@ -384,6 +386,8 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 		case ctx.Err() != nil: // a stop is not a failure
 		case errors.Is(err, link.ErrUnreachable):
 			is.Error = to + ", which stores the backup, is unreachable."
+		case errors.Is(err, ErrOlderStore):
+			is.Error = ExplainOlder(to).Error()
 		case errors.Is(err, ErrFull):
 			is.Error = fmt.Sprintf("There is not enough disk space for the backup at %s.", to)
 		default:

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -24,6 +23,7 @@ import (
 //
 //	NODE/index-NUMBER.json  a bucketIndex, sealed like a manifest; the highest intact one counts
 //	NODE/files/SHA256.json  a bucketManifest
+//	NODE/files/SHA256.list  a part of the manifest of a large backup
 //	NODE/files/SHA256.age   an encrypted file, as the storing office received it
 //
 // An update writes the files, then the manifest, then the next index, and only then deletes anything. No intact object
@@ -31,6 +31,9 @@ import (
 
 // compressedIndex is the version of an index whose latest backup is compressed. It makes older releases ask for an update.
 const compressedIndex = 2
+
+// largeIndex is the version of an index while any of its backups is large. An older writer would delete that backup's objects.
+const largeIndex = 3
 
 func (x *Summary) indexVersion() int {
 	if x.isCompressed() {
@@ -41,7 +44,7 @@ func (x *Summary) indexVersion() int {
 
 // bucketIndex lists the backups of one office in a bucket.
 type bucketIndex struct {
-	Version int           `json:"version"` // 1, or compressedIndex
+	Version int           `json:"version"` // 1, compressedIndex or largeIndex
 	Entries []bucketEntry `json:"entries"` // oldest first; the last one is the latest backup
 	Policy  policy        `json:"policy"`
 	Expiry  dayCount      `json:"expiry,omitzero"`
@@ -57,12 +60,16 @@ type bucketEntry struct {
 	Office   string    `json:"office"`
 	MadeAt   time.Time `json:"made_at"`  // Summary.At, by the sender's clock
 	Manifest string    `json:"manifest"` // its SHA-256
+	// Brief, if not nil, describes a backup with many files, so that finding it does not need the manifest.
+	Brief *bucketManifest `json:"brief,omitempty"`
 }
 
 // bucketManifest maps the files of a backup to objects.
 type bucketManifest struct {
 	Summary Summary               `json:"summary"`
 	Files   map[string]bucketFile `json:"files"`
+	// Parts holds the SHA-256 of each part of a large backup's list. Summary and Files are then incomplete.
+	Parts []string `json:"parts,omitempty"`
 }
 
 type bucketFile struct {
@@ -125,7 +132,7 @@ func readIndex(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID) (bucketIn
 			return ix, err
 		}
 		if payload, ok := unseal(b); ok {
-			if json.Unmarshal(payload, &ix) != nil || ix.Version < 1 || ix.Version > compressedIndex {
+			if json.Unmarshal(payload, &ix) != nil || ix.Version < 1 || ix.Version > largeIndex {
 				return ix, fmt.Errorf("%s in the bucket was written by a newer version: install that version first", name)
 			}
 			return ix, nil
@@ -136,12 +143,17 @@ func readIndex(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID) (bucketIn
 
 // readBucketManifest returns errManifest if the manifest is missing or damaged.
 func readBucketManifest(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, e bucketEntry) (m bucketManifest, err error) {
-	b, err := bucket.Read(ctx, e.object(of))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	b, err := readChecked(ctx, bucket, e.object(of), e.Manifest)
+	if err != nil {
 		return m, err
 	}
-	if fmt.Sprintf("%x", sha256.Sum256(b)) != e.Manifest || json.Unmarshal(b, &m) != nil {
+	if json.Unmarshal(b, &m) != nil {
 		return m, errManifest
+	}
+
+	if m.Summary.Paged != nil {
+		m.Summary = *m.Summary.Paged
+		delete(m.Files, stubFile)
 	}
 	return m, nil
 }
@@ -207,6 +219,7 @@ func (u bucketUpdate) run(ctx context.Context) (bucketIndex, error) {
 			return e.ID != latest && !slices.ContainsFunc(points, func(p Point) bool { return p.ID == e.ID && isRetained(p) })
 		})
 	}
+	ix.Version = inspected.indexVersion(ix)
 	b, err := seal(ix)
 	if err == nil {
 		err = u.bucket.Write(ctx, fmt.Sprintf("%s%010d.json", indexPrefix(u.of), ix.number+1), b)
@@ -229,7 +242,7 @@ func (u bucketUpdate) run(ctx context.Context) (bucketIndex, error) {
 // addLatest uploads the store's latest backup, if the bucket lacks it, and adds it to ix.
 func (u bucketUpdate) addLatest(ctx context.Context, ix *bucketIndex, now time.Time) error {
 	dir := u.store.of(u.of)
-	x := u.store.read(dir)
+	x := u.store.readBrief(dir)
 	if from, _ := u.expiry(x.At); !ix.lacks(x, now) || !from.IsZero() && !now.Before(from) {
 		return nil
 	}
@@ -240,7 +253,7 @@ func (u bucketUpdate) addLatest(ctx context.Context, ix *bucketIndex, now time.T
 	if x = h.latest; len(x.Files) == 0 { // it has expired meanwhile
 		return nil
 	}
-	e, err := u.uploadLatest(ctx, h)
+	e, err := u.uploadLatest(ctx, h, false)
 	if err != nil {
 		return err
 	}
@@ -260,19 +273,29 @@ func newBucketEntry(x Summary, manifestSum string) bucketEntry {
 	return e
 }
 
-// uploadLatest uploads the files of the latest backup that the bucket lacks, and then its manifest.
-func (u bucketUpdate) uploadLatest(ctx context.Context, h *history) (e bucketEntry, err error) {
+// uploadLatest uploads the files of the latest backup that the bucket lacks, and then its manifest. A repair trusts no stored part.
+func (u bucketUpdate) uploadLatest(ctx context.Context, h *history, isRepair bool) (e bucketEntry, err error) {
 	stored, err := u.bucket.List(ctx, filesPrefix(u.of))
 	if err != nil {
 		return e, err
 	}
 	m := bucketManifest{Summary: h.latest, Files: map[string]bucketFile{}}
 	m.Summary.Point, m.Summary.Versions, m.Summary.Turnover = 0, nil, Turnover{} // these describe the store
+	h.latest.indexVersions()
 	for _, name := range h.latest.Files {
 		if !u.isCurrent() {
 			return e, errSuperseded
 		}
 		if m.Files[name], err = u.upload(ctx, h, name, stored); err != nil {
+			return e, err
+		}
+	}
+
+	if isRepair {
+		stored = nil
+	}
+	if m.Summary.isLarge() {
+		if m, err = u.uploadParts(ctx, m, stored); err != nil {
 			return e, err
 		}
 	}

@@ -98,9 +98,13 @@ func newBucketKeeper(t *testing.T, keep Retention) *bucketKeeper {
 	return &bucketKeeper{keeper: newKeeper(t, keep), s3: newFakeS3(t), checks: newBucketChecks(bucketLocation{})}
 }
 
+func (k *bucketKeeper) updateFrom(store *Store) bucketUpdate {
+	return bucketUpdate{bucket: k.s3.Bucket, store: store, of: sender, expiry: func(time.Time) (time.Time, int) { return k.expires, 3 },
+		checks: k.checks, isCurrent: func() bool { return true }, mayDelete: func() bool { return !k.isCutOff }}
+}
+
 func (k *bucketKeeper) update() error {
-	_, err := bucketUpdate{bucket: k.s3.Bucket, store: k.store(), of: sender, expiry: func(time.Time) (time.Time, int) { return k.expires, 3 },
-		checks: k.checks, isCurrent: func() bool { return true }, mayDelete: func() bool { return !k.isCutOff }}.run(k.Context())
+	_, err := k.updateFrom(k.store()).run(k.Context())
 	return err
 }
 

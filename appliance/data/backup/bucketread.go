@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -38,13 +39,11 @@ func FindFrom(ctx context.Context, h part.Host, r apitypes.RestoreRequest) (mesh
 	if !apitypes.IsBucketURL(r.From) {
 		return Find(h.Env.Disk, r.From, r.Office)
 	}
-	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
-	defer cancel()
 	bucket, err := openFrom(h, r)
 	if err != nil {
 		return 0, Summary{}, err
 	}
-	names, err := bucket.List(ctx, "")
+	names, err := listOffices(ctx, bucket)
 	if err != nil {
 		return 0, Summary{}, err
 	}
@@ -55,7 +54,7 @@ func FindFrom(ctx context.Context, h part.Host, r apitypes.RestoreRequest) (mesh
 		if err != nil {
 			continue
 		}
-		switch x, err := List(ctx, id, dial); {
+		switch x, err := Describe(ctx, id, dial); {
 		case isBucketFailure(err):
 			return 0, Summary{}, err
 		case err != nil: // damage to one office's backup must not block the others
@@ -71,6 +70,14 @@ func FindFrom(ctx context.Context, h part.Host, r apitypes.RestoreRequest) (mesh
 		return 0, Summary{}, unreadable
 	}
 	return id, x, err
+}
+
+// listOffices lists the top level of a bucket, and thereby shows within BucketTimeout whether it responds. Reading an index can
+// have no such limit, because all objects are listed if it is missing.
+func listOffices(ctx context.Context, bucket *s3.Bucket) (map[string]s3.Object, error) {
+	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
+	defer cancel()
+	return bucket.List(ctx, "")
 }
 
 // isBucketFailure reports whether the S3 service caused an error, as opposed to the content of an object.
@@ -162,16 +169,25 @@ func (r *bucketReader) serve(ctx context.Context, c net.Conn) error {
 	if words[0] == "points" {
 		return json.NewEncoder(c).Encode(ix.points())
 	}
-	e, m, err := r.manifestOf(ctx, bucket, of, ix, point)
+	if len(words) < 3 {
+		return errUnknownRequest
+	}
+
+	wantsBrief := words[0] == "list" && words[2] == "brief"
+	isEnough := func(brief *bucketManifest) bool {
+		_, hasFile := brief.Files[words[2]]
+		return wantsBrief || hasFile
+	}
+	e, m, err := r.manifestOf(ctx, bucket, of, ix, point, isEnough)
 	if err != nil {
 		return err
 	}
+	if wantsBrief {
+		m.Summary = m.Summary.brief()
+	}
 	if words[0] == "list" {
 		m.Summary.Protocol = protocol
-		return json.NewEncoder(c).Encode(m.Summary)
-	}
-	if len(words) < 3 {
-		return errUnknownRequest
+		return m.Summary.writeReply(c)
 	}
 	switch f, ok := m.Files[words[2]]; {
 	case !ok:
@@ -200,21 +216,23 @@ func (r *bucketReader) serve(ctx context.Context, c net.Conn) error {
 }
 
 // manifestOf returns a restore point or, if point is 0, the latest backup whose manifest is intact. The results are zero
-// if there is no such backup.
-func (r *bucketReader) manifestOf(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, ix bucketIndex, point int) (
-	_ bucketEntry, m bucketManifest, failure error) {
+// if there is no such backup. It returns the brief manifest from the index instead if isEnough accepts that.
+func (r *bucketReader) manifestOf(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, ix bucketIndex, point int,
+	isEnough func(brief *bucketManifest) bool) (_ bucketEntry, m bucketManifest, failure error) {
 	for _, e := range slices.Backward(ix.Entries) {
 		if point != 0 && e.ID != point {
 			continue
 		}
-		m, err := cached(&r.manifests, e.Manifest, func() (bucketManifest, error) {
-			m, err := readBucketManifest(ctx, bucket, of, e)
-			if errors.Is(err, errManifest) {
-				return bucketManifest{}, nil
-			}
-			return m, err
-		})
+		var err error
+		if e.Brief != nil && isEnough(e.Brief) {
+			m = *e.Brief
+		} else {
+			m, err = r.wholeManifest(ctx, bucket, of, e)
+		}
 		if err == nil && m.Files == nil {
+			if e.Brief != nil { // the restore relies on the time and the users in the brief, so no other backup can stand in
+				return e, m, fmt.Errorf("%w; restore an earlier day with --as-of", errManifest)
+			}
 			failure = errManifest
 			continue
 		}
@@ -226,6 +244,17 @@ func (r *bucketReader) manifestOf(ctx context.Context, bucket *s3.Bucket, of mes
 		return e, m, err
 	}
 	return bucketEntry{}, m, failure
+}
+
+// wholeManifest returns the zero value if the manifest is damaged.
+func (r *bucketReader) wholeManifest(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, e bucketEntry) (bucketManifest, error) {
+	return cached(&r.manifests, e.Manifest, func() (bucketManifest, error) {
+		m, err := readWholeManifest(ctx, bucket, of, e)
+		if errors.Is(err, errManifest) {
+			return bucketManifest{}, nil
+		}
+		return m, err
+	})
 }
 
 // checkNotReplaced returns errReplaced if the bucket no longer has an entry, which explains why its objects are gone.

@@ -16,9 +16,18 @@ import (
 // inspection compares the backups of one office in a bucket with the objects there.
 type inspection struct {
 	stored map[string]s3.Object
-	uses   map[int][]bucketFile // by the ID of an entry; absent if its manifest is damaged
+	uses   map[int]entryUses        // by the ID of an entry
+	lists  map[string][]*bucketFile // the files in each intact manifest and part, by the name of its object
+	shared interner[bucketFile]
 	before map[string]fileCheck
 	files  map[string]fileCheck
+}
+
+// entryUses describes the manifest of an entry.
+type entryUses struct {
+	lists        []string // the objects of the manifest and its parts
+	isComplete   bool     // all of them are intact
+	indexVersion int      // what an index needs whose latest backup this is; 0 if unknown
 }
 
 // inspect sends missing and damaged objects again, and marks the entries that still lack one.
@@ -27,29 +36,83 @@ func (u bucketUpdate) inspect(ctx context.Context, ix *bucketIndex) (*inspection
 	if err != nil {
 		return nil, err
 	}
-	in := &inspection{stored: stored, uses: map[int][]bucketFile{}, before: u.checks.filesOf(u.of), files: map[string]fileCheck{}}
+	in := &inspection{
+		stored: stored,
+		uses:   map[int]entryUses{},
+		lists:  map[string][]*bucketFile{},
+		shared: interner[bucketFile]{},
+		before: u.checks.filesOf(u.of),
+		files:  map[string]fileCheck{},
+	}
 	local := sync.OnceValues(u.localCopies)
-	for i := range ix.Entries {
+	for i := range slices.Backward(ix.Entries) { // repairing the latest manifest also repairs the parts that others share
 		e := &ix.Entries[i]
-		m, err := readBucketManifest(ctx, u.bucket, u.of, *e)
+		err := u.readLists(ctx, in, e)
 		if errors.Is(err, errManifest) {
-			m, err = u.resendManifest(ctx, *e)
+			err = u.resendManifest(ctx, in, e)
 		}
 		e.IsDamaged = errors.Is(err, errManifest)
 		if err != nil && !e.IsDamaged {
 			return nil, err
 		}
-		for _, f := range m.Files {
-			in.uses[e.ID] = append(in.uses[e.ID], f)
-			if _, isDone := in.files[f.SHA256]; !isDone {
-				if in.files[f.SHA256], err = u.inspectFile(ctx, in, f, local); err != nil {
-					return nil, err
+
+		for _, list := range in.uses[e.ID].lists {
+			for _, f := range in.lists[list] {
+				if _, isDone := in.files[f.SHA256]; !isDone {
+					if in.files[f.SHA256], err = u.inspectFile(ctx, in, *f, local); err != nil {
+						return nil, err
+					}
 				}
+				e.IsDamaged = e.IsDamaged || in.files[f.SHA256].IsDamaged
 			}
-			e.IsDamaged = e.IsDamaged || in.files[f.SHA256].IsDamaged
 		}
 	}
 	return in, nil
+}
+
+// readLists adds an entry's manifest and its intact parts to the inspection, and sets e.Brief. It returns errManifest after damage.
+func (u bucketUpdate) readLists(ctx context.Context, in *inspection, e *bucketEntry) (damage error) {
+	e.Brief = nil
+	m, err := readBucketManifest(ctx, u.bucket, u.of, *e)
+	if err != nil {
+		return err
+	}
+	e.Brief = m.brief()
+	root := e.object(u.of)
+	uses := entryUses{lists: []string{root}, indexVersion: m.Summary.indexVersion()}
+	for _, f := range m.Files {
+		in.lists[root] = append(in.lists[root], in.shared.intern(f))
+	}
+
+	for _, sum := range m.Parts {
+		object := partObject(u.of, sum)
+		uses.lists = append(uses.lists, object)
+		uses.indexVersion = largeIndex
+		if in.lists[object] != nil {
+			continue
+		}
+
+		files, err := readPart(ctx, u.bucket, u.of, sum)
+		if errors.Is(err, errManifest) {
+			damage = err
+		} else if err != nil {
+			return err
+		}
+		for _, f := range files {
+			in.lists[object] = append(in.lists[object], in.shared.intern(f.bucketFile))
+		}
+	}
+	uses.isComplete = damage == nil
+	in.uses[e.ID] = uses
+	return damage
+}
+
+// indexVersion returns the version for an index whose entries were inspected.
+func (in *inspection) indexVersion(ix bucketIndex) int {
+	if slices.ContainsFunc(ix.Entries, func(e bucketEntry) bool { return in.uses[e.ID].indexVersion == largeIndex }) {
+		return largeIndex
+	}
+	return cmp.Or(in.uses[ix.latest().ID].indexVersion, ix.Version)
 }
 
 func (u bucketUpdate) inspectFile(ctx context.Context, in *inspection, f bucketFile, local func() (map[string]storedFile, error)) (
@@ -105,19 +168,20 @@ func (u bucketUpdate) localCopies() (map[string]storedFile, error) {
 }
 
 // resendManifest writes the manifest of the store's latest backup again. It returns errManifest for any other entry.
-func (u bucketUpdate) resendManifest(ctx context.Context, e bucketEntry) (bucketManifest, error) {
+func (u bucketUpdate) resendManifest(ctx context.Context, in *inspection, e *bucketEntry) error {
 	h, err := u.store.snapshot(u.store.of(u.of))
 	if err != nil || !h.latest.At.Equal(e.MadeAt) {
-		return bucketManifest{}, cmp.Or(err, errManifest)
+		return cmp.Or(err, errManifest)
 	}
-	if _, err := u.uploadLatest(ctx, h); err != nil {
-		return bucketManifest{}, err
+	if _, err := u.uploadLatest(ctx, h, true); err != nil {
+		return err
 	}
-	m, err := readBucketManifest(ctx, u.bucket, u.of, e)
+
+	err = u.readLists(ctx, in, e)
 	if err == nil {
 		u.checks.repaired.Add(1)
 	}
-	return m, err
+	return err
 }
 
 // record stores the state of the objects that the remaining entries use, and returns the names of all others.
@@ -125,12 +189,15 @@ func (u bucketUpdate) record(in *inspection, entries []bucketEntry) (unused []st
 	office := &officeChecks{Files: map[string]fileCheck{}}
 	for _, e := range entries {
 		delete(in.stored, e.object(u.of))
-		if len(in.uses[e.ID]) == 0 {
+		if !in.uses[e.ID].isComplete {
 			office.DamagedManifests++
 		}
-		for _, f := range in.uses[e.ID] {
-			delete(in.stored, f.object(u.of))
-			office.Files[f.SHA256] = in.files[f.SHA256]
+		for _, list := range in.uses[e.ID].lists {
+			delete(in.stored, list)
+			for _, f := range in.lists[list] {
+				delete(in.stored, f.object(u.of))
+				office.Files[f.SHA256] = in.files[f.SHA256]
+			}
 		}
 	}
 	u.checks.edit(func(r *checkRecord) {
@@ -163,7 +230,9 @@ func rebuildIndex(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, ix buc
 			return ix, err
 		}
 		if err == nil && len(m.Summary.Files) > 0 {
-			found = append(found, newBucketEntry(m.Summary, sum))
+			e := newBucketEntry(m.Summary, sum)
+			e.Brief = m.brief()
+			found = append(found, e)
 			versions[sum] = m.Summary.indexVersion()
 		}
 	}

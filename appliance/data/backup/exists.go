@@ -24,7 +24,7 @@ func (b *Backups) MayExist(ctx context.Context, lost mesh.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	isStoredAt := func(dial Dial) bool {
-		kept, err := List(ctx, lost, dial)
+		kept, err := Describe(ctx, lost, dial)
 		return err != nil || len(kept.Files) > 0
 	}
 	for _, x := range placement.Offices(b.state) {
@@ -49,6 +49,6 @@ func LatestInBucket(ctx context.Context, h part.Host, machine mesh.NodeID) (at t
 	}
 	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
 	defer cancel()
-	kept, err := List(ctx, machine, bucket)
+	kept, err := Describe(ctx, machine, bucket)
 	return kept.At, err != nil || len(kept.Files) > 0 // the restore reports a bucket that does not respond
 }

@@ -83,7 +83,7 @@ func (s *Store) age(id mesh.NodeID, now, from time.Time, days int) (isDeleted bo
 	defer s.lock()()
 	for _, dir := range s.dirs() {
 		dir = filepath.Join(dir, id.String())
-		if len(s.read(dir).Files) == 0 {
+		if len(s.readBrief(dir).Files) == 0 {
 			continue
 		}
 		count, err := s.readDayCount(dir)
@@ -131,7 +131,7 @@ func (s *Store) remove(dir string) error {
 	if err != nil {
 		return err
 	}
-	ids := h.unreadable
+	ids := append(h.unreadable, guardID)
 	for _, m := range h.manifests {
 		ids = append(ids, m.ID)
 	}

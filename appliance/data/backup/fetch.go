@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,11 +18,29 @@ import (
 	"posthouse/mesh"
 )
 
-// List returns the summary of a node's backup as stored at the destination.
-func List(ctx context.Context, nodeID mesh.NodeID, dial Dial) (x Summary, err error) {
-	err = ask(ctx, dial, "list "+nodeID.String(), func(r *bufio.Reader, _ net.Conn) error {
-		return json.NewDecoder(io.LimitReader(r, maxLine)).Decode(&x)
+// List returns the summary of a node's backup as stored at the destination. It can take minutes.
+func List(ctx context.Context, nodeID mesh.NodeID, dial Dial) (Summary, error) {
+	return askSummary(ctx, nodeID, "pages", dial)
+}
+
+// Describe is List for a caller that does not need every file name. Its reply is short, whatever the size of the backup.
+// The result has at least one file if there is a backup, and its exported methods work as on the whole list.
+func Describe(ctx context.Context, nodeID mesh.NodeID, dial Dial) (Summary, error) {
+	return askSummary(ctx, nodeID, "brief", dial)
+}
+
+// askSummary returns the backup's time even with ErrOlderStore, if it is known.
+func askSummary(ctx context.Context, of mesh.NodeID, form string, dial Dial) (x Summary, err error) {
+	err = ask(ctx, dial, "list "+of.String()+" "+form, func(r *bufio.Reader, _ net.Conn) error {
+		err := readJSON(r, &x)
+		if err == nil && x.Paged != nil && form == "pages" {
+			x, err = readPaged(x, r, maxListed)
+		}
+		return err
 	})
+	if errors.Is(err, errLongLine) || slices.Contains(x.Files, stubFile) {
+		return Summary{At: x.At}, ErrOlderStore
+	}
 	return x, err
 }
 
@@ -38,17 +55,20 @@ func Fetch(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secre
 	if err := fs.MkdirAll(dir); err != nil {
 		return err
 	}
-	there, err := fs.ReadDir(dir)
+	surplus, err := fileSizes(fs, dir)
 	if err != nil {
 		return err
 	}
-	for _, f := range there { // from another backup, or incomplete
-		if !slices.ContainsFunc(x.Files, func(file string) bool { name, _ := unkeyed(file); return name == f.Name }) {
-			if err := fs.Remove(filepath.Join(dir, f.Name)); err != nil {
-				return err
-			}
+	for _, file := range x.Files {
+		name, _ := unkeyed(file)
+		delete(surplus, name)
+	}
+	for name := range surplus { // from another backup, or incomplete
+		if err := fs.Remove(filepath.Join(dir, name)); err != nil {
+			return err
 		}
 	}
+
 	d := download{disk: fs, of: nodeID, summary: x, secret: secret, dial: dial, markPrefix: dir + ".damaged-"}
 	if x.DamagedManifest != "" {
 		d.damaged = []string{x.DamagedManifest}
@@ -71,7 +91,7 @@ func Fetch(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secre
 // FetchOffice returns the office's identity and its copy of the company configuration from a node's
 // backup, or nil if the backup was made by a version that backed up only mail.
 func FetchOffice(ctx context.Context, nodeID mesh.NodeID, secret string, dial Dial) (o *Office, err error) {
-	x, err := list(ctx, nodeID, dial)
+	x, err := requireBackup(Describe(ctx, nodeID, dial))
 	if err != nil {
 		return nil, err
 	}
@@ -89,12 +109,18 @@ func FetchOffice(ctx context.Context, nodeID mesh.NodeID, secret string, dial Di
 
 // list is like List, but requires a complete backup with valid file names.
 func list(ctx context.Context, of mesh.NodeID, dial Dial) (Summary, error) {
-	x, err := List(ctx, of, dial)
+	x, err := requireBackup(List(ctx, of, dial))
+	x.indexVersions()
+	return x, err
+}
+
+// requireBackup passes on the results of List or Describe, with an error unless there is a backup with valid file names.
+func requireBackup(x Summary, err error) (Summary, error) {
 	if err == nil && len(x.Files) == 0 {
 		err = ErrNoBackup
 	}
 	for _, name := range x.Files {
-		err = errors.Join(err, check(name))
+		err = cmp.Or(err, check(name))
 	}
 	return x, err
 }

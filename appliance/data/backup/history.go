@@ -17,10 +17,11 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// The backups of an office take two directories. NODE holds the latest backup in the format that
-// every release reads. NODE.history, which older releases ignore, holds the rest:
+// The backups of an office take two directories. NODE holds the latest backup in the format that every release reads,
+// unless it is large (summary.go). NODE.history, which releases before 1.2 ignore, holds the rest:
 //
 //	point-ID.json   the manifest of a restore point
+//	point-0.json    the guard of a large backup; see guardID
 //	policy.json     the retention in effect
 //	VERSION-NAME    a retired file: one that has left the latest backup and that a point still needs
 //	COPY.sum        the checksum of a file, where COPY is NAME for a file in NODE, or else VERSION-NAME
@@ -38,12 +39,53 @@ const (
 
 // manifest describes a restore point. It never changes once it is written.
 type manifest struct {
-	Version int `json:"version"` // always 1
+	Version int `json:"version"` // 1, or pagedManifest
 	Point
-	Office string      `json:"office"`
-	Files  []pointFile `json:"files"`
+	Office string       `json:"office"`
+	Files  []*pointFile `json:"files"` // shared among the manifests of a history
 
 	LogBytes int64 `json:"log_bytes,omitempty"` // as in Summary
+
+	// A large backup is stored with these instead of Files.
+	Brief *Summary `json:"brief,omitempty"`
+	Pages []byte   `json:"pages,omitempty"`
+}
+
+// pagedManifest is the version of the manifest of a large backup.
+const pagedManifest = 2
+
+// paged returns the stored form of the manifest of a large backup.
+func (m manifest) paged() (_ manifest, err error) {
+	brief := m.summary().brief()
+	m.Version = pagedManifest
+	m.Brief = &brief
+	m.Pages, err = encodePages(m.Files)
+	m.Files = nil
+	return m, err
+}
+
+// expand sets Files in a manifest that was just read.
+func (m *manifest) expand() (err error) {
+	if m.Version == pagedManifest {
+		m.Files, err = decodePages[*pointFile](m.Pages)
+		m.Pages = nil
+	}
+	if err != nil || slices.Contains(m.Files, nil) {
+		return errManifest
+	}
+	return nil
+}
+
+// interner holds one copy of each value. Restore points have most of their files in common.
+type interner[T comparable] map[T]*T
+
+func (in interner[T]) intern(value T) *T {
+	shared, ok := in[value]
+	if !ok {
+		shared = new(value)
+		in[value] = shared
+	}
+	return shared
 }
 
 type pointFile struct {
@@ -89,7 +131,11 @@ func (s *Store) load(dir string) (h *history, err error) {
 	if h.entries, err = fileSizes(s.FS, dir+historySuffix); err != nil {
 		return nil, err
 	}
+	shared := interner[pointFile]{}
 	for name := range h.entries {
+		if strings.HasSuffix(name, sumSuffix) {
+			continue
+		}
 		number, _, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, "point-"), ".json"), "-")
 		id, err := strconv.Atoi(number)
 		if err != nil {
@@ -98,16 +144,23 @@ func (s *Store) load(dir string) (h *history, err error) {
 		if strings.HasSuffix(name, ending) {
 			h.lastID = max(h.lastID, id)
 		}
-		if name != manifestName(id) {
+		if name != manifestName(id) || id == guardID {
 			continue
 		}
 		h.lastID = max(h.lastID, id)
-		switch m, err := h.readManifest(id); {
+		m, err := h.readManifest(id)
+		if err == nil {
+			err = m.expand()
+		}
+		switch {
 		case errors.Is(err, errManifest):
 			h.unreadable = append(h.unreadable, id)
 		case err != nil:
 			return nil, err
 		default:
+			for i, f := range m.Files {
+				m.Files[i] = shared.intern(*f)
+			}
 			h.manifests = append(h.manifests, m)
 		}
 	}
@@ -118,23 +171,24 @@ func (s *Store) load(dir string) (h *history, err error) {
 
 var errManifest = errors.New("the restore point's file list is damaged")
 
+// readManifest returns a manifest in its stored form; see expand.
 func (h *history) readManifest(id int) (m manifest, err error) {
 	b, err := readFile(h.FS, h.path(manifestName(id)))
 	if err != nil {
 		return m, err
 	}
 	payload, ok := unseal(b)
-	if !ok || json.Unmarshal(payload, &m) != nil || m.ID != id {
+	if !ok || json.Unmarshal(payload, &m) != nil || m.ID != id || slices.Contains(m.Files, nil) {
 		return m, errManifest
 	}
-	if m.Version != 1 {
+	if m.Version != 1 && m.Version != pagedManifest {
 		return m, fmt.Errorf("restore point %d was made by a newer version", id)
 	}
 	return m, nil
 }
 
 // copyOf returns the name under which a point's file is stored, and whether it is retired.
-func (h *history) copyOf(f pointFile) (name string, isRetired bool) {
+func (h *history) copyOf(f *pointFile) (name string, isRetired bool) {
 	if _, ok := h.entries[f.retiredName()]; ok {
 		return f.retiredName(), true
 	}
@@ -142,8 +196,8 @@ func (h *history) copyOf(f pointFile) (name string, isRetired bool) {
 }
 
 // pinned returns the files of restore points that are not retired, by name. They may be missing.
-func (h *history) pinned() map[string]pointFile {
-	files := map[string]pointFile{}
+func (h *history) pinned() map[string]*pointFile {
+	files := map[string]*pointFile{}
 	for _, m := range h.manifests {
 		for _, f := range m.Files {
 			if _, isRetired := h.copyOf(f); !isRetired {
@@ -156,7 +210,7 @@ func (h *history) pinned() map[string]pointFile {
 
 // retire moves a pinned file out of the NODE directory. A missing file is retired as an empty one, so
 // that its points do not resolve to a later file of the same name. The caller syncs the directories.
-func (h *history) retire(f pointFile) error {
+func (h *history) retire(f *pointFile) error {
 	retired := f.retiredName()
 	size, exists := h.current[f.Name]
 	if !exists {
@@ -200,11 +254,19 @@ func (h *history) addPoint(x *Summary, p Point) (*manifest, error) {
 	for _, name := range x.Files {
 		f, ok := pinned[name]
 		if !ok {
-			f = pointFile{Name: name, Version: m.ID, SizeBytes: h.current[name]}
+			f = &pointFile{Name: name, Version: m.ID, SizeBytes: h.current[name]}
 		}
 		m.Files = append(m.Files, f)
 	}
-	if err := h.writeSealed(manifestName(m.ID), m); err != nil {
+
+	stored := m
+	if x.isLarge() {
+		var err error
+		if stored, err = m.paged(); err != nil {
+			return nil, err
+		}
+	}
+	if err := h.writeSealed(manifestName(m.ID), stored); err != nil {
 		return nil, err
 	}
 	h.manifests, h.lastID = append(h.manifests, m), m.ID
@@ -246,7 +308,8 @@ func (h *history) removePoints(ids []int) error {
 		}
 	}
 	for i, version := range h.latest.Versions { // in case its manifest is damaged
-		needed[pointFile{Name: h.latest.Files[i], Version: version}.retiredName()] = true
+		name, _ := h.copyOf(&pointFile{Name: h.latest.Files[i], Version: version})
+		needed[name] = true
 	}
 	for name := range h.entries {
 		owner := strings.TrimSuffix(strings.TrimSuffix(name, sumSuffix), damagedSuffix)
@@ -341,6 +404,20 @@ func fileSizes(disk log.FS, dir string) (map[string]int64, error) {
 	sizes := make(map[string]int64, len(files))
 	for _, f := range files {
 		sizes[f.Name] = f.Size
+	}
+	return sizes, nil
+}
+
+// statSizes is fileSizes for a few names.
+func statSizes(disk log.FS, dir string, names ...string) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	for _, name := range names {
+		f, err := disk.Stat(filepath.Join(dir, name))
+		if err == nil {
+			sizes[name] = f.Size
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
 	}
 	return sizes, nil
 }

@@ -16,9 +16,10 @@ type holdSchedule struct {
 // next returns how long the next attempt may block compaction.
 func (h *holdSchedule) next() time.Duration { return firstHold << h.doublings }
 
-// recordPause records an attempt that paused after sentBytes, with leftBytes still to send.
+// recordPause records an attempt that paused after sentBytes, with leftBytes still to send. Comparing millions of files can use
+// up an attempt before it sends anything.
 func (h *holdSchedule) recordPause(sentBytes, leftBytes int64) {
-	if gained := h.leftBytes - leftBytes; h.leftBytes > 0 && gained < sentBytes/2 {
+	if gained := h.leftBytes - leftBytes; h.leftBytes > 0 && gained < max(sentBytes/2, 1) {
 		h.doublings++
 	}
 	h.leftBytes = max(leftBytes, 1)

@@ -26,3 +26,12 @@ func TestSlowBackupFinishes(t *testing.T) {
 		}
 	}
 }
+
+func TestAttemptThatSendsNothingGetsLonger(t *testing.T) {
+	var h holdSchedule
+	h.recordPause(0, 100)
+	h.recordPause(0, 100)
+	if h.next() != 2*firstHold {
+		t.Errorf("the third attempt gets %v", h.next())
+	}
+}

@@ -27,11 +27,13 @@ type keeper struct {
 	now            time.Time
 	keep           Retention
 	secret, public string
+	pinned         map[string]map[string]*pointFile
 	backedUp       map[int]map[string]string // the files of each point, by ID
 }
 
 func newKeeper(t *testing.T, keep Retention) *keeper {
 	k := &keeper{T: t, disk: simfs.New(), now: time.Date(2027, 1, 1, 0, 5, 0, 0, time.UTC), keep: keep, backedUp: map[int]map[string]string{}}
+	k.pinned = map[string]map[string]*pointFile{}
 	k.newKey()
 	return k
 }
@@ -50,7 +52,8 @@ func (k *keeper) newKey() {
 }
 
 func (k *keeper) store() *Store {
-	return &Store{FS: k.disk, Dir: "kept", Retention: func() Retention { return k.keep }, Now: func() time.Time { return k.now }}
+	return &Store{FS: k.disk, Dir: "kept", Retention: func() Retention { return k.keep }, Now: func() time.Time { return k.now },
+		pinned: k.pinned}
 }
 
 func (k *keeper) dial(context.Context) (net.Conn, error) { return k.store().Connect(sender), nil }

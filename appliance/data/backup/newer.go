@@ -78,7 +78,7 @@ func (b *Backups) compareLatest(at time.Time) error {
 
 // findNewer searches a destination for a newer backup.
 func (b *Backups) findNewer(ctx context.Context, dial Dial) error {
-	x, err := List(ctx, b.Offices.Self(), dial)
+	x, err := Describe(ctx, b.Offices.Self(), dial)
 	if err != nil {
 		return err
 	}
@@ -98,8 +98,9 @@ func (b *Backups) latestCopied(ctx context.Context) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
-	defer cancel()
+	if _, err := listOffices(ctx, bucket); err != nil {
+		return time.Time{}, err
+	}
 	ix, err := readIndex(ctx, bucket, b.Offices.Self())
 	return ix.latest().MadeAt, err
 }

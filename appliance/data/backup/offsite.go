@@ -119,9 +119,9 @@ func DialBucket(h part.Host) (url string, dial Dial) {
 // listOwn returns this office's latest backup. A restored writer finds it only in the bucket, and must not replace it at
 // once, because the other offices may still need it for their own restore.
 func (b *Backups) listOwn(ctx context.Context, dial Dial) (Summary, error) {
-	x, err := List(ctx, b.Offices.Self(), dial)
+	x, err := Describe(ctx, b.Offices.Self(), dial)
 	if _, bucket := DialBucket(b.Host); bucket != nil && err == nil && len(x.Files) == 0 && b.writerSettings() != "" {
-		if copied, err := List(ctx, b.Offices.Self(), bucket); err == nil {
+		if copied, err := Describe(ctx, b.Offices.Self(), bucket); err == nil {
 			return copied, nil
 		}
 	}
@@ -380,7 +380,7 @@ func (b *Backups) describeBucket(out *apitypes.OfficeBackup) {
 	}
 	for _, x := range b.state.Nodes() {
 		ix := s.indexes[x.ID]
-		if x.Member() && !b.state.IsRelay(x.ID) && ix.lacks(b.kept.read(b.kept.of(x.ID)), b.Company.Now()) {
+		if x.Member() && !b.state.IsRelay(x.ID) && ix.lacks(b.kept.readBrief(b.kept.of(x.ID)), b.Company.Now()) {
 			status.Pending = append(status.Pending, x.Name)
 		}
 		if e := ix.latest(); e.ID != 0 {

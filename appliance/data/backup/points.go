@@ -20,7 +20,7 @@ type Point = apitypes.RestorePoint
 // ListPoints returns the restore points of a node at the destination, oldest first. It returns none
 // if the destination keeps only the latest backup or runs an older version.
 func ListPoints(ctx context.Context, nodeID mesh.NodeID, dial Dial) (points []Point, err error) {
-	if x, err := List(ctx, nodeID, dial); err != nil || x.Protocol < protocol {
+	if x, err := Describe(ctx, nodeID, dial); err != nil || x.Protocol < protocol {
 		return nil, err
 	}
 	err = ask(ctx, dial, "points "+nodeID.String(), func(r *bufio.Reader, _ net.Conn) error {
@@ -47,10 +47,37 @@ func AtPoint(dial Dial, id int) Dial {
 
 // versionOf returns the version of one of the backup's files, or 0 if the backup is not a restore point.
 func (x *Summary) versionOf(file string) int {
+	if len(x.Versions) == 0 || x.versionByFile != nil {
+		return x.versionByFile[file]
+	}
 	if i := slices.Index(x.Files, file); i >= 0 && i < len(x.Versions) {
 		return x.Versions[i]
 	}
 	return 0
+}
+
+// indexVersions makes versionOf take constant time.
+func (x *Summary) indexVersions() {
+	x.versionByFile = make(map[string]int, len(x.Versions))
+	for i := range min(len(x.Files), len(x.Versions)) {
+		x.versionByFile[x.Files[i]] = x.Versions[i]
+	}
+}
+
+// points returns a node's restore points, oldest first.
+func (s *Store) points(of mesh.NodeID) ([]Point, error) {
+	dir, x := s.last(of)
+	if x.Omitted.Files > 0 && s.knownPoints != nil { // loading the history could take longer than the caller waits
+		if points, ok := s.knownPoints(dir); ok {
+			return points, nil
+		}
+	}
+
+	h, err := s.snapshot(dir)
+	if err != nil {
+		return nil, err
+	}
+	return h.points(), nil
 }
 
 // points returns the history's restore points, oldest first.

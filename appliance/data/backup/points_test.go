@@ -73,16 +73,6 @@ func TestSenderCannotHarmPoints(t *testing.T) {
 	}
 }
 
-func TestSummaryThatCannotBeListedIsRefused(t *testing.T) {
-	x := Summary{At: time.Now()}
-	for i := range maxLine / 500 {
-		x.Files = append(x.Files, fmt.Sprint(strings.Repeat("<", 90), i, ending)) // six bytes each in JSON
-	}
-	if err := x.validate(); err == nil {
-		t.Error("accepted")
-	}
-}
-
 func TestClockJumpCostsOnePointOfEachKind(t *testing.T) {
 	k := newKeeper(t, Retention{Daily: 4})
 	k.backUpDays(4)

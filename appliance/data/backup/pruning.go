@@ -25,6 +25,14 @@ type storedState struct {
 	lowersAt  time.Time
 }
 
+// knownPoints implements Store.knownPoints.
+func (b *Backups) knownPoints(dir string) ([]Point, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s, ok := b.stored[dir]
+	return s.points, ok
+}
+
 // retention returns the company's setting.
 func (b *Backups) retention() Retention {
 	r, err := apitypes.ParseRetention(settingKeep.Get(b.state))
@@ -212,6 +220,7 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 // conditions warns while this office's backups go to an office that deletes restore points, or the bucket is behind.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
 	b.bucketConditions(add)
+	b.olderConditions(add)
 	if newer := b.HeldFor(); !newer.IsZero() {
 		add(b.heldCondition(newer))
 	}

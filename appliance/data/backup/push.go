@@ -3,6 +3,7 @@ package backup
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -91,9 +92,14 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 		}
 	}
 
+	takesPages, takesSources := there.TakesPages, there.Protocol >= protocol
+	if !takesPages && s.isLarge() {
+		return 0, ErrOlderStore
+	}
+
 	isStored := setOf(there.Received)
 	if there.KeepsPoints {
-		different, err := s.compare(ctx, dial)
+		different, err := s.compare(ctx, isStored, takesPages, dial)
 		if err != nil {
 			return 0, fmt.Errorf("compare the backup with the log: %w", err)
 		}
@@ -113,12 +119,12 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 		if !s.Deadline.IsZero() && time.Now().After(s.Deadline) {
 			return ErrPaused
 		}
-		if s.Check != nil {
+		if s.Check != nil && !log.IsBodyName(name) { // a body is checked with its segment
 			if err := s.Check(ctx, name); err != nil {
 				return fmt.Errorf("back up %s: %w", name, err)
 			}
 		}
-		if there.Protocol >= protocol {
+		if takesSources {
 			source, err := sourceID(content)
 			if err != nil {
 				return fmt.Errorf("back up %s: %w", name, err)
@@ -161,11 +167,37 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 	if err := s.addArchive(add); err != nil {
 		return sent, err
 	}
-	b, err := json.Marshal(summary)
-	if err != nil {
-		return sent, err
+	return sent, complete(ctx, summary, takesPages, dial)
+}
+
+// isLarge reports whether the files of the log and the archives alone make the backup large.
+func (s *Source) isLarge() bool {
+	var planned Summary
+	for _, name := range slices.Concat(s.FileNames, s.ArchiveNames) {
+		planned.Files = append(planned.Files, s.storedName(name))
 	}
-	return sent, ask(ctx, dial, "keep\n"+string(b), func(r *bufio.Reader, _ net.Conn) error { return ok(r) })
+	return planned.isLarge()
+}
+
+// complete sends the summary of a backup whose files the destination has.
+func complete(ctx context.Context, x Summary, takesPages bool, dial Dial) error {
+	if !x.isLarge() {
+		b, err := json.Marshal(x)
+		if err != nil {
+			return err
+		}
+		return ask(ctx, dial, "keep\n"+string(b), func(r *bufio.Reader, _ net.Conn) error { return ok(r) })
+	}
+
+	if !takesPages {
+		return ErrOlderStore
+	}
+	return ask(ctx, dial, "keep", func(r *bufio.Reader, c net.Conn) error {
+		if err := x.writePaged(c); err != nil {
+			return err
+		}
+		return ok(r)
+	})
 }
 
 // progressWriter counts the bytes that are written to it as copied.
@@ -221,10 +253,11 @@ func (s *Source) open(name string, f func(name string, content *io.SectionReader
 // were begun before the rollback, in their size or their end.
 func sourceID(content *io.SectionReader) (string, error) {
 	const sample = 4096
+	buffer := make([]byte, sample)
 	hash := sha256.New()
 	fmt.Fprintln(hash, content.Size())
 	for _, offset := range []int64{0, max(0, content.Size()-sample)} {
-		if _, err := io.Copy(hash, io.NewSectionReader(content, offset, sample)); err != nil {
+		if _, err := io.CopyBuffer(hash, io.NewSectionReader(content, offset, sample), buffer); err != nil {
 			return "", err
 		}
 	}
@@ -232,16 +265,42 @@ func sourceID(content *io.SectionReader) (string, error) {
 }
 
 // compare returns the names under which the destination has other content than the log.
-func (s *Source) compare(ctx context.Context, dial Dial) (different []string, err error) {
-	sources := map[string]string{}
+func (s *Source) compare(ctx context.Context, isStored map[string]bool, takesPages bool, dial Dial) (different []string, err error) {
+	var sources [][2]string
+	lineBytes := len("{\n")
 	for _, name := range s.FileNames {
-		if err := s.open(name, func(name string, content *io.SectionReader) (err error) {
-			sources[s.storedName(name)], err = sourceID(content)
+		file := s.storedName(name)
+		if !isStored[file] {
+			continue
+		}
+		err := s.open(name, func(_ string, content *io.SectionReader) error {
+			id, err := sourceID(content)
+			sources = append(sources, [2]string{file, id})
+			lineBytes += len(file) + len(id) + len(`"":"",`)
 			return err
-		}); err != nil {
+		})
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
 	}
+
+	if lineBytes <= maxLine {
+		return compareInLine(ctx, mapOf(sources), dial)
+	}
+	if !takesPages {
+		return nil, ErrOlderStore
+	}
+	err = ask(ctx, dial, "compare pages", func(r *bufio.Reader, c net.Conn) (err error) {
+		if err := writePages(c, sources); err != nil {
+			return err
+		}
+		different, err = readPages[string](r, len(sources))
+		return err
+	})
+	return different, err
+}
+
+func compareInLine(ctx context.Context, sources map[string]string, dial Dial) (different []string, err error) {
 	b, err := json.Marshal(sources)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
@@ -82,14 +83,22 @@ func (s *Store) install(dir, part, name string, sum checksum) error {
 // makeWay retires the file that a received one is about to replace, if a restore point needs it. A
 // damaged or missing file stays if the received one has the same content, which repairs its points.
 func (s *Store) makeWay(dir, part, name, source string) error {
-	h, err := s.load(dir)
-	if err != nil {
+	f, err := s.findPinned(dir, name)
+	if err != nil || f == nil {
 		return err
 	}
-	f, isPinned := h.pinned()[name]
-	if !isPinned {
+
+	h := &history{FS: s.FS, dir: dir}
+	if h.current, err = statSizes(s.FS, dir, name, filepath.Base(part)); err != nil {
+		return err
+	}
+	if h.entries, err = statSizes(s.FS, h.path(""), f.retiredName(), name+sumSuffix, name+damagedSuffix); err != nil {
+		return err
+	}
+	if _, isRetired := h.copyOf(f); isRetired {
 		return nil
 	}
+
 	old, err := h.readChecksum(name)
 	if err != nil {
 		return err
@@ -102,6 +111,23 @@ func (s *Store) makeWay(dir, part, name, source string) error {
 		return err
 	}
 	return h.sync()
+}
+
+// findPinned returns the file of a restore point that has a name, or nil. The running backup may have retired it.
+func (s *Store) findPinned(dir, name string) (*pointFile, error) {
+	if files, ok := s.pinned[dir]; ok {
+		return files[name], nil
+	}
+
+	h, err := s.load(dir)
+	if err != nil {
+		return nil, err
+	}
+	files := h.pinned()
+	if s.pinned != nil {
+		s.pinned[dir] = files
+	}
+	return files[name], nil
 }
 
 // received lists the intact files in a NODE directory. A sender sends all others again.
@@ -128,6 +154,7 @@ func (s *Store) received(dir string) ([]string, error) {
 // other content. A file that was stored without an ID is assumed to match, and gets the sender's.
 func (s *Store) compare(dir string, sources map[string]string) (different []string, err error) {
 	defer s.lock()()
+	delete(s.pinned, dir) // a new backup begins, perhaps on another disk
 	h, err := s.load(dir)
 	if err != nil {
 		return nil, err
@@ -153,6 +180,45 @@ func (s *Store) compare(dir string, sources map[string]string) (different []stri
 		}
 	}
 	return different, nil
+}
+
+// comparePages handles "compare pages". A sender names only files that the store has, which bounds the request.
+func (s *Store) comparePages(dir string, r *bufio.Reader, w io.Writer) error {
+	stored, err := s.FS.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	pairs, err := readPages[[2]string](r, len(stored))
+	if err != nil {
+		return err
+	}
+
+	different, err := s.compare(dir, mapOf(pairs))
+	if err != nil {
+		return err
+	}
+	return writePages(w, different)
+}
+
+func mapOf(pairs [][2]string) map[string]string {
+	m := make(map[string]string, len(pairs))
+	for _, pair := range pairs {
+		m[pair[0]] = pair[1]
+	}
+	return m
+}
+
+// readSent reads the summary of a keep request. The number of stored files bounds its length.
+func (s *Store) readSent(dir string, r *bufio.Reader) (x Summary, err error) {
+	if err := readJSON(r, &x); err != nil || x.Paged == nil {
+		return x, err
+	}
+
+	stored, err := s.FS.ReadDir(dir)
+	if err != nil {
+		return x, err
+	}
+	return readPaged(x, r, min(len(stored), maxListed))
 }
 
 // commit makes a complete backup the latest one, adds its restore point, and prunes.
@@ -186,30 +252,47 @@ func (s *Store) commit(dir string, sent Summary) error {
 		}
 		x.Point, x.Versions = m.ID, m.summary().Versions
 	}
-	b, err := json.Marshal(x)
-	if err != nil {
-		return err
-	}
 	// The previous backup counts until the new summary is on disk under its name.
-	if err := put(s.FS, dir, summary, bytes.NewReader(b)); err != nil {
+	if err := h.writeSummary(&x); err != nil {
 		return err
 	}
 	h.latest = x
 	return h.sweep(h.surplus(h.policy.Applied))
 }
 
-// validate refuses a summary that readers would take for no backup, or could not list. Either would
-// hide the office's restore points.
+// writeSummary replaces the summary of the latest backup. The guard exists whenever that is paged.
+func (h *history) writeSummary(x *Summary) error {
+	guard := manifestName(guardID)
+	if x.isLarge() {
+		var b bytes.Buffer
+		if err := x.writePaged(&b); err != nil {
+			return err
+		}
+		if err := h.writeSealed(guard, manifest{Version: pagedManifest}); err != nil {
+			return err
+		}
+		return put(h.FS, h.dir, summary, &b)
+	}
+
+	b, err := json.Marshal(x)
+	if err != nil {
+		return err
+	}
+	if err := put(h.FS, h.dir, summary, bytes.NewReader(b)); err != nil {
+		return err
+	}
+	if _, isGuarded := h.entries[guard]; isGuarded {
+		return h.removeEntry(guard)
+	}
+	return nil
+}
+
+// validate refuses a summary that readers would take for no backup, which would hide the office's restore points.
 func (x *Summary) validate() error {
 	if len(x.Files) == 0 || x.At.IsZero() || len(x.Office) > 255 || len(setOf(x.Files)) != len(x.Files) {
 		return errors.New("invalid backup summary")
 	}
-	const versionBytes, otherBytes = 10, 1024 // what the store adds for each file, and in all
-	b, err := json.Marshal(x)
-	if err == nil && len(b)+versionBytes*len(x.Files)+otherBytes > maxLine {
-		return fmt.Errorf("the backup's file list exceeds %d bytes", maxLine)
-	}
-	return err
+	return nil
 }
 
 // advancePolicy updates a history's policy from the company's setting, and returns the current time.

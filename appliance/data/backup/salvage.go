@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
@@ -24,7 +25,11 @@ const ageChunkBytes = 64 << 10
 var errReplaced = errors.New("a newer backup has replaced this one during the download")
 
 // DamageError reports that a backup was downloaded completely, except for the damaged parts of some files.
+// After maxNamedFiles names, a last item counts the others.
 type DamageError struct{ Files []string }
+
+// maxNamedFiles keeps the report of a restore small enough to travel between offices.
+const maxNamedFiles = 1000
 
 // Error implements error.
 func (e *DamageError) Error() string {
@@ -48,6 +53,9 @@ func (d *download) result() error {
 	if len(d.damaged) == 0 {
 		return nil
 	}
+	if others := len(d.damaged) - maxNamedFiles; others > 0 {
+		return &DamageError{append(d.damaged[:maxNamedFiles:maxNamedFiles], fmt.Sprintf("… (+%d)", others))}
+	}
 	return &DamageError{d.damaged}
 }
 
@@ -65,7 +73,7 @@ func (d *download) fetch(ctx context.Context, file, path string) error {
 	if !errors.Is(err, log.ErrDamaged) {
 		return err
 	}
-	if current, err := list(ctx, d.of, d.dial); err != nil || !current.At.Equal(d.summary.At) {
+	if current, err := requireBackup(Describe(ctx, d.of, d.dial)); err != nil || !current.At.Equal(d.summary.At) {
 		return cmp.Or(err, errReplaced)
 	}
 	name, _ := unkeyed(file)
@@ -108,6 +116,10 @@ func (d *download) salvage(ctx context.Context, file, path string) error {
 
 // expandOutline writes a segment without its message bodies. It does nothing if the backup has no outline of it.
 func (d *download) expandOutline(ctx context.Context, segment string, out log.File) error {
+	if !log.IsSegmentName(segment) {
+		return nil
+	}
+
 	for _, file := range d.summary.Files {
 		name, _ := unkeyed(file)
 		if outlined, ok := outlinedName(name); ok && outlined == segment {

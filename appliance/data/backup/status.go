@@ -106,7 +106,7 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 	if on && isUnconfirmed && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting
 		defer cancel()
-		if x, err := List(ctx, b.Offices.Self(), dial); err == nil {
+		if x, err := Describe(ctx, b.Offices.Self(), dial); err == nil {
 			out.At, out.To = x.At, to
 			out.IsUnknown = false
 		}
@@ -134,7 +134,7 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		if m, ok := b.state.Node(id); ok && m.Member() {
 			x.Office = m.Name // it may have been renamed since
 		}
-		dir, _ := b.kept.last(id)
+		dir := b.kept.lastDir(id)
 		b.mu.Lock()
 		cached := b.stored[dir]
 		b.mu.Unlock()

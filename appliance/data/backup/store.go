@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -38,6 +39,12 @@ type Store struct {
 	busy chan struct{}
 	// onChange, if not nil, is called with a NODE directory whose history changed, while busy is held.
 	onChange func(dir string)
+	// onOlder, if not nil, is called with a peer whose version cannot handle a backup, and returns the error that names it.
+	onOlder func(peer mesh.NodeID) error
+	// knownPoints, if not nil, returns the restore points of a NODE directory as of its last change.
+	knownPoints func(dir string) ([]Point, bool)
+	// pinned, if not nil, caches history.pinned by NODE directory while a backup replaces files. busy guards it.
+	pinned map[string]map[string]*pointFile
 	// lacksSpace, if not nil, reports whether new files must be refused.
 	lacksSpace func() bool
 	log        *slog.Logger // may be nil
@@ -52,6 +59,7 @@ func (s *Store) lock() (unlock func()) {
 }
 
 func (s *Store) changed(dir string) {
+	delete(s.pinned, dir)
 	if s.onChange != nil {
 		s.onChange(dir)
 	}
@@ -97,6 +105,14 @@ func (s *Store) Connect(peer mesh.NodeID) net.Conn {
 // Serve handles one request from a node and closes c.
 func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	defer c.Close()
+	err := s.serve(peer, c)
+	if errors.Is(err, errLongLine) {
+		return s.refuseOlder(peer)
+	}
+	return err
+}
+
+func (s *Store) serve(peer mesh.NodeID, c net.Conn) error {
 	r := bufio.NewReaderSize(c, pieceSize)
 	words, point, err := readRequest(r)
 	if err != nil {
@@ -106,6 +122,9 @@ func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	case "put", "keep":
 		return s.serveWrite(peer, words, r, c)
 	case "compare":
+		if slices.Contains(words, "pages") {
+			return s.comparePages(s.of(peer), r, c)
+		}
 		var sources map[string]string
 		if err := readJSON(r, &sources); err != nil {
 			return err
@@ -125,18 +144,13 @@ func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	}
 	switch words[0] {
 	case "list":
-		x, err := s.list(of, point, of == peer)
-		if err != nil {
-			return err
-		}
-		return json.NewEncoder(c).Encode(x)
+		return s.serveList(peer, of, point, words[2:], c)
 	case "points":
-		dir, _ := s.last(of)
-		h, err := s.snapshot(dir)
+		points, err := s.points(of)
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(c).Encode(h.points())
+		return json.NewEncoder(c).Encode(points)
 	case "get":
 		return s.serveFile(of, words[2:], c)
 	case "read":
@@ -170,7 +184,7 @@ func (s *Store) serveWrite(peer mesh.NodeID, words []string, r *bufio.Reader, w 
 	switch {
 	case words[0] == "keep":
 		var x Summary
-		if err = readJSON(r, &x); err == nil {
+		if x, err = s.readSent(s.of(peer), r); err == nil {
 			err = s.commit(s.of(peer), x)
 		}
 	case (len(words) == 2 || len(words) == 3 && isSourceID(words[2])) && check(words[1]) == nil:
@@ -196,24 +210,55 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, ErrFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// list returns the summary of a restore point or, if point is 0, of the latest backup.
-func (s *Store) list(of mesh.NodeID, point int, isSender bool) (x Summary, err error) {
-	dir, x := s.last(of)
-	if point != 0 {
-		m, err := (&history{FS: s.FS, dir: dir}).readManifest(point)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return x, err
-		}
-		x = m.summary()
-	} else if isSender {
-		if x.Received, err = s.received(s.of(of)); err != nil {
-			return x, err
-		}
-		x.KeepsArchive = true
-		x.KeepsPoints, x.IsFull = x.Point != 0 || s.Retention != nil && !s.Retention().IsOff(), s.isFull()
+// serveList handles list. Its argument, if any, is the form that the peer wants.
+func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.Writer) error {
+	isBrief := slices.Contains(args, "brief")
+	x, err := s.summaryAt(s.lastDir(of), point, isBrief)
+	if err != nil {
+		return err
 	}
 	x.Protocol = protocol
-	return x, nil
+	if isBrief {
+		return x.writeReply(w)
+	}
+
+	isSender := of == peer && point == 0
+	if isSender {
+		if x.Received, err = s.received(s.of(of)); err != nil {
+			return err
+		}
+		x.KeepsArchive = true
+		x.KeepsPoints = x.Point != 0 || s.Retention != nil && !s.Retention().IsOff()
+		x.IsFull = s.isFull()
+	}
+
+	x.TakesPages = slices.Contains(args, "pages")
+	if !x.TakesPages {
+		return s.listForOlder(peer, x, isSender, w)
+	}
+	return x.writeReply(w)
+}
+
+// summaryAt returns the summary of a restore point or, if point is 0, of the latest backup.
+func (s *Store) summaryAt(dir string, point int, isBrief bool) (Summary, error) {
+	if point == 0 && isBrief {
+		return s.readOrRecover(dir, s.readBrief).brief(), nil
+	}
+	if point == 0 {
+		return s.readOrRecover(dir, s.read), nil
+	}
+
+	m, err := (&history{FS: s.FS, dir: dir}).readManifest(point)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return Summary{}, err
+	case isBrief && m.Brief != nil:
+		return *m.Brief, nil
+	case isBrief:
+		return m.summary().brief(), nil
+	}
+	err = m.expand()
+	return m.summary(), err
 }
 
 // serveFile handles get. Its arguments are the file's name and, optionally, its version.
@@ -246,7 +291,7 @@ func (s *Store) openStored(of mesh.NodeID, name string, version int) (log.File, 
 	if err := check(name); err != nil {
 		return nil, err
 	}
-	dir, _ := s.last(of)
+	dir := s.lastDir(of)
 	// Looking for the retired file second needs no lock: if there is none, the first file was still the right one.
 	current, err := s.FS.OpenFile(filepath.Join(dir, name))
 	if version <= 0 {
@@ -270,12 +315,14 @@ func readJSON(r *bufio.Reader, v any) error {
 	return json.Unmarshal([]byte(line), v)
 }
 
+var errLongLine = errors.New("line too long")
+
 func readLine(r *bufio.Reader) (string, error) {
 	var b []byte
 	for {
 		part, err := r.ReadSlice('\n')
 		if b = append(b, part...); len(b) > maxLine {
-			return "", errors.New("line too long")
+			return "", errLongLine
 		}
 		if err == nil {
 			return strings.TrimSpace(string(b)), nil
@@ -319,20 +366,47 @@ func writeNew(to log.FS, path string, from io.Reader) error {
 	return err
 }
 
-// last returns a node's newest complete backup, or the zero Summary if there is none.
+// last returns the brief summary of a node's newest complete backup, or the zero Summary if there is none.
 func (s *Store) last(of mesh.NodeID) (dir string, x Summary) {
-	for _, d := range s.dirs() {
-		d = filepath.Join(d, of.String())
-		if y := s.readOrRecover(d); dir == "" || y.At.After(x.At) {
-			dir, x = d, y
+	dir = s.lastDir(of)
+	return dir, s.readOrRecover(dir, s.readBrief).brief()
+}
+
+// lastDir returns the NODE directory with a node's newest complete backup. It is called for each file that is fetched.
+func (s *Store) lastDir(of mesh.NodeID) string {
+	var found []string
+	for _, root := range s.dirs() {
+		dir := filepath.Join(root, of.String())
+		if _, err := s.FS.Stat(filepath.Join(dir, summary)); err == nil {
+			found = append(found, dir)
 		}
 	}
-	return dir, x
+	if len(found) == 0 {
+		return s.of(of)
+	}
+	return slices.MaxFunc(found, func(a, b string) int { return s.readTime(a).Compare(s.readTime(b)) })
+}
+
+// readTime returns the time of the backup in a NODE directory. Of a long summary, it reads only the fields before the list of files.
+func (s *Store) readTime(dir string) time.Time {
+	var x Summary
+	err := withFile(s.FS, filepath.Join(dir, summary), func(content *io.SectionReader) error {
+		start := make([]byte, 4096)
+		if _, err := io.ReadFull(content, start); err != nil {
+			return err
+		}
+		fields, _, _ := strings.Cut(string(start), `,"files":`)
+		return json.Unmarshal([]byte(fields+"}"), &x)
+	})
+	if err != nil || x.At.IsZero() {
+		return s.readOrRecover(dir, s.readBrief).At
+	}
+	return x.At
 }
 
 // readOrRecover returns the summary in a NODE directory or, if it is damaged, that of the newest point.
-func (s *Store) readOrRecover(dir string) Summary {
-	x := s.read(dir)
+func (s *Store) readOrRecover(dir string, read func(dir string) Summary) Summary {
+	x := read(dir)
 	if _, err := s.FS.Stat(filepath.Join(dir, summary)); len(x.Files) == 0 && err == nil {
 		if h, err := s.load(dir); err == nil && len(h.manifests) > 0 {
 			return h.manifests[len(h.manifests)-1].summary()
@@ -343,21 +417,41 @@ func (s *Store) readOrRecover(dir string) Summary {
 
 // folderOf returns the backup folder if it has an office's latest backup, or else "".
 func (s *Store) folderOf(id mesh.NodeID) string {
-	if dir, _ := s.last(id); dir != s.of(id) {
+	if dir := s.lastDir(id); dir != s.of(id) {
 		return filepath.Dir(dir)
 	}
 	return ""
 }
 
-func (s *Store) read(dir string) (x Summary) {
-	err := withFile(s.FS, filepath.Join(dir, summary), func(content *io.SectionReader) error { return json.NewDecoder(content).Decode(&x) })
-	if err != nil || len(x.Versions) > len(x.Files) {
+// read returns the summary in a NODE directory, or the zero Summary if it is missing or damaged.
+func (s *Store) read(dir string) Summary { return s.readSummary(dir, false) }
+
+// readBrief is read without the pages of a large backup.
+func (s *Store) readBrief(dir string) Summary { return s.readSummary(dir, true) }
+
+func (s *Store) readSummary(dir string, skipsPages bool) (x Summary) {
+	err := withFile(s.FS, filepath.Join(dir, summary), func(content *io.SectionReader) (err error) {
+		first := json.NewDecoder(content)
+		if err := first.Decode(&x); err != nil || x.Paged == nil {
+			return err
+		}
+		if skipsPages {
+			x = *x.Paged
+			return nil
+		}
+
+		pages := io.NewSectionReader(content, first.InputOffset()+1, content.Size())
+		x, err = readPaged(x, bufio.NewReader(pages), maxListed)
+		x.Received = nil
+		return err
+	})
+	if err != nil || len(x.Versions) > len(x.Files) || slices.Contains(x.Files, stubFile) {
 		return Summary{}
 	}
 	return x
 }
 
-// All returns the latest complete backup of each node that has one in the store.
+// All describes the latest complete backup of each node that has one in the store, as Describe does.
 func (s *Store) All() map[mesh.NodeID]Summary {
 	out := map[mesh.NodeID]Summary{}
 	for _, dir := range s.dirs() {

@@ -157,7 +157,7 @@ func (h *history) isMarked(copyName string) bool {
 }
 
 // isDamaged reports whether a point's file is missing, has the wrong size or failed its check.
-func (h *history) isDamaged(f pointFile) bool {
+func (h *history) isDamaged(f *pointFile) bool {
 	name, isRetired := h.copyOf(f)
 	size, exists := h.current[name]
 	if isRetired {

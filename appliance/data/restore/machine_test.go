@@ -40,7 +40,7 @@ func replacedTwice(t *testing.T) *Restorer {
 			c.Apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: "eva@company.test",
 				Home: id}})
 		}
-		backupTimes["list "+id.String()+"\n"] = time.Now()
+		backupTimes["list "+id.String()+" brief\n"] = time.Now()
 		time.Sleep(time.Hour)
 	}
 	dial := func(context.Context) (net.Conn, error) {

@@ -28,11 +28,11 @@ type restorePoint struct {
 	isDamaged bool
 }
 
-// open reads the list of the point's files and checks the key.
+// open reads the point's summary and checks the key.
 func (p restorePoint) open(ctx context.Context, key string) (keptBackup, error) {
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	kept, err := backup.List(ctx, p.of, p.dial)
+	kept, err := backup.Describe(ctx, p.of, p.dial)
 	if err == nil && len(kept.Files) == 0 {
 		err = backup.ErrNoBackup // pruned since it was listed
 	}
@@ -58,7 +58,7 @@ func (p restorePoint) openState(ctx context.Context, key string) (keptBackup, *d
 // pointsAt returns the points of an office at one destination. Without restore points, as at an older
 // office, the latest backup is the only one.
 func pointsAt(ctx context.Context, of mesh.NodeID, dial backup.Dial) (points []restorePoint, err error) {
-	latest, err := backup.List(ctx, of, dial)
+	latest, err := backup.Describe(ctx, of, dial)
 	if err != nil {
 		return nil, err
 	}
@@ -102,10 +102,13 @@ func (rs *Restorer) listPoints(ctx context.Context, offices []mesh.NodeID, r api
 	var asking sync.WaitGroup
 	for _, d := range all {
 		asking.Go(func() {
-			ctx, cancel := limitListing(ctx, d.name, api.OfficeTimeout/2) // the request may come from another office, which waits no longer
+			limited, cancel := limitListing(ctx, d.name, api.OfficeTimeout/2) // the request may come from another office, which waits no longer
 			defer cancel()
+			if d.name == r.From { // it has responded already, and checking the points in a folder takes longer with each file
+				limited = ctx
+			}
 			for i := 0; i < len(offices) && !d.failed; i++ {
-				points, err := pointsAt(ctx, offices[i], d.dial)
+				points, err := pointsAt(limited, offices[i], d.dial)
 				d.points, d.failed = append(d.points, points...), err != nil
 			}
 		})

@@ -316,6 +316,8 @@ func (rs *Restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 // find locates the latest backup of an office, which may no longer be a member.
 func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, of mesh.NodeID, kept backup.Summary, err error) {
 	var silent []string
+	var older string // an office whose version cannot read the backup from olderAt
+	var olderAt time.Time
 	deadline := time.Now().Add(api.OfficeTimeout)
 	for _, keeper := range rs.storages() {
 		ctx, cancel := limitListing(ctx, keeper.name, time.Until(deadline))
@@ -325,7 +327,10 @@ func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, 
 			continue
 		}
 		for _, id := range rs.nodesNamed(office) {
-			x, err := backup.List(ctx, id, keeper.dial)
+			x, err := backup.Describe(ctx, id, keeper.dial)
+			if errors.Is(err, backup.ErrOlderStore) && !x.At.Before(olderAt) {
+				older, olderAt = keeper.name, x.At
+			}
 			if err != nil {
 				silent = append(silent, keeper.name)
 				break
@@ -334,6 +339,9 @@ func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, 
 				from, of, kept = keeper.dial, id, x
 			}
 		}
+	}
+	if older != "" && (from == nil || olderAt.After(kept.At)) {
+		return nil, 0, kept, backup.ExplainOlder(older)
 	}
 	if from == nil {
 		e := apitypes.Errorf(apitypes.NotFound, "backup.none", "No reachable office has a backup of %s.", office).
