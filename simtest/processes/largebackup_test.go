@@ -61,7 +61,7 @@ func (m *Mesh) expectOutput(office, input, command, pattern string) {
 	}
 }
 
-// expectRestoredScans runs a restore that must bring back the three messages that it first deletes from the inbox.
+// expectRestoredScans runs a restore that must bring back the messages that it first deletes from the inbox.
 func (m *Mesh) expectRestoredScans(office, input, command string) {
 	m.tb.Helper()
 	c, _, err := m.folder(m.User(office, 0), "INBOX")
@@ -71,11 +71,11 @@ func (m *Mesh) expectRestoredScans(office, input, command string) {
 	defer c.Close()
 
 	deleted := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagDeleted}}
-	_, err = c.Select("INBOX", nil).Wait()
+	inbox, err := c.Select("INBOX", nil).Wait()
 	if err := errors.Join(err, c.Store(imap.SeqSet{{Start: 1}}, deleted, nil).Close(), c.Expunge().Close()); err != nil {
 		m.tb.Fatal(err)
 	}
-	m.expectOutput("hq", input, command, `\b3 messages`)
+	m.expectOutput("hq", input, command, fmt.Sprintf("Restored %d messages", inbox.NumMessages))
 }
 
 func TestIntegrationLargeBackupInAFolder(t *testing.T) {

@@ -231,7 +231,7 @@ func (r *bucketReader) manifestOf(ctx context.Context, bucket *s3.Bucket, of mes
 		}
 		if err == nil && m.Files == nil {
 			if e.Brief != nil { // the restore relies on the time and the users in the brief, so no other backup can stand in
-				return e, m, fmt.Errorf("%w; restore an earlier day with --as-of", errManifest)
+				return e, m, fmt.Errorf("%w; restore an earlier day", errManifest)
 			}
 			failure = errManifest
 			continue
