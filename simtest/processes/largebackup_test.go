@@ -14,6 +14,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup/s3/s3test"
 	"posthouse/simtest/need"
 )
@@ -98,7 +99,13 @@ func TestIntegrationLargeBackupInAFolder(t *testing.T) {
 	checkKept := watchFiles(t, nodeDir)
 	m.replace("hq", program(t, "1.5"))
 	m.agree(30*time.Second, "hq")
-	m.failsWith("hq", "", "backup now", "EOF")
+	if err := api.BackUpNow.Do(t.Context(), m.API("hq"), apitypes.BackupRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	m.WaitFor("1.5 refuses to replace the backup", time.Minute, func() bool { // its status would list all files for each request
+		log, _ := os.ReadFile(m.Node("hq").LogFile)
+		return strings.Contains(string(log), "backup failed")
+	})
 	m.failsWith("hq", "", "backup prune --yes", "newer version")
 	m.failsWith("hq", key, restore, "nvalid backup file name")
 	checkKept()

@@ -35,12 +35,8 @@ func (s *Store) refuseOlder(peer mesh.NodeID) error {
 	return s.onOlder(peer)
 }
 
-// listForOlder replies to a list request from a release that reads no pages.
-func (s *Store) listForOlder(peer mesh.NodeID, x Summary, isSender bool, w io.Writer) error {
-	if !x.isLarge() && x.fitsIn(maxLine) {
-		return json.NewEncoder(w).Encode(x)
-	}
-
+// refuseList replies to a release that reads no pages and has asked for a list that needs them.
+func (s *Store) refuseList(peer mesh.NodeID, x Summary, isSender bool, w io.Writer) error {
 	reason := s.refuseOlder(peer)
 	if isSender { // the reply has no field for an error, but the sender's status quotes an invalid time
 		return json.NewEncoder(w).Encode(map[string]string{"at": reason.Error()})

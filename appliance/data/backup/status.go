@@ -144,7 +144,9 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 			EstimatedBytes: x.estimate(cmp.Or(b.retention(), apitypes.ProposedRetention())),
 		})
 	}
-	if out.At.IsZero() {
+	if out.At.IsZero() && progress.TotalBytes > 0 { // a first backup can take weeks, and listing its files takes seconds
+		out.MailBytes = progress.TotalBytes
+	} else if out.At.IsZero() {
 		var err error
 		if out.MailBytes, err = b.SizeBytes(); err != nil {
 			return out, err

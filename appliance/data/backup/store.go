@@ -213,7 +213,15 @@ func isNoSpace(err error) bool {
 // serveList handles list. Its argument, if any, is the form that the peer wants.
 func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.Writer) error {
 	isBrief := slices.Contains(args, "brief")
-	x, err := s.summaryAt(s.lastDir(of), point, isBrief)
+	isSender := of == peer && point == 0
+	dir := s.lastDir(of)
+	if len(args) == 0 && point == 0 { // an older office's status asks every second, so the refusal must be quick
+		if x := s.readBrief(dir); x.Omitted.Files > 0 {
+			return s.refuseList(peer, x, isSender, w)
+		}
+	}
+
+	x, err := s.summaryAt(dir, point, isBrief)
 	if err != nil {
 		return err
 	}
@@ -222,7 +230,6 @@ func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.W
 		return x.writeReply(w)
 	}
 
-	isSender := of == peer && point == 0
 	if isSender {
 		if x.Received, err = s.received(s.of(of)); err != nil {
 			return err
@@ -233,8 +240,8 @@ func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.W
 	}
 
 	x.TakesPages = slices.Contains(args, "pages")
-	if !x.TakesPages {
-		return s.listForOlder(peer, x, isSender, w)
+	if !x.TakesPages && (x.isLarge() || !x.fitsIn(maxLine-1)) {
+		return s.refuseList(peer, x, isSender, w)
 	}
 	return x.writeReply(w)
 }
