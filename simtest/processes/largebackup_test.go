@@ -157,9 +157,10 @@ func TestPartLargeBackupBesideOlderOffices(t *testing.T) {
 
 	install("hq", current)
 	m.typed("plzen", "", "backup", "now")
-	m.expectOutput("hq", "", "replica verify", `(?s)200,?0\d\d.*read back`)
-	restore := "restore plzen --yes --user " + m.User("plzen", 0).Address
-	m.expectRestoredScans("plzen", key, restore+" --as-of "+time.Now().AddDate(0, 0, 1).Format(time.DateOnly))
+	m.expectOutput("hq", "", "replica verify", `Checked 2000\d\d backup files. Read .* back from the bucket. The replica drill passed`)
+	const restore = "restore plzen --yes"
+	tomorrow := time.Now().AddDate(0, 0, 1).Format(time.DateOnly)
+	m.expectRestoredScans("plzen", key, restore+" --as-of "+tomorrow+" --user "+m.User("plzen", 0).Address)
 
 	inBucket := filepath.Join(objects, "mail", filepath.Base(nodeDir), "files")
 	if parts, _ := filepath.Glob(inBucket + "/*.list"); len(parts) == 0 {
