@@ -110,6 +110,10 @@ func (a *app) announce(ctx context.Context, n *api.Client, r apitypes.ExpectRequ
 	if err != nil {
 		return err
 	}
+
+	if warning := apitypes.ListWarning(added); warning != "" {
+		fmt.Fprintln(a.Err, "Warning:", warning)
+	}
 	if err := expectedOffices.print(a, added); err != nil || a.json {
 		return err
 	}

@@ -99,6 +99,10 @@ func (a *app) saveCompanyRule(op api.Op[apitypes.CompanyRule, apitypes.CompanyRu
 		if err != nil {
 			return err
 		}
+
+		if warning := ruleform.SaveWarning(saved); warning != nil && len(conditions)+len(exceptions) > 0 {
+			fmt.Fprintln(a.Err, "Warning:", warning)
+		}
 		when, then := ruleform.DescribeCompanyRule(i18n.All[0], saved)
 		return a.report(saved, "Saved the rule %s.\n%s\n%s\n", saved.Name, when, then)
 	})

@@ -23,6 +23,7 @@ type done struct {
 	Text    string
 	Lines   []string // lines for the user to copy
 	Message string   // shown on the previous page; "" uses the text from the operation's confirmation, or else resultOf
+	Warning string   // shown below the message of a successful action
 	Quiet   bool     // show no message, because the page itself shows the progress of background work
 	// LetterUser is the user to whom the administrator can give a welcome letter instead of the
 	// password, so that the user can choose a password that no one else knows.
@@ -53,7 +54,7 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		if d.Back = back; err == nil {
 			acting, withdrawals := api.TrackWithdrawals(apitypes.WithActor(r.Context(), apitypes.ActorFromContext(ctx)))
 			d, err = f(q.confirming(apitypes.WithNewRequest(acting)), r)
-			warning = withdrawals.Warning(acting, s.node)
+			warning = cmp.Or(withdrawals.Warning(acting, s.node), d.Warning)
 		}
 		backURL, _ := r.URL.Parse(cmp.Or(d.Back, "/")) // a path of the console
 		p, shown := errors.AsType[*page](err)

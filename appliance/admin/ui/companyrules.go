@@ -132,7 +132,10 @@ func (s *Server) saveCompanyRule(ctx context.Context, r *http.Request) (done, er
 	case problem != "":
 		refusal = &apitypes.Error{Text: i18n.FromContext(ctx).T(problem)}
 	default:
-		err := op.Do(ctx, s.node, rule)
+		saved, err := op.Call(ctx, s.node, rule)
+		if warning := ruleform.SaveWarning(saved); err == nil && warning != nil {
+			return done{Back: companyRulesPath, Warning: i18n.FromContext(ctx).Render(warning)}, nil
+		}
 		if !errors.As(err, &refusal) || refusal.Kind == apitypes.Denied {
 			return done{Back: companyRulesPath}, err
 		}

@@ -39,6 +39,7 @@ func (s *Server) expectOffices(ctx context.Context, r *http.Request) (done, erro
 		return d, err
 	}
 	d.Message = describeAnnounced(i18n.FromContext(ctx), announced, status.Host)
+	d.Warning = apitypes.ListWarning(announced)
 	return d, nil
 }
 

@@ -27,7 +27,11 @@ func (s *Service) expect(ctx context.Context, r apitypes.ExpectRequest) ([]apity
 	if err := officelevel.Require(s.state.Members(), requiredLevel, "expected.older"); err != nil {
 		return nil, err
 	}
-	added, err := s.entriesOf(r)
+	rows, err := rowsOf(r)
+	if err != nil {
+		return nil, err
+	}
+	added, err := s.entriesOf(rows, r.SkipCodeCheck)
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +52,10 @@ func (s *Service) expect(ctx context.Context, r apitypes.ExpectRequest) ([]apity
 		return nil, err
 	}
 	var out []apitypes.ExpectedOffice
-	for _, e := range added {
-		out = append(out, s.describe(e))
+	for i, e := range added {
+		office := s.describe(e)
+		office.Warning = rows[i].warning
+		out = append(out, office)
 		s.recordAnnouncement(ctx, e)
 	}
 	return out, nil

@@ -242,7 +242,11 @@ func FuzzList(f *testing.F) {
 	}
 	c := newCompany(f)
 	f.Fuzz(func(t *testing.T, list []byte) {
-		entries, err := c.entriesOf(apitypes.ExpectRequest{List: list})
+		var entries []entry
+		rows, err := rowsOf(apitypes.ExpectRequest{List: list})
+		if err == nil {
+			entries, err = c.entriesOf(rows, false)
+		}
 		if refusal, ok := errors.AsType[*apitypes.Error](err); err != nil && (!ok || refusal.Kind != apitypes.Usage) {
 			t.Fatal(err)
 		}

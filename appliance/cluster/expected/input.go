@@ -15,9 +15,8 @@ import (
 
 const maxDisplayNameRunes = 40 // as for an office that has joined
 
-// entriesOf returns the entries of a request, without tokens. Its error lists the problems of all offices.
-func (s *Service) entriesOf(r apitypes.ExpectRequest) (entries []entry, err error) {
-	var rows []row
+// rowsOf returns the offices of a request.
+func rowsOf(r apitypes.ExpectRequest) (rows []row, err error) {
 	for _, a := range r.Offices {
 		rows = append(rows, row{Announcement: a})
 	}
@@ -29,8 +28,13 @@ func (s *Service) entriesOf(r apitypes.ExpectRequest) (entries []entry, err erro
 	if len(rows) == 0 || len(rows) > maxEntries || len(r.List) > 0 && len(r.Offices) > 0 {
 		return nil, apitypes.Errorf(apitypes.Usage, "expected.list", "Enter either one office or a list of up to %d offices.", maxEntries)
 	}
+	return rows, nil
+}
+
+// entriesOf returns an entry without a token for each row. Its error lists the problems of all offices.
+func (s *Service) entriesOf(rows []row, isWaived bool) (entries []entry, err error) {
 	for _, x := range rows {
-		entries = append(entries, s.normalize(x.Announcement, r.SkipCodeCheck))
+		entries = append(entries, s.normalize(x.Announcement, isWaived))
 	}
 	kept := slices.DeleteFunc(announcements.Get(s.state), func(e entry) bool {
 		return s.describe(e).State != apitypes.ExpectedWaiting || slices.ContainsFunc(entries, sameName(e))

@@ -21,6 +21,8 @@ type row struct {
 	line  int    // in the list, or 0
 	// problem says why the row cannot be read as an office, or is nil.
 	problem *phrase.Message
+	// warning says in English what was guessed, or is "".
+	warning string
 }
 
 // column is the meaning of a list's column.
@@ -34,6 +36,11 @@ const (
 	displayNameColumn
 	noteColumn // ignored
 )
+
+// defaultColumns returns the documented order, which needs no headings.
+func defaultColumns() []column {
+	return []column{nameColumn, fromColumn, hostColumn, displayNameColumn}
+}
 
 // columnOf recognizes a heading in English, Czech or German by its letters, without case or accents.
 func columnOf(heading string) column {
@@ -91,7 +98,14 @@ func findHeadings(rows []table.Row) int {
 		}
 	}
 
-	if countHeadings(rows[0].Cells) == 1 && columnOf(rows[0].Cells[0]) != unknownColumn {
+	first := rows[0].Cells
+	if countHeadings(first) == 1 && columnOf(first[0]) != unknownColumn {
+		return 0
+	}
+
+	// A heading such as "host.name" looks like an address, but no office has a word as its address.
+	hasWordAsAddress := len(first) > 1 && first[1] != "" && !strings.ContainsAny(first[1], ".:")
+	if hasWordAsAddress && columnOf(first[0]) == nameColumn {
 		return 0
 	}
 	return -1
@@ -132,7 +146,8 @@ func parseList(data []byte) ([]row, error) {
 
 // parseSheet takes at least one row. If the meaning of the columns is unclear, it returns a single row with that problem.
 func parseSheet(source []table.Row, hasOtherSheets bool) (rows []row) {
-	columns := []column{nameColumn, fromColumn, hostColumn, displayNameColumn}
+	columns := defaultColumns()
+	warning := ""
 	excess := phrase.New("Enter at most four values, separated by commas: name, address, host name and display name.")
 	hasAddress := func(r table.Row) bool { return slices.ContainsFunc(r.Cells, isAddress) }
 
@@ -140,18 +155,23 @@ func parseSheet(source []table.Row, hasOtherSheets bool) (rows []row) {
 	switch {
 	case at >= 0:
 		var problem *phrase.Message
-		columns, problem = parseHeadings(source[at].Cells)
+		headings, isGuessed := completeHeadings(source[at].Cells, source[at+1:])
+		if isGuessed {
+			warning = phrase.New("Columns without a known heading were read in this order: name, address, host name, display name.").String()
+		}
+
+		columns, problem = parseHeadings(headings)
 		if problem != nil {
 			return []row{{line: source[at].Line, problem: problem}}
 		}
 		excess = phrase.New("A value is in a column without a heading.")
-	case hasOtherSheets && !slices.ContainsFunc(source, hasAddress): // a note of one word must not become an office
-		return []row{{line: source[0].Line, problem: phrase.New("This sheet has no headings or addresses. Add headings, or delete the sheet.")}}
+	case hasOtherSheets && !slices.ContainsFunc(source, hasAddress):
+		warning = phrase.New("A sheet has no headings or addresses. If it does not list offices, withdraw its announcements.").String()
 	}
 
 	for _, r := range source[at+1:] {
 		office, hasExcess := parseOffice(r.Cells, columns)
-		parsed := row{Announcement: office, line: r.Line}
+		parsed := row{Announcement: office, line: r.Line, warning: warning}
 		switch {
 		case r.IsHidden:
 			parsed.problem = phrase.New("The row is hidden. Show it, or delete it.")
@@ -165,6 +185,41 @@ func parseSheet(source []table.Row, hasOtherSheets bool) (rows []row) {
 		rows = append(rows, parsed)
 	}
 	return rows
+}
+
+// completeHeadings replaces unknown, repeated and missing headings with the default ones, if the known headings are in the default order.
+// isGuessed is true if such a column has a value.
+func completeHeadings(given []string, offices []table.Row) (headings []string, isGuessed bool) {
+	defaults := []string{"name", "address", "host name", "display name"}
+	headings = slices.Concat(given, make([]string, len(defaults)))
+	if !hasDefaultOrder(headings) {
+		return given, false
+	}
+
+	for i, heading := range headings {
+		c := columnOf(heading)
+		hasValue := slices.ContainsFunc(offices, func(r table.Row) bool { return i < len(r.Cells) && r.Cells[i] != "" })
+		switch {
+		case c == noteColumn, slices.Index(defaultColumns(), c) == i:
+		case !hasValue:
+			headings[i] = ""
+		case i < len(defaults):
+			headings[i] = defaults[i]
+			isGuessed = true
+		}
+	}
+	return headings, isGuessed
+}
+
+// hasDefaultOrder reports whether the name and each other known heading occur in their default position. It takes at least four headings.
+func hasDefaultOrder(headings []string) bool {
+	for i, c := range defaultColumns() {
+		isPresent := slices.ContainsFunc(headings, func(heading string) bool { return columnOf(heading) == c })
+		if isPresent && columnOf(headings[i]) != c {
+			return false
+		}
+	}
+	return columnOf(headings[0]) == nameColumn
 }
 
 // parseHeadings returns the meaning of each column, or the first problem. An empty heading yields unknownColumn.

@@ -1,6 +1,9 @@
 package apitypes
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // MaxAnnouncementListBytes limits ExpectRequest.List.
 const MaxAnnouncementListBytes = 256 << 10
@@ -51,6 +54,19 @@ type ExpectedOffice struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// TokenID identifies the join token that admits the office.
 	TokenID string `json:"token_id"`
+	// Warning says in English what was guessed about the office's row in a list. Only the response to the announcement has it.
+	Warning string `json:"warning,omitempty"`
+}
+
+// ListWarning returns the different warnings about the offices of a list as one text, or "".
+func ListWarning(offices []ExpectedOffice) string {
+	all := ""
+	for _, office := range offices {
+		if !strings.Contains(all, office.Warning) {
+			all += " " + office.Warning
+		}
+	}
+	return strings.TrimSpace(all)
 }
 
 // OfficeVerification states that an office's machine shows a code.

@@ -163,5 +163,5 @@ func (c *condition) prepareLookAlikes() {
 // isName reports whether the text of a sender condition is a name, and not a domain, an address or a stored pattern.
 func isName(text string) bool {
 	return strings.ContainsAny(fold(text), " ,") && !strings.Contains(text, "@") &&
-		ruleform.CheckSyntax(apitypes.RuleCondition{Kind: string(rules.From), Text: text}) == nil
+		ruleform.Advise(apitypes.RuleCondition{Kind: string(rules.From), Text: text}) == nil
 }

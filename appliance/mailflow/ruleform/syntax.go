@@ -1,11 +1,14 @@
 package ruleform
 
 import (
+	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 )
@@ -31,6 +34,13 @@ var (
 	fieldName      = regexp.MustCompile(`^[\w.$+-]+ *$`)
 	// extension matches "docm", "*.docm" and "tar.gz", but not a file name such as "invoice.pdf".
 	extension = regexp.MustCompile(`^(\*?\.([\w+-]+\.)*|\*?(\w{1,4}\.)*)\w[\w+-]*$`)
+)
+
+// These decide what is refused. They must accept every condition that has worked in a release.
+var (
+	possibleField      = regexp.MustCompile(`^[!-)+-9;<>-~]+ *(:|$)`) // RFC 5322 section 2.2, without "*" and "="
+	possibleExtensions = regexp.MustCompile(`^(\*?\.?\w[\w.+-]*[, ]*)+$`)
+	possibleAddress    = regexp.MustCompile(`^("[^"]*"|[^\s,;<>\\])+$`) // or a part of one
 )
 
 // IsWholeAddress reports whether the text of a condition is an address or "@domain", as opposed to a part of one.
@@ -61,9 +71,45 @@ func SyntaxErrors(r apitypes.CompanyRule) (all []*apitypes.Error) {
 	return all
 }
 
-// CheckSyntax returns an error that names the right form if a condition of a company rule would not match what its author
-// means, such as a pattern or a list. Otherwise it returns nil.
+// SaveWarning returns the advice for the author of a rule that was just saved, or nil. It is a guess, so it is not repeated later.
+func SaveWarning(r apitypes.CompanyRule) *phrase.Message {
+	var warning *phrase.Message
+	for _, c := range slices.Backward(r.Conditions) {
+		if advice := Advise(c); advice != nil && canWork(c) {
+			rest := cmp.Or(warning, phrase.New("If you mean exactly this text, no change is needed."))
+			warning = phrase.New("%v %v", advice.TextPhrase(), rest)
+		}
+	}
+	return warning
+}
+
+// CheckSyntax returns an error that names the right form if a condition of a company rule cannot work. Otherwise it returns nil.
 func CheckSyntax(c apitypes.RuleCondition) *apitypes.Error {
+	if canWork(c) {
+		return nil
+	}
+	return Advise(c)
+}
+
+// canWork reports whether real mail can have the literal text of a condition.
+func canWork(c apitypes.RuleCondition) bool {
+	switch what := rules.What(c.Kind); what {
+	case rules.From, rules.To:
+		if domainWildcard.MatchString(c.Text) || EncodeDomain(c.Text) != c.Text {
+			return false
+		}
+		searchesWholeField := what == rules.From && !IsWholeAddress(c.Text)
+		return searchesWholeField || possibleAddress.MatchString(c.Text)
+	case Header:
+		return possibleField.MatchString(c.Text)
+	case Attachment:
+		return possibleExtensions.MatchString(c.Text)
+	}
+	return true
+}
+
+// Advise names the right form if a condition may not match what its author means, such as a pattern or a list. Otherwise it returns nil.
+func Advise(c apitypes.RuleCondition) *apitypes.Error {
 	switch rules.What(c.Kind) {
 	case rules.From, rules.To:
 		return checkParty(c)
