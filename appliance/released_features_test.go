@@ -2,15 +2,27 @@ package appliance
 
 import (
 	"encoding/json"
+	"log/slog"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/mailflow/companyrules"
+	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/activesync/devices"
+	"posthouse/mailstore/access"
+	"posthouse/mailstore/calendars"
+	"posthouse/mailstore/rules"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
 )
@@ -72,8 +84,9 @@ func (r *released) collectedMail(t *testing.T) {
 
 	delivered := 0
 	prefix := part.SettingsRows(r.mobileUser(t, state).Mailbox) + "collected/"
-	err := r.Rows.Scan(prefix, func(_ string, receipt []byte) bool {
-		if len(receipt) > 0 && receipt[0] == 'd' {
+	err := r.Rows.Scan(prefix, func(key string, receipt []byte) bool {
+		row, _ := Declared.FindRow(key)
+		if row.Name == "collected/" && len(receipt) > 0 && receipt[0] == 'd' {
 			delivered++
 		}
 		return true
@@ -111,5 +124,93 @@ func (r *released) phones(t *testing.T) {
 	})
 	if err != nil || order.User != u.ID || order.Action != apitypes.BlockPhone {
 		t.Errorf("%+v, %v", order, err)
+	}
+}
+
+func (r *released) labelsAndMuting(t *testing.T) {
+	mailbox := r.mobileUser(t, r.state(t)).Mailbox
+	labels, err := access.StoredLabels(r.Rows, mailbox)
+	if err != nil || len(labels) != 1 || labels[0].Title("en") != "Travel" || labels[0].Color != 3 {
+		t.Fatalf("labels: %+v, %v", labels, err)
+	}
+
+	list, err := rules.New(rules.Deps{Rows: r.Rows}).List(mailbox)
+	if err != nil || len(list) != 1 || list[0].Then.Label != labels[0].Keyword {
+		t.Errorf("rules: %+v, %v; want the label %s", list, err, labels[0].Keyword)
+	}
+
+	archived := r.envelopes(t, mailbox, "Archive")
+	if len(archived) != 1 {
+		t.Fatalf("archived: %+v", archived)
+	}
+	topic, _ := rules.TopicOf(&archived[0], nil)
+	if isMuted, err := rules.IsMuted(r.Rows, mailbox, topic); !isMuted {
+		t.Errorf("the conversation is not muted: %v", err)
+	}
+}
+
+func (r *released) notesAndProposals(t *testing.T) {
+	u := r.mobileUser(t, r.state(t))
+	person := calendars.Person{Mailbox: u.Mailbox, Address: u.Address, Mine: func(a string) bool { return a == u.Address }, Zone: time.UTC}
+	s := calendars.New(calendars.Deps{
+		Rows:   r.Rows,
+		Now:    func() time.Time { return r.now },
+		Person: func(mesh.MailboxID) (calendars.Person, bool) { return person, true },
+	})
+
+	notes := ""
+	err := s.Objects(u.Mailbox, calendars.DefaultNotes, func(o *calendars.Object) bool {
+		notes += string(o.Data)
+		return true
+	})
+	if err != nil || !strings.Contains(notes, "SUMMARY:Packing list") {
+		t.Errorf("notes: %q, %v", notes, err)
+	}
+
+	event, err := s.Object(u.Mailbox, calendars.DefaultCalendar, "proposed.ics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	proposed, err := s.ProposedTimes(u.Mailbox, calendars.Delegate{}, event.Data)
+	if err != nil || len(proposed) != 1 {
+		t.Errorf("proposed times: %+v, %v", proposed, err)
+	}
+}
+
+func (r *released) assistantAndReply(t *testing.T) {
+	u := r.mobileUser(t, r.state(t))
+	if got := sharing.AssistantsOf(u); len(got) != 1 {
+		t.Errorf("assistants: %v", got)
+	}
+
+	reply, err := rules.New(rules.Deps{Rows: r.Rows}).AutoReply(u.Mailbox)
+	if err != nil || reply != (rules.AutoReply{Audience: rules.Contacts, Text: "Back soon"}) {
+		t.Errorf("automatic reply: %+v, %v", reply, err)
+	}
+}
+
+func (r *released) meteredLine(t *testing.T) {
+	state := r.state(t)
+	plzen, ok := state.NodeByName("plzen")
+	if !ok || !membership.IsMetered(state, plzen) {
+		t.Error("the line of plzen is not metered")
+	}
+}
+
+// compression checks that the subtest of the backups has compressed files to read.
+func (r *released) compression(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join(r.dir, "backups", "*", "*.Z*.age"))
+	if err != nil || len(files) == 0 {
+		t.Errorf("no backup has a compressed file: %v", err)
+	}
+}
+
+func (r *released) lastStatus(t *testing.T) {
+	store := laststatus.New(environment.DiskFiles(), r.dir, slog.New(slog.DiscardHandler))
+	store.Load(r.node.Get().Node.String())
+
+	const lastBackup laststatus.Key[struct{ At time.Time }] = "backup"
+	if lastBackup.Get(store).At.IsZero() {
+		t.Error("the time of the last backup is missing")
 	}
 }

@@ -39,6 +39,7 @@ import (
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
+	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
@@ -52,8 +53,9 @@ import (
 // released is the data directory of the office praha as a released version wrote it, opened by the current code.
 // testdata/released has one for each release:
 //
-//	office.tar.gz  the folder, without the index
-//	backup.key     opens the backups of the other offices in it
+//	office.tar.gz   the folder, without the index
+//	backup.key      opens the backups of the other offices in it
+//	commands.jsonl  the commands that made it, from 1.4 on; see simtest/processes/replay_test.go
 //
 // To create the fixture of a new release, install rclone and Dovecot with .ci/tools parts, and run the upgrade test as root:
 //
@@ -188,6 +190,14 @@ func TestReleasedDataIsReadable(t *testing.T) {
 				t.Run("collected mail", r.collectedMail)
 				t.Run("phones", r.phones)
 			}
+			if slices.Contains(numbers, "1.5") {
+				t.Run("labels and muting", r.labelsAndMuting)
+				t.Run("notes and proposals", r.notesAndProposals)
+				t.Run("assistant and automatic reply", r.assistantAndReply)
+				t.Run("metered line", r.meteredLine)
+				t.Run("compression", r.compression)
+				t.Run("last status", r.lastStatus)
+			}
 			t.Run("moves", r.moves)
 			t.Run("history", r.history)
 			t.Run("publications", r.publications)
@@ -305,6 +315,7 @@ func (r *released) filterRulesAndDrafts(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
+		list = slices.DeleteFunc(list, func(rule rules.Rule) bool { return rule.Then.Label != "" }) // see labelsAndMuting
 		if len(list) > 0 && !r.isReplica(m) {
 			filters, drafts = append(filters, list...), append(drafts, r.subjects(t, m, "Drafts")...)
 		}
@@ -323,6 +334,14 @@ func (r *released) filterRulesAndDrafts(t *testing.T) {
 
 func (r *released) subjects(t *testing.T, mailbox mesh.MailboxID, folder string) (subjects []string) {
 	t.Helper()
+	for _, envelope := range r.envelopes(t, mailbox, folder) {
+		subjects = append(subjects, envelope.Subject)
+	}
+	return subjects
+}
+
+func (r *released) envelopes(t *testing.T, mailbox mesh.MailboxID, folder string) (envelopes []mime.Envelope) {
+	t.Helper()
 	box, err := r.Mail.Mailbox(mailbox)
 	if err != nil {
 		t.Fatal(err)
@@ -340,9 +359,9 @@ func (r *released) subjects(t *testing.T, mailbox mesh.MailboxID, folder string)
 		if err != nil {
 			t.Fatal(err)
 		}
-		subjects = append(subjects, m.Structure.Envelope.Subject)
+		envelopes = append(envelopes, m.Structure.Envelope)
 	}
-	return subjects
+	return envelopes
 }
 
 // replicas looks for the last message that the upgrade test has sent to a user of plzen.

@@ -69,7 +69,8 @@ func TestReleasedConsoleURLsAnswer(t *testing.T) {
 		/system /system/merges /system/office?name=hq /system/restore /system/restored
 		/backups /history /mail/trace /people/aliases /replicas /security/audit /system/add /system/recover /updates
 		/settings /settings/alerts /settings/clients /settings/mail
-		/mail/collect /mail/rules /mail/rules/edit`) {
+		/mail/collect /mail/rules /mail/rules/edit
+		/internet /devices/phones`) {
 		if status, _ := c.read(c.server.Client().Get(c.server.URL + path)); status != http.StatusOK {
 			t.Errorf("%s: status %d", path, status)
 		}

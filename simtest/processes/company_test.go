@@ -174,15 +174,22 @@ func (m *Mesh) commands(lines ...string) {
 // imports imports one user's mail for another, as if from the company's previous server.
 func (m *Mesh) imports(to, from demo.User) {
 	m.tb.Helper()
-	n := m.Node(from.Home)
+	server, fingerprint := m.imapServer(from.Home)
+	m.typed(to.Home, from.Password+"\n", "import", to.Address, "--from", server, "--as", from.Address, "--fingerprint", fingerprint)
+}
+
+// imapServer returns the URL of an office's IMAP server, and the fingerprint of its certificate.
+func (m *Mesh) imapServer(office string) (url, fingerprint string) {
+	m.tb.Helper()
+	n := m.Node(office)
 	server := net.JoinHostPort(n.Address, strconv.Itoa(n.Ports.IMAPS))
 	c, err := tls.Dial("tcp", server, m.TLS(n.Address))
 	if err != nil {
 		m.tb.Fatal(err)
 	}
-	fingerprint := fmt.Sprintf("%x", sha256.Sum256(c.ConnectionState().PeerCertificates[0].Raw))
-	c.Close()
-	m.typed(to.Home, from.Password+"\n", "import", to.Address, "--from", "imaps://"+server, "--as", from.Address, "--fingerprint", fingerprint)
+	defer c.Close()
+
+	return "imaps://" + server, fmt.Sprintf("%x", sha256.Sum256(c.ConnectionState().PeerCertificates[0].Raw))
 }
 
 // events returns all events in a user's calendar.

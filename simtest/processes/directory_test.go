@@ -34,6 +34,9 @@ func (m *Mesh) typed(office, input string, args ...string) string {
 	if err := c.Run(); err != nil {
 		m.tb.Fatalf("%v: %v\n%s%s", args, err, out.String(), errs.String())
 	}
+	if m.OnCommand != nil {
+		m.OnCommand(office, input, args)
+	}
 	m.Barrier(office)
 	return out.String()
 }

@@ -109,6 +109,9 @@ type Mesh struct {
 	hosts map[string]string
 
 	printed string // by demo up
+
+	// OnCommand, if set, is called after each command that a test has typed at an office with success.
+	OnCommand func(office, input string, args []string)
 }
 
 // network reserves a loopback network until the test ends, even while its demo is down.

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/data/backup/s3/s3test"
 	"posthouse/appliance/demo"
 )
 
@@ -123,71 +122,4 @@ func (m *Mesh) replace(office, program string) {
 	m.stop(office)
 	m.bin = program
 	m.Start(office)
-}
-
-// addFixtureData gives praha the data that only fixtures include: collecting needs Dovecot, and finalizing cannot be undone.
-func (w *workload) addFixtureData() {
-	w.t.Helper()
-	u := demo.User{Address: "mobile@company.test", Password: "seven green boats", Home: "praha"}
-	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
-
-	if w.has.collecting {
-		provider := newMailProvider(w.Mesh)
-		provider.collect("imaps", u.Address, []string{Text(NewID(), Friend, u.Address), Text(NewID(), Friend, u.Address)})
-		provider.awaitLeft("hq", 0, "imaps")
-	}
-
-	if w.has.activeSync {
-		w.typed("hq", "", "settings", "set", "--activesync", "on")
-		w.agree(30*time.Second, three...)
-		for _, id := range []string{"Kept", "Lost"} {
-			p := w.phone(u, u.Home, id)
-			p.SkipsSchema = true
-			w.must(p.Provision())
-			p.Open("Inbox")
-		}
-		w.typed(u.Home, "", "user", "phone", "block", u.Address, "Lost", "--yes")
-	}
-
-	if w.has.finalizing {
-		w.typed("hq", "", "update", "finalize", "--yes")
-		w.agree(30*time.Second, three...)
-	}
-}
-
-// backUpToBucket has praha copy the backups of all offices to a bucket. Only fixtures include this, because it needs rclone.
-func (m *Mesh) backUpToBucket(t *testing.T) {
-	t.Helper()
-	endpoint, _ := s3test.Start(t)
-	credentials := s3test.AccessKey + "\n" + s3test.SecretKey + "\n"
-	m.typed("hq", credentials, "backup", "on", "s3://"+s3test.Bucket+"/mail", "--endpoint", endpoint, "--via", "praha", "--keep", "--yes")
-	m.typed("praha", "", "backup", "now", "--all")
-}
-
-// keep stops an office, and writes its data directory, without the view, and its backup key to dir.
-// appliance/released_test.go opens them with the current code.
-func (m *Mesh) keep(t *testing.T, office, dir, key string) {
-	t.Helper()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	data := m.Node(office).DataDir
-	for _, copies := range []string{"archive-copies/*/*.arc", "backups/*/backup.json"} {
-		m.WaitFor(office+" keeps "+copies+" of both others", 2*time.Minute, func() bool {
-			found, _ := filepath.Glob(filepath.Join(data, copies)) // the pattern is valid
-			offices := map[string]bool{}
-			for _, name := range found {
-				if info, err := os.Stat(name); err == nil && info.Size() > 100 { // more than the header of an archive file
-					offices[filepath.Dir(name)] = true
-				}
-			}
-			return len(offices) >= 2
-		})
-	}
-	m.stop(office)
-	file := filepath.Join(dir, "office.tar.gz")
-	run(t, "tar", "-cz", "--owner=0", "--group=0", "--numeric-owner", "--exclude=./view", "-f", file, "-C", data, ".")
-	if err := os.WriteFile(filepath.Join(dir, "backup.key"), []byte(key+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
 }

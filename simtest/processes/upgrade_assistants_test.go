@@ -27,31 +27,37 @@ func (w *workload) findValue(page webPage, attribute, suffix string) string {
 	return ""
 }
 
-// negotiateBesideRelease has a guest propose a time, which the organizer accepts. One of them is at a released office.
-func (w *workload) negotiateBesideRelease(organizer, guest demo.User) {
-	open := func(u demo.User, subject string) (*webSession, webPage) {
-		web := w.signInToWebmail(w.t, u, u.Home)
-		return web, w.openMessage(&workloadUser{User: &u, name: u.Address, web: web}, "INBOX", subject)
-	}
-	uid := "at-" + organizer.Home
+// openInInbox signs a user in at home, and opens a message once it has arrived.
+func (w *workload) openInInbox(u demo.User, subject string) (*webSession, webPage) {
+	web := w.signInToWebmail(w.t, u, u.Home)
+	return web, w.openMessage(&workloadUser{User: &u, name: u.Address, web: web}, "INBOX", subject)
+}
+
+// proposeTime invites a guest, who proposes 14:35 instead. It returns the organizer's page with the proposal.
+func (w *workload) proposeTime(organizer, guest demo.User, uid string) (*webSession, webPage) {
 	start := time.Now().Truncate(24 * time.Hour).Add((7*24 + 10) * time.Hour)
 	w.dav(organizer, organizer.Home, "PUT", "calendar/"+uid+".ics", meeting(uid, start, organizer.Address, guest.Address))
 
-	web, page := open(guest, "Invitation: Planning "+uid)
+	web, page := w.openInInbox(guest, "Invitation: Planning "+uid)
 	form := web.get(w.findValue(page, "href", "propose"))
 	web.submit(form, "/calendar/event", url.Values{"do": {"propose"}, "from": {"14:35"}, "to": {"15:35"}})
 
-	web, page = open(organizer, "New time proposed: Planning "+uid)
+	return w.openInInbox(organizer, "New time proposed: Planning "+uid)
+}
+
+// negotiateBesideRelease has a guest propose a time, which the organizer accepts. One of them is at a released office.
+func (w *workload) negotiateBesideRelease(organizer, guest demo.User) {
+	uid := "at-" + organizer.Home
+	web, page := w.proposeTime(organizer, guest, uid)
 	web.submit(page, "/calendar/event", nil)
 
-	_, page = open(guest, "Updated: Planning "+uid)
+	_, page = w.openInInbox(guest, "Updated: Planning "+uid)
 	if text := nodeText(page.root); !strings.Contains(text, "14:35") {
 		w.t.Errorf("the meeting of %s has not moved: %s", organizer.Address, text)
 	}
 }
 
-// checkSendingOnBehalfWaits verifies that the right cannot be given while a released office, which would ignore it, is a member.
-func (w *workload) checkSendingOnBehalfWaits(manager, assistant demo.User) {
+func (w *workload) allowSendingOnBehalf(manager, assistant demo.User) error {
 	web := w.signInToWebmail(w.t, manager, manager.Home)
 	id := ""
 	for n := range web.get("/me?assistant=").root.Descendants() {
@@ -61,6 +67,12 @@ func (w *workload) checkSendingOnBehalfWaits(manager, assistant demo.User) {
 	}
 
 	_, err := web.request("POST", "/me/invitations?assistant="+id, "application/x-www-form-urlencoded", []byte("calendar=&send=on"))
+	return err
+}
+
+// checkSendingOnBehalfWaits verifies that the right cannot be given while a released office, which would ignore it, is a member.
+func (w *workload) checkSendingOnBehalfWaits(manager, assistant demo.User) {
+	err := w.allowSendingOnBehalf(manager, assistant)
 	if text := fmt.Sprint(err); !strings.Contains(text, "Not all changes were saved") || !strings.Contains(text, "Update hq") {
 		w.t.Errorf("sending on behalf was not refused by name: %v", err)
 	}

@@ -60,6 +60,10 @@ func upgrade(t *testing.T, old, current string, has features) {
 	began := time.Now()
 	step := func(what string) { t.Logf("%4.0f s: %s", time.Since(began).Seconds(), what) }
 	m := upRelease(t, old)
+	fixture := filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old)))
+	if *writeRelease != "" {
+		m.recordCommands(t, fixture)
+	}
 	step("founded")
 	key := fill(t, m)
 	before := survey(t, m)
@@ -77,9 +81,9 @@ func upgrade(t *testing.T, old, current string, has features) {
 	if *writeRelease != "" {
 		daily.addFixtureData()
 		if has.buckets {
-			m.backUpToBucket(t)
+			daily.backUpToBucket()
 		}
-		m.keep(t, "praha", filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old))), key)
+		m.keep(t, "praha", fixture, key)
 		return
 	}
 

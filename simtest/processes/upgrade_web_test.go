@@ -106,7 +106,7 @@ func (s *webSession) form(page webPage, action string) *html.Node {
 	s.t.Helper()
 	for n := range page.root.Descendants() {
 		target, _ := nodeAttr(n, "action")
-		if path, _, _ := strings.Cut(target, "?"); n.Data == "form" && path == action {
+		if path, _, _ := strings.Cut(target, "?"); n.Data == "form" && (path == action || target == action) {
 			return n
 		}
 	}

@@ -43,6 +43,11 @@ type features struct {
 	activeSync     bool // posthouse user phone
 	finalizing     bool // posthouse update finalize
 	internetPage   bool // Connect to the Internet
+	labels         bool // also muted conversations and notes
+	assistants     bool // also stored proposals and the audience of automatic replies
+	compression    bool // posthouse backup on --compress
+	meteredLines   bool // posthouse office set --metered
+	ambiguousInput bool // conditions that look like patterns, and lists of offices with unknown headings
 }
 
 // featuresOf returns the features of a release in packaging/released.
@@ -51,12 +56,17 @@ func featuresOf(t *testing.T, number string) (has features) {
 	switch number {
 	case "1.5":
 		has.internetPage = true
+		has.labels = true
+		has.assistants = true
+		has.compression = true
+		has.meteredLines = true
 		fallthrough
 	case "1.4":
 		has.companyRules = true
 		has.collecting = true
 		has.activeSync = true
 		has.finalizing = true
+		has.ambiguousInput = number != "1.5"
 		fallthrough
 	case "1.3":
 		has.routes = true

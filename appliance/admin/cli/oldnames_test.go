@@ -42,7 +42,7 @@ func TestReleasedNamesStillResolve(t *testing.T) {
 			}
 		}
 	}
-	if commands < 391 {
+	if commands < 397 {
 		t.Errorf("only %d commands are listed", commands)
 	}
 }

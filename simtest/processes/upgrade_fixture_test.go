@@ -1,0 +1,159 @@
+package processes
+
+import (
+	"net/url"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"posthouse/appliance/data/backup/s3/s3test"
+	"posthouse/appliance/demo"
+)
+
+// mobileUser owns the data that only fixtures include.
+func mobileUser() demo.User {
+	return demo.User{Address: "mobile@company.test", Password: "seven green boats", Home: "praha"}
+}
+
+// addFixtureData gives praha the data that only fixtures include: collecting needs Dovecot, and finalizing cannot be undone.
+func (w *workload) addFixtureData() {
+	w.t.Helper()
+	u := mobileUser()
+	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
+
+	if w.has.collecting {
+		provider := newMailProvider(w.Mesh)
+		provider.collect("imaps", u.Address, []string{Text(NewID(), Friend, u.Address), Text(NewID(), Friend, u.Address)})
+		provider.awaitLeft("hq", 0, "imaps")
+	}
+
+	if w.has.activeSync {
+		w.typed("hq", "", "settings", "set", "--activesync", "on")
+		w.connectPhones(u)
+		w.typed(u.Home, "", "user", "phone", "block", u.Address, "Lost", "--yes")
+	}
+
+	if w.has.ambiguousInput {
+		w.enterAmbiguousInput()
+	}
+	if w.has.labels {
+		w.addLabelsAndNotes(u)
+	}
+	if w.has.assistants {
+		w.addAssistantData(u)
+	}
+	if w.has.meteredLines {
+		w.commands("office set plzen --candidate=false --yes", "office set plzen --metered")
+	}
+
+	if w.has.finalizing {
+		w.typed("hq", "", "update", "finalize", "--yes")
+		w.agree(30*time.Second, three...)
+	}
+}
+
+func (w *workload) connectPhones(u demo.User) {
+	w.t.Helper()
+	w.agree(30*time.Second, three...)
+	for _, id := range []string{"Kept", "Lost"} {
+		p := w.phone(u, u.Home, id)
+		p.SkipsSchema = true
+		w.must(p.Provision())
+		p.Open("Inbox")
+	}
+}
+
+// enterAmbiguousInput runs commands that a stricter check could take for mistakes. It undoes them, because only the replay needs them.
+func (w *workload) enterAmbiguousInput() {
+	w.t.Helper()
+	for _, condition := range []string{
+		"subject=Congratulations, Winner", "subject=Berlin, Germany", "subject=Pay now OR lose access", "subject=*URGENT*",
+		"body=card ending *1234", "body=/wp-admin/", "from=Eva Novak, Chief Executive", "from=Eva Novak <eva@example.net>",
+		`header=Content-Type: "koi8-r"`, "attachment=backup.tar.gz",
+	} {
+		w.typed("hq", "", "mail-rule", "add", "Literal", "--if", condition, "--action", "reject", "--yes")
+		w.commands("mail-rule remove Literal --yes")
+	}
+
+	for _, list := range []string{
+		"Office,WAN IP\nzlin,203.0.113.7\n",
+		"name,address,host,title\nzlin,203.0.113.7,zlin.company.test,Morava\n",
+		"Office,Address\nzlin,203.0.113.7,,Morava\n",
+		"Office,Address,Host,Name\nzlin,203.0.113.7,,Morava\n",
+	} {
+		w.typed("hq", list, "office", "expect", "--file", "-")
+		w.commands("office expect zlin --withdraw")
+	}
+}
+
+// addLabelsAndNotes gives a user a labeled and muted message, a rule that adds the label, and a note.
+func (w *workload) addLabelsAndNotes(u demo.User) {
+	w.t.Helper()
+	c := w.connect(u)
+	defer c.Close()
+	w.appendMessage(c, "INBOX", "trade fair")
+
+	web, page := w.openInInbox(u, "trade fair")
+	for n := range page.root.Descendants() {
+		if id, _ := nodeAttr(n, "id"); id == "read" { // the list of messages has a form for the same URL
+			page.root = n
+			break
+		}
+	}
+	web.submit(page, "/webmail/act", url.Values{"do": {"newlabel"}, "name": {"Travel"}, "color": {"3"}})
+	web.submit(page, "/webmail/act", url.Values{"do": {"mute"}})
+
+	rule := url.Values{"do": {"save"}, "what": {"subject"}, "text": {"ticket"}, "label": {"Travel"}}
+	web.submit(web.get("/me/rules/edit"), "/me/rules/edit", rule)
+
+	note := url.Values{"do": {"save"}, "title": {"Packing list"}, "text": {czech}}
+	web.submit(web.get("/calendar?view=notes&name="), "/calendar/task?view=notes", note)
+}
+
+// addAssistantData gives a user an assistant, a meeting with a proposed time, and an automatic reply with an audience.
+func (w *workload) addAssistantData(u demo.User) {
+	w.t.Helper()
+	colleague := w.User("praha", 1)
+	w.must(w.allowSendingOnBehalf(u, colleague))
+	w.proposeTime(u, colleague, "proposed")
+	w.typed("hq", "", "user", "set", u.Address, "--vacation", "Back soon", "--vacation-to", "contacts")
+}
+
+// backUpToBucket has praha copy the backups of all offices to a bucket. Only fixtures include this, because it needs rclone.
+func (w *workload) backUpToBucket() {
+	w.t.Helper()
+	endpoint, _ := s3test.Start(w.t)
+	args := []string{"backup", "on", "s3://" + s3test.Bucket + "/mail", "--endpoint", endpoint, "--via", "praha", "--keep", "--yes"}
+	if w.has.compression {
+		args = append(args, "--compress")
+	}
+
+	w.typed("hq", s3test.AccessKey+"\n"+s3test.SecretKey+"\n", args...)
+	w.typed("praha", "", "backup", "now", "--all")
+}
+
+// keep stops an office, and writes its data directory, without the view, and its backup key to dir.
+// appliance/released_test.go opens them with the current code.
+func (m *Mesh) keep(t *testing.T, office, dir, key string) {
+	t.Helper()
+	data := m.Node(office).DataDir
+	for _, copies := range []string{"archive-copies/*/*.arc", "backups/*/backup.json"} {
+		m.WaitFor(office+" keeps "+copies+" of both others", 2*time.Minute, func() bool {
+			found, _ := filepath.Glob(filepath.Join(data, copies)) // the pattern is valid
+			offices := map[string]bool{}
+			for _, name := range found {
+				if info, err := os.Stat(name); err == nil && info.Size() > 100 { // more than the header of an archive file
+					offices[filepath.Dir(name)] = true
+				}
+			}
+			return len(offices) >= 2
+		})
+	}
+	m.stop(office)
+	file := filepath.Join(dir, "office.tar.gz")
+	run(t, "tar", "-cz", "--owner=0", "--group=0", "--numeric-owner", "--exclude=./view", "-f", file, "-C", data, ".")
+	if err := os.WriteFile(filepath.Join(dir, "backup.key"), []byte(key+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
