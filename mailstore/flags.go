@@ -1,8 +1,10 @@
 package mailstore
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // bits is a message's flags: the low bits are the system flags, the others the
@@ -45,6 +47,9 @@ next:
 		}
 		if len(w) > MaxKeyword {
 			return 0, nil, ErrTooMany
+		}
+		if !utf8.ValidString(w) {
+			return 0, nil, fmt.Errorf("keyword %q is not valid UTF-8", w)
 		}
 		words = append(words, w)
 	}

@@ -33,6 +33,17 @@ func numberedKeywords(n int) (flags []mailstore.Flag) {
 	return flags
 }
 
+func TestKeywordThatIsNotUTF8IsRefused(t *testing.T) {
+	w := newWorld(t, mailstore.Options{})
+	w.create(1)
+	if _, err := w.appendMessage("INBOX", time.Time{}, "caf\xe9"); err == nil {
+		t.Error("the keyword was accepted")
+	}
+
+	_, err := w.appendMessage("INBOX", time.Time{}, "café")
+	w.check(err)
+}
+
 func TestUnusedKeywordsAreReplaced(t *testing.T) {
 	want := []mailstore.Flag{"new1", "new2"}
 	for name, add := range map[string]func(w *world) error{

@@ -230,7 +230,12 @@ func codec() (cbor.EncMode, cbor.DecMode) {
 	if err != nil {
 		panic(err)
 	}
-	dec, err := cbor.DecOptions{MaxNestedLevels: 8, MaxArrayElements: maxRecordElements, MaxMapPairs: 64}.DecMode()
+	dec, err := cbor.DecOptions{
+		MaxNestedLevels:  8,
+		MaxArrayElements: maxRecordElements,
+		MaxMapPairs:      64,
+		UTF8:             cbor.UTF8DecodeInvalid, // releases before 1.6 can write such a keyword
+	}.DecMode()
 	if err != nil {
 		panic(err)
 	}

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/rows"
@@ -80,7 +78,7 @@ func rowAddresses(key string, value []byte) []string {
 }
 
 func decodeOrZero[T any](b []byte) (v T) {
-	if cbor.Unmarshal(b, &v) != nil {
+	if decoding.Unmarshal(b, &v) != nil {
 		return *new(T)
 	}
 	return v

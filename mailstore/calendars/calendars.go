@@ -22,6 +22,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -327,12 +328,15 @@ type seen struct {
 	At      int64    // Unix seconds
 }
 
+// decoding accepts any text that put has stored. One invalid name would otherwise hide all of a user's collections.
+var decoding, _ = cbor.DecOptions{UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+
 func get[T any](r rows.Reader, key string) (v T, ok bool, err error) {
 	b, err := r.Get(key)
 	if err != nil || b == nil {
 		return v, false, err
 	}
-	if err := cbor.Unmarshal(b, &v); err != nil {
+	if err := decoding.Unmarshal(b, &v); err != nil {
 		return v, false, fmt.Errorf("row %s: %w", key, err)
 	}
 	return v, true, nil
@@ -350,7 +354,7 @@ func scan[T any](r rows.Reader, prefix string, f func(rest string, v T) bool) er
 	var bad error
 	err := r.Scan(prefix, func(k string, b []byte) bool {
 		var v T
-		if err := cbor.Unmarshal(b, &v); err != nil {
+		if err := decoding.Unmarshal(b, &v); err != nil {
 			bad = fmt.Errorf("row %s: %w", k, err)
 			return false
 		}
@@ -448,8 +452,20 @@ func (s *Store) Make(ctx context.Context, m mesh.MailboxID, c Collection) error 
 	return s.update(ctx, m, func(t *rows.Tx) error { return s.makeIn(t, m, &c) })
 }
 
+// Limits of the names that clients choose in URLs.
+const (
+	maxCollectionIDBytes = 200
+	maxObjectNameBytes   = 300
+)
+
+// isPathSegment reports whether name can identify a collection or an object, in a URL and in the key of a row.
+func isPathSegment(name string, maxBytes int) bool {
+	hasValidLength := name != "" && len(name) <= maxBytes
+	return hasValidLength && utf8.ValidString(name) && !strings.ContainsAny(name, "/\x00")
+}
+
 func (s *Store) makeIn(t *rows.Tx, m mesh.MailboxID, c *Collection) error {
-	if c.ID == "" || len(c.ID) > 200 || strings.ContainsAny(c.ID, "/\x00") || c.Kind != Calendar && c.Kind != Contacts {
+	if !isPathSegment(c.ID, maxCollectionIDBytes) || c.Kind != Calendar && c.Kind != Contacts {
 		return ErrPlace
 	}
 	cs, err := s.collections(t, m)

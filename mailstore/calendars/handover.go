@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/freebusy/ical"
@@ -177,7 +176,7 @@ func (h *handover) mergeCollection(ctx context.Context, old Collection) error {
 	}
 	var failure error
 	err := scan(h.from, box.object(old.ID, ""), func(name string, o Object) bool {
-		if name != o.Name || name == "" || len(name) > 300 || strings.ContainsAny(name, "/\x00") {
+		if name != o.Name || !isPathSegment(name, maxObjectNameBytes) {
 			failure = ErrPlace
 			return false
 		}

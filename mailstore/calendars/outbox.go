@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -175,7 +173,7 @@ func (s *Store) waiting(after string) ([]waiting, error) {
 	}
 	err := s.d.Rows.Range(sendPrefix, from(sendPrefix), "", func(k string, b []byte) bool {
 		m := waiting{key: k, order: k[len(sendPrefix):]}
-		bad = cbor.Unmarshal(b, &m.Mail)
+		bad = decoding.Unmarshal(b, &m.Mail)
 		ms = append(ms, m)
 		return bad == nil && len(ms) < sendBatchSize
 	})
@@ -185,7 +183,7 @@ func (s *Store) waiting(after string) ([]waiting, error) {
 	}
 	err = s.d.Rows.Range(toPrefix, from(toPrefix), "", func(k string, b []byte) bool {
 		var a addressee
-		bad = cbor.Unmarshal(b, &a)
+		bad = decoding.Unmarshal(b, &a)
 		m := waiting{Mail: Mail{ID: a.ID, To: a.To}, key: k, order: k[len(toPrefix):]}
 		m.letter = m.order[:strings.LastIndexByte(m.order, '/')]
 		ms = append(ms, m)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/freebusy"
@@ -53,7 +52,7 @@ type Written struct {
 // Write writes or deletes an object and notifies its participants. It returns an error of this package,
 // schedule.ErrNotYours, or one that describes invalid data.
 func (s *Store) Write(ctx context.Context, w Write) (out Written, err error) {
-	if w.Name == "" || len(w.Name) > 300 || strings.ContainsAny(w.Name, "/\x00") {
+	if !isPathSegment(w.Name, maxObjectNameBytes) {
 		return out, ErrPlace
 	}
 	if err := s.d.UpdateAddresses(ctx, w.Mailbox); err != nil {

@@ -44,3 +44,11 @@ func TestRefusalsNameTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestNameThatIsNotUTF8IsRefused(t *testing.T) {
+	s := newServer(t)
+	s.expect(403, eva, "PUT", cal+"calendar/caf%E9.ics", meeting)
+	s.expect(403, eva, "PUT", book+"contacts/caf%E9.vcf", contact)
+	s.expect(403, eva, "MKCALENDAR", cal+"caf%E9/", "")
+	s.expect(201, eva, "PUT", cal+"calendar/caf%C3%A9.ics", meeting)
+}

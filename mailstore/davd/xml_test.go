@@ -62,6 +62,15 @@ func TestReportsHaveTheTextOfObjectsWithControlCharacters(t *testing.T) {
 	}
 }
 
+func TestCollectionWhoseNameIsNotUTF8StaysReadable(t *testing.T) {
+	s := newServer(t)
+	err := s.d.Store.Make(t.Context(), eva.Mailbox, calendars.Collection{ID: "cafe", Kind: calendars.Calendar, Name: "Caf\xe9"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.expectXMLText("Caf\ufffd", eva, "PROPFIND", cal, props("d:displayname"))
+}
+
 func TestMalformedResponseOfAnOlderOfficeIsRepaired(t *testing.T) {
 	s := newServer(t)
 	s.d.Elsewhere = func(m mesh.MailboxID) http.Handler {

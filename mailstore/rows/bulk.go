@@ -12,9 +12,13 @@ import (
 // PutEntry returns a log record that sets one row, for a caller that must write it in one group with
 // another engine's record. It bypasses the spaces of Update, so no update may write the key meanwhile.
 func PutEntry(key string, value []byte) (log.Entry, error) {
-	if key == "" || len(key) > MaxKey || len(value) == 0 || len(value) > MaxValue {
-		return log.Entry{}, fmt.Errorf("row %.100q with %d bytes is out of bounds", key, len(value))
+	if len(value) == 0 {
+		return log.Entry{}, fmt.Errorf("row %.100q is empty", key)
 	}
+	if err := checkRow(key, value); err != nil {
+		return log.Entry{}, err
+	}
+
 	meta, err := cbor.Marshal(&record{Version: recordVersion, Changes: []change{{Key: key, Value: value}}})
 	return log.Entry{Kind: log.KindRows, Meta: meta}, err
 }

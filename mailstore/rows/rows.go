@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -26,7 +27,7 @@ import (
 
 // Bounds of a row.
 const (
-	MaxKey   = 1 << 10 // bytes
+	MaxKey   = 1 << 10 // bytes of UTF-8
 	MaxValue = 4 << 20 // bytes
 	// partSize is the largest piece of a value that one row of the view holds.
 	partSize = 256 << 10
@@ -38,7 +39,7 @@ const recordVersion = 1
 const maxChanges = 1 << 17
 
 // decoding accepts every record that fits in the log.
-var decoding, _ = cbor.DecOptions{MaxArrayElements: log.MaxMeta}.DecMode()
+var decoding, _ = cbor.DecOptions{MaxArrayElements: log.MaxMeta, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
 
 // record is KindRows.
 type record struct {
@@ -91,6 +92,11 @@ func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	if r.Version != recordVersion {
 		return fmt.Errorf("record of rows has version %d", r.Version)
 	}
+	// Releases before 1.6 log such a transaction, report its failure and stop. Later records do not rely on it.
+	if slices.ContainsFunc(r.Changes, func(c change) bool { return !utf8.ValidString(c.Key) }) {
+		return nil
+	}
+
 	for _, c := range r.Changes {
 		for _, w := range s.watches {
 			if strings.HasPrefix(c.Key, w.prefix) {
@@ -282,8 +288,8 @@ func (s *Store) Update(ctx context.Context, space string, f func(*Tx) error) err
 	r, size, puts := record{Version: recordVersion}, int64(64), false
 	for _, k := range slices.Sorted(maps.Keys(t.over)) {
 		v := t.over[k]
-		if k == "" || len(k) > MaxKey || len(v) > MaxValue {
-			return fmt.Errorf("row %.100q with %d bytes is out of bounds", k, len(v))
+		if err := checkRow(k, v); err != nil {
+			return err
 		}
 		r.Changes = append(r.Changes, change{Key: k, Value: v})
 		size += int64(len(k) + len(v) + 8)
@@ -305,6 +311,17 @@ func (s *Store) Update(ctx context.Context, space string, f func(*Tx) error) err
 	}
 	// Ignore cancellation: the outcome is known only when the log has replied.
 	return s.j.Append(log.Entry{Kind: log.KindRows, Meta: meta}).Applied(context.WithoutCancel(ctx))
+}
+
+// checkRow refuses a row that a record cannot hold.
+func checkRow(key string, value []byte) error {
+	if key == "" || len(key) > MaxKey || len(value) > MaxValue {
+		return fmt.Errorf("row %.100q with %d bytes is out of bounds", key, len(value))
+	}
+	if !utf8.ValidString(key) {
+		return fmt.Errorf("the key of row %.100q is not valid UTF-8", key)
+	}
+	return nil
 }
 
 // ErrHeld is returned by an Update of a space that is held.

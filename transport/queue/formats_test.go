@@ -17,6 +17,17 @@ import (
 
 var update = flag.Bool("update", false, "rewrite testdata; never for a version that was shipped")
 
+// A record that cannot be decoded would stop the office at every start.
+func TestRecordWithInvalidUTF8IsDecoded(t *testing.T) {
+	meta, err := encMode.Marshal(&acceptMeta{V: version, Envelope: transport.Envelope{From: "caf\xe9"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := acceptMetaOf(log.Record{Meta: meta}); err != nil || got.Envelope.From != "caf\xe9" {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
 // Data written by version 1 must always remain readable.
 func TestFormatsOfVersion1Open(t *testing.T) {
 	res := transport.Result{Outcome: transport.Deferred, Code: 452, Enhanced: "4.2.2", Text: "full", By: "plzen"}

@@ -225,8 +225,10 @@ func codec() (cbor.EncMode, cbor.DecMode) {
 	if err != nil {
 		panic(err)
 	}
-	// Each MIME part adds two levels: its own array and that of its children.
-	dec, err := cbor.DecOptions{MaxNestedLevels: 4*mime.MaxDepth + 32}.DecMode()
+	dec, err := cbor.DecOptions{
+		MaxNestedLevels: 4*mime.MaxDepth + 32,   // each MIME part adds two: its own array and that of its children
+		UTF8:            cbor.UTF8DecodeInvalid, // the encoder does not check it, and a refused record would stop the store
+	}.DecMode()
 	if err != nil {
 		panic(err)
 	}
