@@ -34,13 +34,22 @@ func Phrase(text string, fold func(string) string) Query {
 func newQuery(terms []string, fold func(string) string) Query {
 	q := Query{fold: fold}
 	for _, term := range terms {
-		if address := strings.TrimSpace(term); isWholeAddress(address) {
+		if address := unwrap(term); isWholeAddress(address) {
 			q.addresses = append(q.addresses, strings.ToLower(address))
 		} else if term != "" {
 			q.parts = append(q.parts, fold(term))
 		}
 	}
 	return q
+}
+
+// unwrap removes what surrounds an address that was copied from a header, a link or Posthouse's output.
+func unwrap(term string) string {
+	term = strings.Trim(strings.TrimSpace(term), "<>‹›,;")
+	if strings.HasSuffix(term, `"`) { // otherwise only the local part is quoted
+		term = strings.Trim(term, `"`)
+	}
+	return strings.TrimPrefix(term, "mailto:")
 }
 
 // isWholeAddress treats a domain without a dot as unfinished.

@@ -43,6 +43,14 @@ func TestWholeAddressMatchesOnlyItself(t *testing.T) {
 	}
 }
 
+func TestPastedAddressIsAWholeAddress(t *testing.T) {
+	for _, text := range []string{"<anna@x.test>", "‹anna@x.test›", `"anna@x.test"`, "anna@x.test,", "<anna@x.test>;", "mailto:anna@x.test"} {
+		if q := Words(text, fold); !q.Matches("anna@x.test") || q.Matches("joanna@x.test,") {
+			t.Errorf("%s is searched as %q", text, q.Terms())
+		}
+	}
+}
+
 func TestOtherTermsMatchInPart(t *testing.T) {
 	fields := []string{"joanna@x.test", "Nová smlouva"}
 	for text, want := range map[string]bool{
