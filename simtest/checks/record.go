@@ -13,7 +13,7 @@ import (
 
 const (
 	recordFile   = ".ci/passed"
-	recordHeader = "# Written by make check. The last pass of each group: the hash of its folders, the version, the time and the CPU seconds.\n"
+	recordHeader = "# Written by make check. Each group's last pass: the hash of its folders, the version, the time and the CPU seconds.\n"
 
 	// expiredHash replaces the hash of a pass from before the last freeze.
 	expiredHash = "expired"

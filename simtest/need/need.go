@@ -59,5 +59,5 @@ func Proof(tb testing.TB, reason string) {
 	if os.Getenv(Variable) != "" {
 		tb.Fatal("this test needs PROVE=full; add it to the group proof-tests in .ci/groups.toml")
 	}
-	tb.Skipf("this test needs PROVE=full, because %s", reason)
+	tb.Skipf("set PROVE=full to run this test; %s", reason)
 }
