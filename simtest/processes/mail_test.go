@@ -14,11 +14,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Raise the parallelism, because these tests mostly wait.
+	flag.Set("test.parallel", "4") // the default, because these tests mostly wait
 	flag.Parse()
-	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
-		p.Value.Set("4")
-	}
 	// Run one test at a time on a nearly full disk, because each office reserves up to 250 MB.
 	if disk, err := demo.Statfs(os.TempDir()); err == nil && disk.Free < 8<<30 {
 		flag.Set("test.parallel", "1")
