@@ -1,9 +1,11 @@
 package processes
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -33,7 +35,7 @@ func (m *Mesh) growBackup(t *testing.T, office, folder string) (nodeDir string) 
 	if err := os.WriteFile(source, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.typed(office, "", "backup", "now")
+	m.expectBackup(office, "")
 	stored, _ := filepath.Glob(filepath.Join(folder, "*", standIn+"*"))
 	if len(stored) != 2 {
 		t.Fatalf("want the file and its checksum: %v", stored)
@@ -50,6 +52,22 @@ func (m *Mesh) growBackup(t *testing.T, office, folder string) (nodeDir string) 
 		}
 	}
 	return filepath.Dir(stored[0])
+}
+
+// expectBackup runs a backup that must fail with a text or, if that is "", succeed. A backup does not wait for a compaction,
+// which takes seconds with so many files.
+func (m *Mesh) expectBackup(office, failure string) {
+	m.tb.Helper()
+	var out []byte
+	var err error
+	m.WaitFor("a backup starts", 5*time.Minute, func() bool {
+		out, err = exec.CommandContext(m.tb.Context(), m.bin, "backup", "now", "--socket", m.Node(office).ControlSocket).CombinedOutput()
+		return !bytes.Contains(out, []byte("is being compacted"))
+	})
+
+	if (err != nil) != (failure != "") || !bytes.Contains(out, []byte(failure)) {
+		m.tb.Fatalf("backup at %s: %v, want %q:\n%s", office, err, failure, out)
+	}
 }
 
 // expectOutput runs a command whose output must match a pattern.
@@ -91,7 +109,7 @@ func TestIntegrationLargeBackupInAFolder(t *testing.T) {
 	key := regexp.MustCompile(`AGE-SECRET-KEY\S+`).FindString(m.typed("hq", "", "backup", "on", folder)) + "\n"
 	nodeDir := m.growBackup(t, "hq", folder)
 
-	m.typed("hq", "", "backup", "now")
+	m.expectBackup("hq", "")
 	restore := "restore hq --yes --from " + folder + " --user " + m.User("hq", 0).Address
 	m.expectRestoredScans("hq", key, restore)
 
@@ -153,10 +171,10 @@ func TestPartLargeBackupBesideOlderOffices(t *testing.T) {
 
 	install("hq", old)
 	nodeDir := m.growBackup(t, "plzen", filepath.Join(m.Node("hq").DataDir, "backups"))
-	m.failsWith("plzen", "", "backup now", "hq"+tooMany)
+	m.expectBackup("plzen", "hq"+tooMany)
 
 	install("hq", current)
-	m.typed("plzen", "", "backup", "now")
+	m.expectBackup("plzen", "")
 	m.expectOutput("hq", "", "replica verify", `Checked 2000\d\d backup files. Read .* back from the bucket. The replica drill passed`)
 	const restore = "restore plzen --yes"
 	tomorrow := time.Now().AddDate(0, 0, 1).Format(time.DateOnly)
@@ -169,7 +187,7 @@ func TestPartLargeBackupBesideOlderOffices(t *testing.T) {
 	checkKept := watchFiles(t, nodeDir, nodeDir+".history", inBucket)
 
 	install("hq", old)
-	m.failsWith("plzen", "", "backup now", "hq"+tooMany)
+	m.expectBackup("plzen", "hq"+tooMany)
 	m.failsWith("hq", "", "backup prune --damaged --yes", "newer version")
 	m.failsWith("hq", key, restore, "nvalid backup file name")
 	m.failsWith("hq", bucketCredentials+key, restore+" --from "+bucketLocation+" --endpoint "+endpoint, "newer version")
@@ -180,7 +198,7 @@ func TestPartLargeBackupBesideOlderOffices(t *testing.T) {
 
 	install("hq", current)
 	install("plzen", old)
-	m.failsWith("plzen", "", "backup now", "plzen"+tooMany)
+	m.expectBackup("plzen", "plzen"+tooMany)
 	m.WaitFor("hq names the office to update", time.Minute, func() bool {
 		s, err := m.Status("hq")
 		return err == nil && strings.Contains(fmt.Sprint(s), "plzen"+tooMany)
