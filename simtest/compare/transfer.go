@@ -62,6 +62,7 @@ func (r *rig) closeConnections() error {
 	if !r.hasSentCold {
 		return nil
 	}
+	time.Sleep(2 * time.Second) // the message is in the inbox before the reply has crossed the line, which may lose it
 	return r.runScript(`postfix -c "$PWD/entry/etc" reload`)
 }
 
