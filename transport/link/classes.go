@@ -71,9 +71,6 @@ func (s *session) await(ctx context.Context, d *classDial) error {
 	}
 }
 
-// protectedRoundTrips covers a handshake, a hello and the first request.
-const protectedRoundTrips = 4
-
 // dial returns the attempt that is in progress for class at the current address of the control connection s, or starts one.
 // The caller holds e.mu.
 func (s *session) dial(class Class, mayCallBack bool) *classDial {
@@ -86,7 +83,6 @@ func (s *session) dial(class Class, mayCallBack bool) *classDial {
 	d := &classDial{addr: addr.String(), cancel: cancel, done: make(chan struct{})}
 	s.dials[class] = d
 	wait := e.takeTurn()
-	isLongAndWide := s.isLongAndWide()
 	isStarted := e.spawnLocked(func(ctx context.Context) {
 		defer close(d.done)
 		defer cancel()
@@ -95,9 +91,10 @@ func (s *session) dial(class Class, mayCallBack bool) *classDial {
 			if mayCallBack {
 				e.spawn(func(context.Context) { s.askIfSlow(attempt, class) })
 			}
-			if isLongAndWide {
-				e.repair.ProtectHandshake(addr, protectedRoundTrips*s.conn.ConnectionStats().MinRTT)
-			}
+			e.mu.Lock()
+			s.protectHandshake()
+			e.mu.Unlock()
+
 			var c *session
 			if c, d.err = e.connect(ctx, attempt, s.peer, addr, class); d.err == nil && c.peer != s.peer {
 				d.err = errWrongNode

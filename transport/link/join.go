@@ -232,8 +232,11 @@ func (e *Endpoint) newJoin(conn *quic.Conn, st *quic.Stream, dialed bool) (*Join
 	return j, nil
 }
 
-func addrOf(conn *quic.Conn) netip.AddrPort {
-	a, ok := conn.RemoteAddr().(*net.UDPAddr)
+func addrOf(conn *quic.Conn) netip.AddrPort { return udpAddrPort(conn.RemoteAddr()) }
+
+// udpAddrPort returns the zero value unless addr is a UDP address.
+func udpAddrPort(addr net.Addr) netip.AddrPort {
+	a, ok := addr.(*net.UDPAddr)
 	if !ok {
 		return netip.AddrPort{}
 	}

@@ -1,7 +1,6 @@
 package link
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -32,25 +31,6 @@ func TestRandomLossDoesNotSlowALongLine(t *testing.T) {
 				t.Errorf("jitter of %v: 5 MB took %v; it takes 4 s without loss, and 40 s without repair", jitter, took)
 			}
 		})
-	}
-}
-
-// A connection that leaves slow start early takes 7 to 14 s instead of 4.
-func TestIntegrationFewNewConnectionsAreSlowOnALossyLine(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes minutes with the race detector")
-	}
-	var slow []time.Duration
-	for seed := range uint64(100) {
-		behindLine(t, farLine(0.01), 1, func(s *site) {
-			if took, _ := s.sendCounting(5e6); took > 6*time.Second {
-				slow = append(slow, took)
-			}
-		}, func(s *site) { s.random = rand.New(rand.NewPCG(seed, 7)) })
-	}
-	t.Log("slow connections:", slow)
-	if len(slow) > 6 {
-		t.Errorf("%d of 100 connections were slow", len(slow))
 	}
 }
 

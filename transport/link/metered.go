@@ -50,7 +50,8 @@ func (e *Endpoint) dialConfig(p *peer, class Class) *quic.Config {
 // section 10.1).
 func (e *Endpoint) listenConfig() *quic.Config {
 	c := e.quicConfig()
-	c.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) {
+	c.GetConfigForClient = func(client *quic.ClientInfo) (*quic.Config, error) {
+		e.protectAnswer(client.RemoteAddr)
 		if e.hasMetered.Load() {
 			return e.meteredConfig(), nil
 		}

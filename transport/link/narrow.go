@@ -2,6 +2,7 @@ package link
 
 import (
 	"cmp"
+	"net"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -17,13 +18,28 @@ const (
 	maxHandshakeCost = time.Second
 	// The pacer treats a path as narrow from narrowPathCost. That is lower, because only one direction may be slow.
 	narrowPathCost = 50 * time.Millisecond
+	// handshakePackets converts the cost of a handshake to that of one full-size packet.
+	handshakePackets = 5
 	// roundCosts is the pause per unreachable peer, in handshakes. It leaves most of the line for other traffic.
 	roundCosts = 8
 )
 
 // pathTimes holds the shortest times that were measured to a peer, or 0. They may be of different connections, because
 // the queue that a handshake causes also lengthens its round trips. Endpoint.mu guards it.
-type pathTimes struct{ dialed, accepted, rtt time.Duration }
+type pathTimes struct {
+	dialed, accepted, rtt time.Duration
+	// fullRTT is the round trip of this node's full-size packets in the latest handshake, or 0. A narrow line lengthens
+	// both it and the handshake, whereas a lost packet lengthens only the handshake.
+	fullRTT time.Duration
+}
+
+// isWide reports whether this node's packets of a handshake cost less than limit, given the round trip of small packets.
+// An unmeasured path may be narrow. So may one whose round trips exceed those of a handshake, because they have all waited in a queue.
+func (t *pathTimes) isWide(rtt, limit time.Duration) bool {
+	isHandshakeFast := t.dialed > 0 && (t.dialed-rtt).Abs() < limit
+	hasSmallSample := rtt < t.fullRTT // the first round trips of an accepted connection are all those of its handshake
+	return isHandshakeFast || hasSmallSample && t.fullRTT-rtt < limit/handshakePackets
+}
 
 // handshake prefers the time of a dialed handshake. That of an accepted one omits the first packet, so it cannot prove that a path is wide.
 func (t *pathTimes) handshake() time.Duration { return cmp.Or(t.dialed, t.accepted) }
@@ -43,6 +59,9 @@ func (e *Endpoint) observeHandshake(conn *quic.Conn, took time.Duration, isDiale
 		shortest = &p.times.dialed
 	}
 	*shortest = min(took, cmp.Or(*shortest, took))
+	if st := conn.ConnectionStats(); st.MeanDeviation > 0 { // otherwise it may be QUIC's initial guess
+		p.times.fullRTT = st.LatestRTT
+	}
 }
 
 func (t *pathTimes) observeRTT(s *session) {
@@ -98,12 +117,29 @@ func (s *session) isCongested() bool {
 	return st.SmoothedRTT-st.MinRTT > congestedDelay
 }
 
-// isLongAndWide reports whether a handshake beside the control connection s is worth sending twice. The caller holds e.mu.
-func (s *session) isLongAndWide() bool {
-	roundTrip := s.conn.ConnectionStats().MinRTT
-	handshake := s.peer.times.dialed
-	// An unmeasured path may be narrow. So may one whose round trips exceed a handshake, because they have all waited in a queue.
-	isWide := handshake > 0 && (handshake-roundTrip).Abs() < minHandshakeCost
-	hasRoom := isWide && !s.isCongested() && !s.peer.isMetered
-	return hasRoom && s.socket == nil && roundTrip >= repair.LongRoundTrip
+// protectHandshake sends a handshake beside the control connection s twice, if the path is long and has room. The caller holds e.mu.
+func (s *session) protectHandshake() {
+	rtt := s.conn.ConnectionStats().MinRTT
+	hasRoom := s.peer.times.isWide(rtt, minHandshakeCost) && !s.isCongested() && !s.peer.isMetered
+	canRepair := s.socket == nil && s.features&featureRepair != 0
+	if hasRoom && canRepair && rtt >= repair.LongRoundTrip {
+		s.e.repair.ProtectHandshake(s.conn.RemoteAddr(), s.dialTime())
+	}
+}
+
+// protectAnswerEvery limits the duplicates that packets with a peer's forged address can cause.
+const protectAnswerEvery = time.Second
+
+// protectAnswer is protectHandshake for the accepting end, which may be the one that has much to send.
+func (e *Endpoint) protectAnswer(from net.Addr) {
+	addr := udpAddrPort(from)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range e.peers {
+		s := p.current(Control)
+		if s != nil && s.addr() == addr && time.Since(s.answeredAt) >= protectAnswerEvery {
+			s.answeredAt = time.Now()
+			s.protectHandshake()
+		}
+	}
 }

@@ -49,8 +49,7 @@ type pacer struct {
 	stats  func() quic.ConnectionStats
 	uplink *uplink
 	turn   chan struct{} // held by the writer that is next
-	// handshake is the peer's fastest one, or 0. It is set before the first write.
-	handshake time.Duration
+	times  pathTimes     // of the peer; set before the first write
 
 	mu       sync.Mutex
 	window   float64   // bytes
@@ -203,7 +202,9 @@ func (p *pacer) admit(now time.Time, n int) (admitted int, _ time.Duration) {
 
 // detectNarrowPath compares the handshake with the shortest round trip so far. The first ones may have waited in a queue.
 func (p *pacer) detectNarrowPath(st quic.ConnectionStats) {
-	if p.isNarrow || p.handshake-min(st.MinRTT, p.base) < narrowPathCost {
+	rtt := min(st.MinRTT, p.base)
+	isHandshakeSlow := p.times.handshake()-rtt >= narrowPathCost
+	if p.isNarrow || !isHandshakeSlow || p.times.isWide(rtt, narrowPathCost) {
 		return
 	}
 

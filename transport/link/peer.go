@@ -183,6 +183,8 @@ type session struct {
 	retired  bool                // replaced by another connection; guarded by Endpoint.mu
 	dials    [classes]*classDial // in progress; control only; guarded by Endpoint.mu
 
+	answeredAt time.Time // see protectAnswer; control only; guarded by Endpoint.mu
+
 	sentMark, receivedMark Mark // the latest of kindMark; guarded by Endpoint.mu
 }
 
@@ -242,7 +244,7 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.No
 	for class := Bulk; class < classes; class++ {
 		if s.features.supported(class) == s.class {
 			s.pacers[class] = newPacer(class.priority(), conn.ConnectionStats, &e.uplink, rtt, p.windows[class])
-			s.pacers[class].handshake = p.times.handshake()
+			s.pacers[class].times = p.times
 		}
 	}
 	return s

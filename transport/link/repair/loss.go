@@ -20,9 +20,13 @@ const (
 	// A burst is that many losses in one acknowledgment, or in one group.
 	burstInAck   = 2
 	burstInGroup = 3
-	// Up to startLosses within the first startPackets count as random.
+	// A connection is starting for startPackets, or until it has sent its window startWindows times. Slow start has always sent
+	// less than that, and its last losses show a round trip after its end.
 	startPackets = 600
-	startLosses  = 6
+	startWindows = 4
+	// Meanwhile, startLosses and one more in every startLossEvery packets count as random.
+	startLosses    = 6
+	startLossEvery = 100
 	// A long path gets parity for its first advancePackets without any loss, because parity after the first one can be too late.
 	advancePackets = 200
 	// meanSamples is about how many round trips make up the mean.
@@ -51,6 +55,7 @@ type lossDetector struct {
 	samples       int // in mean
 	halfStart     time.Time
 
+	window       int       // the largest of the connections, in packets
 	packets      int       // sent since the latest connection was added
 	lost         int64     // packets that QUIC has declared lost since then
 	sinceLoss    int64     // bytes sent
@@ -62,6 +67,7 @@ type lossDetector struct {
 func (d *lossDetector) observe(now time.Time) (hasLost, hasSlowed bool) {
 	var base time.Duration
 	var lost int64
+	d.window = 0
 	for _, w := range d.connections {
 		stats := w.ConnectionStats()
 		base = min(stats.MinRTT, cmp.Or(base, stats.MinRTT))
@@ -70,6 +76,7 @@ func (d *lossDetector) observe(now time.Time) (hasLost, hasSlowed bool) {
 		}
 		lost += max(0, int64(stats.PacketsLost-w.seen.PacketsLost)) // a repair lowers the count
 		hasSlowed = hasSlowed || stats.CongestionWindow < w.seen.CongestionWindow
+		d.window = max(d.window, int(stats.CongestionWindow/maxPacketBytes))
 		w.seen = stats
 	}
 	d.base = base
@@ -123,7 +130,10 @@ func (d *lossDetector) noteLoss(now time.Time, isBurst bool) {
 
 // isStarting reports whether a new connection has lost only a few packets. Slow start sends bursts, whose delay says little, and a
 // loss that ends it costs many seconds. An overflow during slow start loses many packets.
-func (d *lossDetector) isStarting() bool { return d.packets < startPackets && d.lost <= startLosses }
+func (d *lossDetector) isStarting() bool {
+	isEarly := d.packets < max(startPackets, startWindows*d.window)
+	return isEarly && d.lost <= int64(startLosses+d.packets/startLossEvery)
+}
 
 // isDelayed reports whether the latest packet took longer than the path's jitter explains. The neighbors of a packet that
 // found a buffer full did, whereas half of the random losses happen below the mean.

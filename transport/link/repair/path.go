@@ -7,6 +7,9 @@ import (
 	"github.com/klauspost/reedsolomon"
 )
 
+// minOverduePackets is more than a typical message has.
+const minOverduePackets = 8
+
 // path is the state for one remote address. Layer.mu guards it.
 type path struct {
 	lossDetector
@@ -66,10 +69,20 @@ func (p *path) addParity(now time.Time) {
 	for p.next < p.sent.count && now.Sub(p.sent.at(p.next).sentAt) > p.repairTime() {
 		p.next++
 	}
-	// An incomplete group gets parity only after a loss, so sparse traffic costs almost nothing.
-	for p.sent.count-p.next >= groupPackets || p.hasLoss && p.next < p.sent.count {
+	// An incomplete group gets parity only after a loss or in slow start, so sparse traffic costs almost nothing.
+	for p.sent.count-p.next >= groupPackets || p.hasLoss && p.next < p.sent.count || p.isGroupOverdue(now) {
 		p.waiting = append(p.waiting, p.nextParity()...)
 	}
+}
+
+// isGroupOverdue reports whether a starting transfer has been filling a group for a round trip. Its next packet may confirm
+// the peer's report of a gap before QUIC has declared the loss, and the peer would then ignore the rebuilt packet.
+func (p *path) isGroupOverdue(now time.Time) bool {
+	if !p.isStarting() || p.sent.count-p.next < minOverduePackets {
+		return false
+	}
+	isSending := now.Sub(p.sent.at(p.sent.count-1).sentAt) < p.base/2
+	return isSending && now.Sub(p.sent.at(p.next).sentAt) >= p.base
 }
 
 // nextParity returns the parity packets for the next group.

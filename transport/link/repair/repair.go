@@ -25,8 +25,10 @@ const (
 	minRoundTrip = 10 * time.Millisecond
 	// refreshEvery is how soon a connection's new address is noticed.
 	refreshEvery = time.Second
-	// handshakeBytes is enough for a handshake and a hello, beside the small packets of other connections.
-	handshakeBytes = 16_000
+	// handshakeBytes is enough for a handshake and a hello, or for the first request, beside the small packets of other connections.
+	handshakeBytes = 12_000
+	// After Add, the peer still confirms parts of the handshake for firstRoundTrips, and parity after a loss would be too late.
+	firstRoundTrips = 2
 )
 
 // Connection is the part of a QUIC connection that a Layer reads. Its methods must not block.
@@ -63,9 +65,14 @@ func (l *Layer) Add(c Connection) (remove func()) {
 	defer l.mu.Unlock()
 	l.connections = append(l.connections, w)
 	l.refresh()
-	if p := l.paths[addrPort(c.RemoteAddr())]; p != nil {
+
+	addr := addrPort(c.RemoteAddr())
+	if p := l.paths[addr]; p != nil {
 		p.packets = 0
 		p.lost = 0
+	}
+	if l.duplicates[addr] != nil {
+		l.duplicates[addr] = &allowance{handshakeBytes, time.Now().Add(firstRoundTrips * c.ConnectionStats().MinRTT)}
 	}
 	return func() {
 		l.mu.Lock()
@@ -81,14 +88,14 @@ type allowance struct {
 	until time.Time
 }
 
-// ProtectHandshake sends the next few packets to an address twice, for a period that must last beyond Add. QUIC never undoes a cut for a
-// loss in the handshake, and parity covers no packet before Add, so such a connection would begin without slow start.
-func (l *Layer) ProtectHandshake(to net.Addr, period time.Duration) {
-	now := time.Now()
+// ProtectHandshake sends the next few packets to an address twice, and the first ones after Add if that is called within the timeout.
+// QUIC never undoes a cut for a loss in the handshake, and parity covers no packet before Add, so such a connection would begin
+// without slow start.
+func (l *Layer) ProtectHandshake(to net.Addr, timeout time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.duplicates, func(_ netip.AddrPort, a *allowance) bool { return now.After(a.until) })
-	l.duplicates[addrPort(to)] = &allowance{handshakeBytes, now.Add(period)}
+	l.duplicates[addrPort(to)] = &allowance{handshakeBytes, time.Now().Add(timeout)}
+	l.refresh()
 }
 
 // duplicate returns copies of the packets that ProtectHandshake covers. The caller holds l.mu.
@@ -110,22 +117,30 @@ func (l *Layer) duplicate(now time.Time, to netip.AddrPort, run []byte, segment 
 
 // refresh assigns the connections to paths by their current addresses. The caller holds l.mu.
 func (l *Layer) refresh() {
+	now := time.Now()
+	maps.DeleteFunc(l.duplicates, func(_ netip.AddrPort, a *allowance) bool { return now.After(a.until) })
+
 	paths := map[netip.AddrPort]*path{}
+	pathTo := func(addr netip.AddrPort) *path {
+		if paths[addr] == nil {
+			paths[addr] = cmp.Or(l.paths[addr], &path{code: l.code})
+			paths[addr].connections = nil
+		}
+		return paths[addr]
+	}
+	for addr := range l.duplicates {
+		pathTo(addr) // the peer may call Add first, and its parity is useless without the packets that it has sent since
+	}
 	for _, w := range l.connections {
 		addr := addrPort(w.RemoteAddr())
 		if !addr.IsValid() || w.ConnectionStats().MinRTT < minRoundTrip {
 			continue
 		}
-		p := paths[addr]
-		if p == nil {
-			p = cmp.Or(l.paths[addr], &path{code: l.code})
-			p.connections = nil
-			paths[addr] = p
-		}
+		p := pathTo(addr)
 		p.connections = append(p.connections, w)
 	}
 	l.paths = paths
-	l.refreshedAt = time.Now()
+	l.refreshedAt = now
 }
 
 // addrPort returns the zero value unless addr is a UDP address.
@@ -153,7 +168,7 @@ func (l *Layer) Sending(to net.Addr, run []byte, segment int) (extra [][]byte) {
 	addr := addrPort(to)
 	extra = l.duplicate(now, addr, run, segment)
 	p := l.paths[addr]
-	if p == nil {
+	if p == nil || len(p.connections) == 0 {
 		return extra
 	}
 

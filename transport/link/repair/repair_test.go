@@ -114,10 +114,12 @@ func TestOnlyRandomLossStartsParity(t *testing.T) {
 }
 
 func TestANewConnectionGetsParityUnlessItOverflows(t *testing.T) {
-	for lost, continues := range map[uint64]bool{0: false, burstInAck: true, startLosses + 1: false} {
+	const packets = advancePackets + 100
+	const mostRandom = startLosses + packets/startLossEvery
+	for lost, continues := range map[uint64]bool{0: false, burstInAck: true, mostRandom: true, mostRandom + 1: false} {
 		synctest.Test(t, func(t *testing.T) {
 			e := newEnd(t)
-			if got, want := len(e.send(advancePackets+100)), advancePackets/groupPackets*groupParity; got != want {
+			if got, want := len(e.send(packets)), advancePackets/groupPackets*groupParity; got != want {
 				t.Errorf("%d parity packets in advance, want %d", got, want)
 			}
 			e.stats.PacketsLost += lost
@@ -141,6 +143,25 @@ func TestOnlyAHandshakeIsSentTwice(t *testing.T) {
 		time.Sleep(time.Second)
 		if copies := len(e.send(100)); copies != 0 {
 			t.Errorf("%d copies after the handshake", copies)
+		}
+	})
+}
+
+func TestASlowHandshakeIsProtectedUntilAfterItsHello(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnd(t)
+		e.remove()
+		e.ProtectHandshake(e.addr, time.Minute)
+		e.send(20)
+		time.Sleep(10 * roundTrip)
+
+		e.Add(e.connection)
+		if copies := len(e.send(3)); copies != 3 {
+			t.Errorf("%d copies after the hello", copies)
+		}
+		time.Sleep(firstRoundTrips * roundTrip)
+		if copies := len(e.send(3)); copies != 0 {
+			t.Errorf("%d copies later", copies)
 		}
 	})
 }
