@@ -66,7 +66,7 @@ func (l *raftInstance) confirmAnnouncements() {
 				continue
 			}
 			isRepeat := a.index == last.index && a.term == last.term
-			if isRepeat || l.awaitApplied(a) {
+			if isRepeat || l.awaitApplied(a) && l.isFromOwnTerm(a) {
 				last = a
 				l.confirm(a.received)
 			}
@@ -74,6 +74,19 @@ func (l *raftInstance) confirmAnnouncements() {
 			return
 		}
 	}
+}
+
+// isFromOwnTerm reports whether the master had committed an entry of its own term. Until it has, its commit index may be lower
+// than its predecessor's (section 8 of the Raft paper). This node must have applied the announced index.
+func (l *raftInstance) isFromOwnTerm(a announcement) bool {
+	var entry raft.Log
+	err := l.stores.log.GetLog(a.index, &entry)
+	if !errors.Is(err, raft.ErrLogNotFound) {
+		return err == nil && entry.Term == a.term
+	}
+
+	snapshots, err := l.stores.snapshots.List() // one with an entry of this term has all entries of earlier terms
+	return err == nil && len(snapshots) > 0 && snapshots[0].Term == a.term
 }
 
 // awaitApplied polls, because Raft reports nothing when it has processed entries that are not commands.

@@ -3,6 +3,8 @@ package election
 import (
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Mail for an unknown user is bounced if the state is confirmed.
@@ -48,5 +50,34 @@ func TestAStateThatIsBehindIsNotConfirmed(t *testing.T) {
 				t.Errorf("20 s after the master was cut off, the state of %s is %v old", n.id, age)
 			}
 		}
+	})
+}
+
+// The follower has missed a command, and a new master does not know yet that its predecessor has committed it.
+func TestCommitIndexOfAnEarlierTermConfirmsNothing(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		master := w.found(3, inMemory)
+		follower := w.nodes[3]
+		time.Sleep(time.Minute)
+		w.isolate(follower.id, true)
+		time.Sleep(time.Second)
+		master.say("missed")
+
+		before := follower.Confirmed()
+		l := follower.current()
+		l.trans.announce(&raft.AppendEntriesRequest{Term: l.raft.CurrentTerm() + 1, LeaderCommitIndex: l.raft.AppliedIndex()})
+		time.Sleep(time.Second)
+		if follower.Confirmed().After(before) {
+			t.Error("the follower is confirmed, but lacks a command")
+		}
+	})
+}
+
+func TestStateFromASnapshotIsConfirmed(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		startTrimmed(t, w)
+		time.Sleep(time.Minute)
+		w.isolate(3, false)
+		w.until(time.Minute, "the follower is confirmed", func() bool { return time.Since(w.nodes[3].Confirmed()) < 5*time.Second })
 	})
 }
