@@ -385,6 +385,31 @@ func TestPartADiskFilledAtOnceAndFreedLosesNothingInTheSameProcess(t *testing.T)
 	verify(t, dir, least)
 }
 
+// The status asks for the free space, and an idle view has no commit that would notice a change.
+func TestFullFollowsTheDiskWhileOthersAskForFreeSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Int64
+		free.Store(1 << 30)
+		v, err := kv.Open(t.Context(), kv.Options{Memory: true, Floor: 256 << 20,
+			Statfs: func(string) (kv.FS, error) { return kv.FS{Total: 8 << 30, Free: free.Load()}, nil }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+
+		for _, freeBytes := range []int64{200 << 20, 1 << 30} {
+			free.Store(freeBytes)
+			for range 20 {
+				time.Sleep(50 * time.Millisecond)
+				v.Scarce()
+			}
+			if want := freeBytes < 256<<20; v.Full() != want {
+				t.Errorf("with %d bytes free, Full is %t", freeBytes, !want)
+			}
+		}
+	})
+}
+
 func TestBelowTheFloorTheOverlayHoldsAndCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64

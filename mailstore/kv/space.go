@@ -41,7 +41,7 @@ type space struct {
 	need     int64 // bytes that an open, or a close, of Badger may take
 
 	mu                sync.Mutex
-	asked             time.Time
+	asked             time.Time // when under was last updated
 	was               FS
 	under             bool // below the floor; cleared only somewhat above it
 	isBallastReleased bool // the ballast was released
@@ -159,7 +159,6 @@ func (s *space) stat() FS {
 	if fs, err := s.opt.Statfs(s.opt.Dir); err == nil {
 		s.was = fs
 	}
-	s.asked = time.Now()
 	return s.was
 }
 
@@ -179,6 +178,7 @@ func (s *space) enough() bool { return s.free() >= s.need }
 
 // updateUnder updates s.under, with hysteresis. s.mu is held.
 func (s *space) updateUnder(free int64) {
+	s.asked = time.Now()
 	if free < s.floor {
 		s.under = true
 		return
