@@ -233,10 +233,25 @@ const EpochsPerRollback = 16
 // RenewAt is Renew for a store that has been rolled back the given number of times, and may have lost the record of an earlier
 // renewal.
 func (s *Store) RenewAt(ctx context.Context, rollbacks uint32) error {
+	epoch, err := s.NextEpoch(rollbacks)
+	if err != nil {
+		return err
+	}
+	return s.RenewTo(ctx, epoch)
+}
+
+// NextEpoch returns the epoch that RenewAt would give the store.
+func (s *Store) NextEpoch(rollbacks uint32) (uint32, error) {
+	err := s.loadEpoch()
+	return max(s.epoch.Load()+1, rollbacks*EpochsPerRollback), err
+}
+
+// RenewTo is Renew to the given epoch, or to the next one if that is higher.
+func (s *Store) RenewTo(ctx context.Context, epoch uint32) error {
 	if err := s.loadEpoch(); err != nil {
 		return err
 	}
-	meta := encode(mailboxRecord{Version: recordVersion, Op: opRenew, Epoch: max(s.epoch.Load()+1, rollbacks*EpochsPerRollback)})
+	meta := encode(mailboxRecord{Version: recordVersion, Op: opRenew, Epoch: max(s.epoch.Load()+1, epoch)})
 	return s.j.Append(log.Entry{Kind: log.KindMailbox, Meta: meta}).Applied(ctx)
 }
 

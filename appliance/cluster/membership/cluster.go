@@ -143,7 +143,10 @@ type Deps struct {
 	Filter interface {
 		HandleTraining(ctx context.Context, peer mesh.NodeID, body []byte) error
 	}
-	Backups    interface{ NoteRollback() error }
+	Backups interface {
+		NoteRollback() error
+		ClaimEpoch(ctx context.Context, least uint32) (uint32, error)
+	}
 	Disk       DiskMonitor
 	Internet   interface{ IsDown() bool }
 	Queue      interface{ HoldOutbound(context.Context) error }

@@ -29,9 +29,25 @@ func (r *Recovery) RecoverFromNewerBackup(ctx context.Context, at time.Time) err
 
 	cl.logger("mesh").Error("this node is running on an older copy of its disk", "backup", at)
 	status := rollback.Status{Incarnation: r.incarnation(cl.id())}
-	// No peer counts this revert, so only the clock can give a second one to the same copy other UIDVALIDITYs.
-	extraEpochs := int(cl.Now().Unix() / 60 % (mailstore.EpochsPerRollback - 1))
-	return r.renewLocked(ctx, status, extraEpochs)
+	epoch, err := r.claimEpoch(ctx, uint32(status.Incarnation)+1)
+	if err != nil { // only the clock can then give a second revert to the same copy other UIDVALIDITYs
+		epoch += uint32(cl.Now().Unix() / 60 % (mailstore.EpochsPerRollback - 1))
+	}
+	return r.renewLocked(ctx, status, epoch)
+}
+
+// claimEpoch returns the UIDVALIDITY epoch for a loss that no peer may count. The backups' destination records it, because
+// a second loss would take any record on this disk. With an error, the epoch is usable, but may have been used before.
+func (r *Recovery) claimEpoch(ctx context.Context, rollbacks uint32) (uint32, error) {
+	next, err := r.cl.Store.Mail().NextEpoch(rollbacks)
+	if err != nil {
+		return next, err
+	}
+	epoch, err := r.cl.d.Backups.ClaimEpoch(ctx, next)
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		r.cl.logger("mesh").Warn("could not record the new UIDVALIDITY with the backups", "err", err)
+	}
+	return epoch, err
 }
 
 // renew reports the revert, renews every UIDVALIDITY and puts external mail on hold. The gate is closed meanwhile.
@@ -40,10 +56,10 @@ func (r *Recovery) RecoverFromNewerBackup(ctx context.Context, at time.Time) err
 func (r *Recovery) renew(ctx context.Context, a rollback.Status) error {
 	r.renewing.Lock()
 	defer r.renewing.Unlock()
-	return r.renewLocked(ctx, a, 0)
+	return r.renewLocked(ctx, a, uint32(a.Incarnation+1)*mailstore.EpochsPerRollback)
 }
 
-func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, extraEpochs int) error {
+func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, epoch uint32) error {
 	cl := r.cl
 	log := cl.logger("mesh")
 	r.isRenewing.Store(true)
@@ -54,7 +70,7 @@ func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, extraEpoc
 		}
 	}
 
-	if err := r.renewNumbers(ctx, a.Incarnation, extraEpochs); err != nil {
+	if err := r.renewNumbers(ctx, epoch); err != nil {
 		if ctx.Err() == nil {
 			cl.Lifecycle.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
 		}
@@ -83,13 +99,11 @@ func (r *Recovery) renewLocked(ctx context.Context, a rollback.Status, extraEpoc
 }
 
 // renewNumbers makes mail clients and other offices fetch this office's data again.
-func (r *Recovery) renewNumbers(ctx context.Context, incarnation uint64, extraEpochs int) error {
+func (r *Recovery) renewNumbers(ctx context.Context, epoch uint32) error {
 	store := r.cl.Store
-	renewMail := func(ctx context.Context) error { return store.Mail().RenewAt(ctx, uint32(incarnation)+1) }
-	for range 1 + extraEpochs {
-		if err := r.whileDiskIsFull(ctx, renewMail); err != nil {
-			return err
-		}
+	renewMail := func(ctx context.Context) error { return store.Mail().RenewTo(ctx, epoch) }
+	if err := r.whileDiskIsFull(ctx, renewMail); err != nil {
+		return err
 	}
 	if err := r.whileDiskIsFull(ctx, store.Rows().Renew); err != nil {
 		return err

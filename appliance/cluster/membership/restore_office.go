@@ -127,7 +127,8 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	if err := cl.d.Queue.HoldOutbound(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(cl.Store.Mail().Renew(ctx), cl.Store.Rows().Renew(ctx)); err != nil {
+	epoch, _ := r.claimEpoch(ctx, 0) // a restore must not depend on a destination that accepts writes
+	if err := errors.Join(cl.Store.Mail().RenewTo(ctx, epoch), cl.Store.Rows().Renew(ctx)); err != nil {
 		return err
 	}
 	// A node with other members follows them. If they are all lost, an administrator promotes it. No branch follows a new key

@@ -26,6 +26,8 @@ import (
 //	NODE/files/SHA256.list  a part of the manifest of a large backup
 //	NODE/files/SHA256.age   an encrypted file, as the storing office received it
 //
+// It also has NODE/epoch after a revert or a restore; see epoch.go.
+//
 // An update writes the files, then the manifest, then the next index, and only then deletes anything. No intact object
 // is overwritten with other content, so the bucket is restorable after a crash, even if a write is not atomic.
 
