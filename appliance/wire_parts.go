@@ -186,8 +186,8 @@ func makeParts(n *Node) (parts, error) {
 		n.switchover.Part(),
 		reportsPart(n), // before any hook that can consume a message
 		n.filter.Part(),
+		collectPart(n), // before any hook that sends mail
 		n.companyRules.Part(),
-		collectPart(n),
 		n.lists.Part(),
 		n.mailAccess.Part(),
 		pop3Part(n),

@@ -238,6 +238,10 @@ func (f *featureLoad) checkMissing(m *markedMail, to string) fate {
 		return wasLeft
 	}
 
+	if m.feature.isCollected() && to == externalCopy && w.ledger.mayBeHeldAsRepeat(m) && m.to.Status().QueuedOnHold > 0 {
+		return wasLeft
+	}
+
 	// A provider's copy may be deleted only once the home has the message, so the loss of a collector is no excuse.
 	dependsOnEntry := !m.feature.isCollected() || isHidden
 	if !w.ledger.mayBeMissing(m, to, dependsOnEntry) {

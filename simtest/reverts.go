@@ -183,3 +183,11 @@ func (w *World) namedCandidate() *Office {
 	}
 	return w.Office(names[0])
 }
+
+// mayBeHeldAsRepeat reports whether a message may have been in the first listing after its home noticed a revert. The home
+// cannot tell such a message from one whose receipt it has lost.
+func (l *Ledger) mayBeHeldAsRepeat(m *markedMail) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o == m.to && !x.image.IsZero() && !m.retrievedUpTo.After(x.held) })
+}

@@ -118,6 +118,9 @@ type Envelope struct {
 	IsRead       bool  `cbor:"26,keyasint,omitempty"`
 	// Digest identifies the content of a collected message. It is "" if the recipient's home runs release 1.4.
 	Digest string `cbor:"27,keyasint,omitempty"`
+	// MayBeRepeat is set by a home that may have acted on the message before, and lost the record of that in a revert or a
+	// restore. The mail that it causes inherits the mark, and starts on hold for external recipients.
+	MayBeRepeat bool `cbor:"28,keyasint,omitempty"`
 }
 
 // IsOld reports whether the message is old mail, which keeps its date and causes no outgoing mail.

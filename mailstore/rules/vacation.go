@@ -107,7 +107,7 @@ func (s *Store) answer(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Pers
 	}
 	// The null sender prevents replies to the reply. It counts as the user's own submission.
 	e := &transport.Envelope{ID: id, Origin: transport.OriginSubmission, Login: p.Address, EntryTime: now, Body: transport.Body7Bit,
-		SMTPUTF8: env.SMTPUTF8}
+		SMTPUTF8: env.SMTPUTF8, MayBeRepeat: env.MayBeRepeat}
 	to := transport.Recipient{Address: env.From, Notify: transport.NotifyNever}
 	if err := s.d.Send(ctx, e, to, bytes.NewReader(reply.Bytes())); err != nil && !errors.Is(err, ErrBlocked) {
 		return err

@@ -6,11 +6,22 @@ import (
 	"posthouse/appliance/core/part"
 )
 
-// dropRepeat is the delivery hook that consumes a message whose content is already stored under another ID. That happens if
+// arrive implements part.Part.OnArrival.
+func (s *Service) arrive(ctx context.Context, a *part.Arrival) error {
+	if a.Envelope.Collected == "" || !a.Envelope.Original.IsZero() || a.Recipient.IsHidden {
+		return nil
+	}
+	if err := s.markPossibleRepeat(a.Envelope, a.Recipient.Mailbox); err != nil {
+		return err
+	}
+	return s.dropRepeat(ctx, a)
+}
+
+// dropRepeat consumes a message whose content is already stored under another ID. That happens if
 // the home has lost a digest row while its message waited at the collector, and the provider has renumbered it since.
 func (s *Service) dropRepeat(ctx context.Context, a *part.Arrival) error {
 	env := a.Envelope
-	if env.Digest == "" || !env.Original.IsZero() || a.Recipient.IsHidden {
+	if env.Digest == "" {
 		return nil
 	}
 	mailbox := a.Recipient.Mailbox

@@ -44,7 +44,7 @@ var (
 )
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(accountsKey, passwords, collectedRows, quarantineRows, initialIDRows, identityRows)
+var Declared = setting.Declare(accountsKey, passwords, collectedRows, quarantineRows, initialIDRows, identityRows, repeatRows)
 
 // account is the stored form of apitypes.CollectedMailbox.
 type account struct {
@@ -122,7 +122,7 @@ func New(h part.Host, d Deps) *Service {
 func (s *Service) Part() part.Part {
 	p := part.Part{
 		Name:        "collect",
-		OnArrival:   s.dropRepeat,
+		OnArrival:   s.arrive,
 		SeesOldMail: true,
 		Ops: []api.Route{
 			api.CollectedMailboxes.Handle(s.list),

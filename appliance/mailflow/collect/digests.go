@@ -217,6 +217,9 @@ func (s *Service) serveMatch(ctx context.Context, _ peer.Caller, q matchQuery) (
 			result.IDs[i] = id
 		}
 	}
+	if err := s.updatePossibleRepeats(q, result, changes); err != nil {
+		return result, err
+	}
 	return result, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
 }
 

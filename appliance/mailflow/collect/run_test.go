@@ -371,8 +371,33 @@ func TestADigestOutlastsTheDeliveryHistory(t *testing.T) {
 		digest, err := digestOf(nil, strings.NewReader((&providertest.Message{Subject: "a"}).Text()))
 		f.must(err)
 		want := fmt.Sprintf("digests/%s/%s/%s", f.account.id(), digest, messageID(f.account.id(), "1/1"))
-		if !slices.Equal(names, []string{want}) {
-			f.t.Errorf("the rows are %q, want only %s", names, want)
+		if !slices.Equal(names, []string{want, "repeats/" + f.account.id()}) {
+			f.t.Errorf("the rows are %q, want only %s and the account's epoch", names, want)
 		}
+	})
+}
+
+func TestOnlyTheFirstListingAfterALossHasPossibleRepeats(t *testing.T) {
+	forEachProtocol(t, "", false, func(f *fixture) {
+		expectKeys := func(when string, want int) {
+			row, err := f.home.Rows.Get(repeatRows.Key(f.user.Mailbox) + f.account.id())
+			f.must(err)
+			if len(row) != 4+16*want {
+				f.t.Errorf("%s, the row has %d bytes, want %d keys", when, len(row), want)
+			}
+		}
+		f.Put(1, "a")
+		f.run(2)
+		expectKeys("without a loss", 0)
+
+		f.must(f.home.Mail.Renew(f.t.Context()))
+		f.Put(2, "b")
+		f.run(1)
+		expectKeys("after the loss", 1)
+
+		f.run(1)
+		f.Put(3, "c")
+		f.run(1)
+		expectKeys("after the delivery", 0)
 	})
 }

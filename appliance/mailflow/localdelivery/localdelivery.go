@@ -71,6 +71,9 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 	if isForwarded { // a user who also received the original gets only one copy
 		d.Envelope.ID = d.Envelope.Original
 	}
+	if err := s.markIfQueuedBeforeLoss(d); err != nil {
+		return err
+	}
 	for i := range d.Rcpts {
 		if d.Places != nil && d.Places[i].Done { // it was recalled
 			continue
@@ -126,4 +129,22 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 		}
 	}
 	return s.d.AfterHooks(ctx, d)
+}
+
+// markIfQueuedBeforeLoss marks a message that was in this office's queue or quarantine when the office found that it had lost
+// data. The lost data may include its delivery.
+func (s *Store) markIfQueuedBeforeLoss(d *mailstore.Delivery) error {
+	if d.LegSeq == 0 {
+		return nil
+	}
+	epoch, err := s.h.Store.Rows().Epoch() // the Unix time of the last loss
+	if err != nil || epoch == 0 {
+		return err
+	}
+
+	lostAt := int64(epoch)
+	if d.Envelope.EntryTime.Unix() < lostAt && lostAt <= s.h.Now().Unix() { // a time in the future would mark all mail
+		d.Envelope.MayBeRepeat = true
+	}
+	return nil
 }

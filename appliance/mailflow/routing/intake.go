@@ -91,6 +91,9 @@ func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Dra
 	p.IsQuarantined = routed.Quarantine != ""
 	m := &queue.Message{Envelope: *env, Body: draft, Structure: s, Routes: p.routes, Quarantine: routed.Quarantine, Once: p.in.Once}
 	m.Once = m.Once || p.IsQuarantined && p.Forwarder != "" // the user's rules do not record a forward that is held
+	if env.MayBeRepeat {
+		m.Held = externalKeys(p.Bundles)
+	}
 	for _, n := range p.Notices {
 		m.Expanded = append(m.Expanded, queue.Expanded(n))
 	}
@@ -102,4 +105,15 @@ func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Dra
 		p.in.OnAccept(env, p.Bundles, routed.Quarantine)
 	}
 	return id.String(), nil
+}
+
+func externalKeys(bundles []transport.Bundle) (keys []string) {
+	for _, b := range bundles {
+		for _, to := range b.Rcpts {
+			if to.Mailbox.IsZero() {
+				keys = append(keys, to.Key())
+			}
+		}
+	}
+	return keys
 }
