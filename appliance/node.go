@@ -228,7 +228,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.archives = archiving.New(n.host("archive"), archiving.Deps{IsBackedUp: func() bool { return n.backups.CanHoldArchive() }})
 	n.backups = newBackups(n)
 
-	n.withdrawals = withdrawal.NewHolder(n.host("queue"))
+	n.withdrawals = withdrawal.NewHolder(n.host("queue"), n.cluster.CatchUp.WaitBeforeSending)
 	n.router = newRouter(n)
 	n.mailer = officemail.New(n.host("mail"), n.router, n.history)
 	n.companyRules = newCompanyRules(n)

@@ -274,6 +274,7 @@ func newSending(n *Node) *sending {
 	footer := footers.New(n.host("footers"))
 	s.Sender = outbound.New(n.ungatedHost("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.mailer.Reroute,
 		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender, OnReply: s.reputation.Observe,
+		Permit:       func(ctx context.Context, leg *transport.Leg) error { return n.withdrawals.Permit(ctx, leg) },
 		MaxSeverity:  func() alerts.Severity { return s.MaxSeverity() },
 		OnTestPassed: func() { n.internetMail.RecordConnection(true) },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {

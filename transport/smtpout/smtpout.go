@@ -93,6 +93,9 @@ type Deps struct {
 	// Ready is called before each transaction. An error, such as a full disk, means that the result could not be
 	// recorded, so nothing is sent and Carry returns the error. Optional.
 	Ready func() error
+	// Permit is called once a host has been reached, before a leg is sent to it. It may wait for less than a minute. An error
+	// defers the leg's recipients. Optional.
+	Permit func(ctx context.Context, leg *transport.Leg) error
 	// Policy returns a matcher for the hosts in a domain's MTA-STS policy, or nil if none is enforced. Mail then goes
 	// only to matching hosts, over verified TLS. Optional.
 	Policy func(ctx context.Context, domain string) (names func(host string) bool)
@@ -423,6 +426,7 @@ func (c *Carrier) parts(leg *transport.Leg) (parts []part) {
 // leg has a result, here or in an earlier part (hasResults), failures become results instead of errors.
 func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, hasResults bool) (*conn, error) {
 	fresh := false // cn was opened for this transaction
+	isPermitted := r.c.deps.Permit == nil
 	for !t.done() {
 		// A message whose result cannot be recorded would be sent again after a crash.
 		if err := r.c.deps.Ready(); err != nil {
@@ -446,6 +450,18 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, hasResults bo
 				break
 			}
 			fresh = true
+		}
+		if !isPermitted {
+			err := r.c.deps.Permit(ctx, t.leg)
+			if err != nil && ctx.Err() != nil && !hasResults {
+				cn.close()
+				return nil, context.Cause(ctx)
+			}
+			if err != nil {
+				t.giveUp(transport.AsFault(err).Result(r.c.cfg.Hostname))
+			}
+			isPermitted = true
+			continue // Ready may have changed during the wait
 		}
 		// Recovering here keeps the results of the leg's earlier parts, which a retry must not send again.
 		err := panics.Catch(r.c.deps.Logger, "mail delivery", func() error {

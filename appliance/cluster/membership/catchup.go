@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,8 @@ const (
 	// unconfirmedFor is how long forwarding does not ask again after the master was unavailable,
 	// unless a peer connects.
 	unconfirmedFor = 10 * time.Minute
+	// currentFor is the age up to which sending trusts the domain state. An idle master confirms it every 1 to 2 s.
+	currentFor = 3 * time.Second
 )
 
 // CatchUp holds back sign-ins and web requests after a start, because users may have been disabled, changed their
@@ -41,6 +44,18 @@ type CatchUp struct {
 	reconnected atomic.Bool   // a peer has connected since the domain state was last confirmed
 	confirming  chan struct{} // holds a token during WaitBeforeForwarding
 	nextConfirm time.Time     // guarded by that token
+
+	mu           sync.Mutex
+	sendingWaits time.Time // since when WaitBeforeSending has waited; zero after a peer has connected
+}
+
+// notePeerUp makes mail wait for the domain state again.
+func (c *CatchUp) notePeerUp() {
+	c.reconnected.Store(true)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sendingWaits = time.Time{}
 }
 
 // start begins to hold back requests. It is called once, before a member loads its domain state.
@@ -137,6 +152,30 @@ func (c *CatchUp) WaitBeforeForwarding(ctx context.Context) error {
 		c.nextConfirm = time.Now().Add(confirmedFor)
 	}
 	return nil
+}
+
+// WaitBeforeSending blocks until the domain state is current, or catchUpLimit has passed since the office reconnected. The
+// caller must have reached a host outside this office: the first call after the loss of the master counts as a reconnection,
+// as does a peer that connects. Later mail thus flows without a master. Its only error is that of ctx.
+func (c *CatchUp) WaitBeforeSending(ctx context.Context) error {
+	if len(c.cl.state.Members()) > 1 {
+		pollUntil(ctx, 2*catchUpLimit, c.maySend) // peers that keep reconnecting must not stop the mail
+	}
+	return context.Cause(ctx)
+}
+
+func (c *CatchUp) maySend() bool {
+	age := c.cl.Elections.StateAge()
+	if age <= currentFor {
+		return true
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.sendingWaits) > age { // the state has been confirmed since the last wait, or there was none
+		c.sendingWaits = time.Now()
+	}
+	return time.Since(c.sendingWaits) >= catchUpLimit
 }
 
 // Hold delays the requests to h, except for those of monitoring systems.

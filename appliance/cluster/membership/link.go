@@ -88,7 +88,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 			cl.Store.Queue().InternetUp() // its external mail has waited
 		}
 		if e.Up {
-			cl.CatchUp.reconnected.Store(true)
+			cl.CatchUp.notePeerUp()
 			cl.d.Parts.OnPeerUp(e.Peer)
 			cl.Recovery.requestCheck(e.Peer)
 		}

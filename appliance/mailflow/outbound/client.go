@@ -60,6 +60,7 @@ func (s *Sender) client(to string) (*smtpout.Carrier, routeVersion, error) {
 	if r.Domain == apitypes.DefaultRoute { // another route's success or failure says nothing about the Internet connection
 		d.Reached = func(domain string, err error) { s.Line.RecordAttempt(s.h.Now(), r.Host, domain, err) }
 	}
+	d.Permit = s.d.Permit
 	d.Hold = func(leg *transport.Leg, held transport.Result) bool { return s.hold(r, leg, held) }
 	d.Replied = func(env *transport.Envelope, res transport.Result) {
 		s.observe(r, env, res)

@@ -40,6 +40,8 @@ type Deps struct {
 	Edit         func(*transport.Leg) (transport.Body, error)
 	Personal     func(*transport.Leg, *transport.Recipient) []byte
 	EditPersonal func(*transport.Envelope, *transport.Recipient, transport.Body) (transport.Body, error)
+	// Permit may delay or defer mail that leaves the company; see smtpout.Deps. Optional.
+	Permit func(context.Context, *transport.Leg) error
 	// Forward queues a message again for one recipient.
 	Forward func(context.Context, *transport.Envelope, transport.Recipient, io.Reader) error
 	// IsPendingDomain reports whether the named domain's server is being merged into the company.

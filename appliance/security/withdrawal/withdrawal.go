@@ -80,17 +80,19 @@ var errWithdrawn = transport.Faultf(450, "4.7.1", "The message was submitted aft
 
 // Holder puts this office's messages on hold. It is safe for concurrent use.
 type Holder struct {
-	h     part.Host
-	found task.Signal
+	h            part.Host
+	waitForState func(context.Context) error
+	found        task.Signal
 
 	mu sync.Mutex
 	// pending has the authors of the messages that are to be held.
 	pending map[queue.ID]string
 }
 
-// NewHolder returns a Holder.
-func NewHolder(h part.Host) *Holder {
-	return &Holder{h: h, pending: map[queue.ID]string{}}
+// NewHolder returns a Holder. waitForState gives an office that has just reconnected time to catch up, and fails only if its
+// context ends.
+func NewHolder(h part.Host, waitForState func(context.Context) error) *Holder {
+	return &Holder{h: h, waitForState: waitForState, pending: map[queue.ID]string{}}
 }
 
 // Part returns the task that holds the messages which Guard has found.
@@ -131,11 +133,29 @@ func (o *Holder) notify(ctx context.Context, author string) error {
 	return o.h.Notify.Send(ctx, "", "Mail is on hold", text+"\n\n"+next+"\n")
 }
 
+// isUndecided reports whether a user has submitted a leg at this office, and no administrator has released it.
+func (o *Holder) isUndecided(leg *transport.Leg) bool {
+	return leg.Envelope.StateIndex != 0 && leg.Envelope.EntryNode == o.h.Offices.Self() && !leg.WasReleased
+}
+
+// Permit returns an error if a leg must not leave for a host that has just been reached. The line to the Internet may
+// return seconds before the changes that this office has missed, and the leg may have passed Guard during the outage.
+func (o *Holder) Permit(ctx context.Context, leg *transport.Leg) error {
+	if !o.isUndecided(leg) {
+		return nil
+	}
+	if err := o.waitForState(ctx); err != nil || !o.mustWait(leg) {
+		return err
+	}
+	o.found.Notify()
+	return errWithdrawn
+}
+
 // mustWait reports whether a leg is to be held, and arranges that.
 func (o *Holder) mustWait(leg *transport.Leg) bool {
 	state := o.h.Company.State()
 	env := &leg.Envelope
-	if leg.WasReleased || env.EntryNode != o.h.Offices.Self() || !followsWithdrawal(state, env) {
+	if !o.isUndecided(leg) || !followsWithdrawal(state, env) {
 		return false
 	}
 
@@ -167,9 +187,18 @@ type guardedSource struct {
 func (s guardedSource) Next(ctx context.Context) (*transport.Leg, error) {
 	for {
 		leg, err := s.Source.Next(ctx)
-		if err != nil || !s.o.mustWait(leg) {
-			return leg, err
+		if err != nil {
+			return nil, err
 		}
+		if leg.Dest.Scope == transport.ScopeGateway && s.o.isUndecided(leg) { // the gateway may have been cut off too
+			if err := s.o.waitForState(ctx); err != nil {
+				return nil, err
+			}
+		}
+		if !s.o.mustWait(leg) {
+			return leg, nil
+		}
+
 		deferral := errWithdrawn.Result(s.o.h.Offices.Name())
 		s.Finish(leg, slices.Repeat([]transport.Result{deferral}, len(leg.Rcpts)))
 		s.o.found.Notify()
