@@ -142,6 +142,9 @@ func TestEveryFeatureIsAcceptedWithoutFaults(t *testing.T) {
 
 func TestFeatureRegressions(t *testing.T) {
 	for seed, fault := range map[uint64]string{
+		700050:      "the checker gave an APPEND that waited for a moving mailbox no time in a stop",
+		700061:      "frequent requests for the status kept a disk full after it had room again",
+		700184:      "the checker forgot how slow a disk had been when its sync failed",
 		1003010:     "a reverted office waited for a DNS lookup before it rejoined",
 		100_000_023: "a rule's copy of collected mail left again after a revert of the home",
 		100_000_033: "quarantined mail was collected again after a renumbering and a lost disk",

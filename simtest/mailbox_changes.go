@@ -37,6 +37,7 @@ func (w *World) Append(user string) {
 	for _, host := range w.hosts(user) {
 		if c, err := w.LogInAs(host.Name, user, testPassword); err == nil {
 			w.ledger.appendMessage(c, user+"@"+Domain, host)
+			host.lastChange.Store(time.Now().UnixNano())
 			c.Close()
 		}
 	}
@@ -87,6 +88,7 @@ func (w *World) Delete(user string, n int) {
 		}
 	}
 	record(letters)
+	defer func() { home.lastChange.Store(time.Now().UnixNano()) }()
 	var uids imap.UIDSet
 	for _, letter := range letters {
 		uids.AddNum(letter.UID)

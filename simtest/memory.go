@@ -10,14 +10,19 @@ import (
 // node could not record before it stopped. SMTP cannot prevent those messages from being sent again. A gateway stops
 // sending when its disk is full or hung or its log has failed, so only transactions in progress then are excused.
 type diskHistory struct {
-	mu      sync.Mutex
-	full    time.Time // when the disk became full; zero if never
-	room    time.Time // when space was freed; if earlier than full, the disk is still full
-	failed  time.Time // when a write or sync last failed
-	hang    time.Time // when the disk last began to hang; zero if never
-	thaw    time.Time // when a hang last ended; if earlier than hang, the disk still hangs
-	sync    time.Duration
-	quicker time.Time // until when a formerly slow disk still has a backlog
+	mu     sync.Mutex
+	full   time.Time // when the disk became full; zero if never
+	room   time.Time // when space was freed; if earlier than full, the disk is still full
+	failed time.Time // when a write or sync last failed
+	hang   time.Time // when the disk last began to hang; zero if never
+	thaw   time.Time // when a hang last ended; if earlier than hang, the disk still hangs
+	slow   []slowPeriod
+}
+
+// slowPeriod is a time in which each sync was slow, and then the time that the disk needs for its backlog.
+type slowPeriod struct {
+	sync     time.Duration
+	from, to time.Time // to is zero while the disk is slow
 }
 
 const (
@@ -57,11 +62,24 @@ func (m *diskHistory) hung(isHung bool) {
 func (m *diskHistory) slowed(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if d == 0 {
-		m.quicker = time.Now().Add(stopSyncs * m.sync)
-		return
+	if n := len(m.slow); n > 0 && m.slow[n-1].to.IsZero() {
+		last := &m.slow[n-1]
+		last.to = time.Now().Add(stopSyncs * last.sync)
 	}
-	m.sync, m.quicker = d, time.Time{}
+	if d > 0 {
+		m.slow = append(m.slow, slowPeriod{sync: d, from: time.Now()})
+	}
+}
+
+// lag returns how long a record may have waited for the disk at any time between from and to. The caller holds m.mu.
+func (m *diskHistory) lag(from, to time.Time) time.Duration {
+	var slowest time.Duration
+	for _, p := range m.slow {
+		if !p.from.After(to) && (p.to.IsZero() || p.to.After(from)) {
+			slowest = max(slowest, p.sync)
+		}
+	}
+	return recordTime + stopSyncs*slowest
 }
 
 // noteLostMemory records which replies of the external server a node may have lost, given that it was stopping from the
@@ -70,23 +88,21 @@ func (o *Office) noteLostMemory(from time.Time) {
 	m, now, l := &o.diskHistory, time.Now(), o.w.ledger
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	lag := recordTime
-	if m.quicker.IsZero() || now.Before(m.quicker) {
-		lag += stopSyncs * m.sync
-	}
+	lag := m.lag(from, now)
+	unrecordedSince := func(fault time.Time) time.Time { return fault.Add(-m.lag(fault, fault)) }
 	l.noteAmnesia(o, from.Add(-lag), now)
 	if !m.failed.IsZero() {
-		l.noteAmnesia(o, m.failed.Add(-lag), m.failed.Add(transactionTime))
+		l.noteAmnesia(o, unrecordedSince(m.failed), m.failed.Add(transactionTime))
 	}
 	if !m.hang.IsZero() && (m.thaw.Before(m.hang) || from.Before(m.thaw.Add(lag))) {
 		noticed := m.hang.Add(noticeTime)
-		l.noteAmnesia(o, m.hang.Add(-lag), noticed.Add(transactionTime))
+		l.noteAmnesia(o, unrecordedSince(m.hang), noticed.Add(transactionTime))
 		l.mu.Lock()
 		l.lastHangs = append(l.lastHangs, amnesiaPeriod{o.Addr, m.hang, noticed})
 		l.mu.Unlock()
 	}
 	if !m.full.IsZero() && (m.room.Before(m.full) || from.Before(m.room.Add(repeatTime))) {
-		l.noteAmnesia(o, m.full.Add(-lag), m.full.Add(transactionTime))
+		l.noteAmnesia(o, unrecordedSince(m.full), m.full.Add(transactionTime))
 	}
 }
 

@@ -57,6 +57,7 @@ type Office struct {
 	lost        atomic.Bool  // destroyed or revoked
 	emptySince  atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
 	diskHistory diskHistory
+	lastChange  atomic.Int64 // when a client that changed a mailbox last got its reply, in Unix nanoseconds
 
 	newest atomic.Pointer[process] // the process that started last, even if it has ended
 
@@ -327,10 +328,11 @@ func (o *Office) take() (p *process, done func()) {
 }
 
 // A clean stop finishes the work in progress, saves its position and seals the log. It may take stopTime plus stopSyncs
-// syncs.
+// syncs. A client's change may first take sessionTime, for example because its mailbox is locked for a move.
 const (
-	stopTime  = 10 * time.Second
-	stopSyncs = 7
+	sessionTime = 20 * time.Second
+	stopTime    = 10 * time.Second
+	stopSyncs   = 7
 )
 
 // Stop ends the node as SIGTERM does.
@@ -352,7 +354,8 @@ func (o *Office) Stop() {
 		o.w.tb.Errorf("%s exited with an error: %v", o.Name, p.err)
 	}
 	o.w.checked(NothingIsLeft, 1)
-	if took := time.Since(began); took > stopTime+stopSyncs*time.Duration(max(slow, o.syncTime.Load())) {
+	sessions := min(max(time.Unix(0, o.lastChange.Load()).Sub(began), 0), sessionTime)
+	if took := time.Since(began); took > sessions+stopTime+stopSyncs*time.Duration(max(slow, o.syncTime.Load())) {
 		o.w.violation(NothingIsLeft, "%s took %v to stop", o.Name, took)
 	}
 	if n := o.disk().Handles(); n > 0 {
