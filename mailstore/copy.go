@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	mathbits "math/bits"
 	"slices"
 	"time"
@@ -125,6 +126,21 @@ func (mb *Mailbox) Numbered(id uint32) (*Folder, error) {
 		return f, nil
 	}
 	return nil, ErrNoFolder
+}
+
+// NumberedFolders yields the folders with their IDs, in ascending order.
+func (mb *Mailbox) NumberedFolders() iter.Seq2[uint32, *Folder] {
+	return func(yield func(uint32, *Folder) bool) {
+		mb.mu.Lock()
+		folders := mb.sortedFolders()
+		mb.mu.Unlock()
+
+		for _, f := range folders {
+			if !yield(f.id, f) {
+				return
+			}
+		}
+	}
 }
 
 // check refuses a state that no mailbox could have.

@@ -24,6 +24,9 @@ const (
 
 var systemFlags = [systemBits]Flag{Seen, Answered, Flagged, Deleted, Draft}
 
+// Is reports whether two flags are the same.
+func (f Flag) Is(other Flag) bool { return strings.EqualFold(string(f), string(other)) }
+
 // maxNamedFlags bounds the flags of one request. A record with very many could not be decoded, which would stop the store.
 const maxNamedFlags = 1024
 

@@ -73,6 +73,23 @@ func (mb *Mailbox) JumpAhead(ctx context.Context, extent *Position) error {
 	return mb.write(ctx, entries, noEffects(len(entries)))
 }
 
+// IsUntouched reports whether a message is still as JumpAhead with the extent p has left it in a folder.
+func (p *Position) IsUntouched(folder uint32, m *Info) bool {
+	from := p.Folder(folder)
+	return m.UID < from.UIDNext && m.ModSeq == from.ModSeq+modSeqJump
+}
+
+// Behind returns the folders whose mod-sequence at p is lower than in its Extent. An interrupted round adds messages first,
+// so the replica may lack earlier flag changes and expunges there.
+func (p *Position) Behind(extent *Position) (folders []FolderPosition) {
+	for _, x := range extent.Folders {
+		if from := p.Folder(x.ID); from.ModSeq < x.ModSeq {
+			folders = append(folders, from)
+		}
+	}
+	return folders
+}
+
 // jumpCounters advances the counters beyond an extent, and returns the folders.
 func (mb *Mailbox) jumpCounters(ctx context.Context, extent *Position) (folders []*Folder, err error) {
 	err = mb.reshape(ctx, mb.write, func() ([]log.Entry, []*recordEffect, error) {

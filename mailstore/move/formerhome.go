@@ -15,7 +15,7 @@ import (
 
 // After a failover, the former home hands over what the replica lacked. This file is the former home's side,
 // and newhome.go the other. The former home sends a handoverPlan, then offers messages in batches and sends
-// those that the new home requests, and finally sends the rows. An interrupted handover starts again.
+// those that the new home requests, then the filing (filing.go), and finally the rows. An interrupted handover starts again.
 
 // Baseline describes what the replica had when it became the live mailbox.
 type Baseline struct {
@@ -24,6 +24,18 @@ type Baseline struct {
 	AsOf time.Time
 	// HasForked reports that the replica is from another history of this node's disk, whatever the position says.
 	HasForked bool
+	// Behind has the folders in which the replica had every change only up to a lower mod-sequence than in Position.
+	Behind []mailstore.FolderPosition
+	// AcceptsFiling is the new home's Handover.AcceptsFiling. It is false if that office runs a release before 1.6.
+	AcceptsFiling bool
+}
+
+// completeUpTo returns the mod-sequence up to which the replica had every change of a folder.
+func (b *Baseline) completeUpTo(folder uint32) mailstore.ModSeq {
+	if i := slices.IndexFunc(b.Behind, func(f mailstore.FolderPosition) bool { return f.ID == folder }); i >= 0 {
+		return b.Behind[i].ModSeq
+	}
+	return b.Position.Folder(folder).ModSeq
 }
 
 type handoverPlan struct {
@@ -31,6 +43,8 @@ type handoverPlan struct {
 	// Its UIDs, folder IDs and revisions then say nothing about the replica.
 	IsDiverged bool             `cbor:"1,keyasint,omitempty"`
 	Folders    []handoverFolder `cbor:"2,keyasint"`
+	// HasFiling means that filingBatches follow the messages.
+	HasFiling bool `cbor:"3,keyasint,omitempty"`
 }
 
 type handoverFolder struct {
@@ -68,24 +82,28 @@ type candidate struct {
 }
 
 // HandOver sends what a mailbox has beyond the baseline. The mailbox must not change meanwhile. HandOver returns
-// nil when everything is on disk at the new home, or a *DamageError if everything else is.
-func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base Baseline, progress Progress) error {
+// nil when everything is on disk at the new home, or a *DamageError if everything else is. The Filing is nil
+// if the new home accepts none or the mailbox has diverged.
+func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base Baseline, progress Progress) (*Filing, error) {
 	state, err := mb.State()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	plan := handoverPlan{IsDiverged: base.HasForked || !Continues(state, &base.Position)}
+	plan.HasFiling = base.AcceptsFiling && !plan.IsDiverged
 	for _, f := range state.Folders {
 		plan.Folders = append(plan.Folders, handoverFolder{ID: f.ID, Name: f.Name, Use: f.Use})
 	}
 	candidates, err := findCandidates(mb, &plan, &base.Position)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.Write(&plan); err != nil {
-		return err
+		return nil, err
 	}
-	var unreadable error // the other messages are still handed over
+
+	isSent := map[uint64]bool{} // by record
+	var unreadable error        // the other messages are still handed over
 	var damage DamageError
 	sent, done, total := 0, int64(0), int64(0)
 	for _, x := range candidates {
@@ -96,7 +114,7 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 		var messages []*mailstore.Message
 		for size := int64(0); len(candidates) > 0 && len(messages) < batchMessages && size < batchBytes; candidates = candidates[1:] {
 			if err := context.Cause(ctx); err != nil {
-				return err
+				return nil, err
 			}
 			x := candidates[0]
 			done += x.info.Size
@@ -110,17 +128,29 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 				size += offer.Size
 			}
 		}
-		n, err := sendRequested(c, &batch, messages)
+		requested, err := sendRequested(c, &batch, messages)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		sent += n
+		for _, i := range requested {
+			isSent[messages[i].Info.Record] = true
+		}
+		sent += len(requested)
 		progress(sent, done, total)
 	}
 	if err := c.Write(&handoverBatch{}); err != nil {
-		return err
+		return nil, err
 	}
-	return cmp.Or(d.sendRows(c, d.RowPrefixes(mb.ID())), unreadable, damage.orNil())
+
+	var filing *Filing
+	if plan.HasFiling {
+		sender := filingSender{c: c, base: base, isSent: isSent}
+		filing, err = sender.run(ctx, mb, state.Folders)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return filing, cmp.Or(d.sendRows(c, d.RowPrefixes(mb.ID())), unreadable, damage.orNil())
 }
 
 // Continues reports whether a mailbox is at the position or has grown from it. Comparing the counters also
@@ -153,7 +183,12 @@ func findCandidates(mb *mailstore.Mailbox, plan *handoverPlan, p *mailstore.Posi
 			if !plan.IsDiverged && (info.UID < uidNext || info.Record <= p.Record) {
 				continue
 			}
-			if found := byRecord[info.Record]; found == nil {
+			// Many clients move a message by copying it and flagging the original as \Deleted. All copies get the same flags.
+			found := byRecord[info.Record]
+			if found != nil && hasDeleted(info.Flags) {
+				continue
+			}
+			if found == nil || hasDeleted(found.info.Flags) {
 				byRecord[info.Record] = &candidate{info: info, folders: []uint32{x.ID}, folderName: x.Name,
 					open:   func() (*mailstore.Message, error) { return f.Message(info.UID) },
 					origin: func() (mailstore.Origin, error) { return f.Origin(info.UID) }}
@@ -209,22 +244,22 @@ func (x *candidate) mayPredate(base Baseline, origin mailstore.Origin) bool {
 	return (base.Position.Record == 0 || x.info.Record <= base.Position.Record) && !x.info.Received.After(base.AsOf)
 }
 
-// sendRequested offers a batch and sends the messages that the new home lacks. It returns their number.
-func sendRequested(c *Conn, batch *handoverBatch, messages []*mailstore.Message) (int, error) {
+// sendRequested offers a batch and sends the messages that the new home lacks. It returns their indexes.
+func sendRequested(c *Conn, batch *handoverBatch, messages []*mailstore.Message) ([]int, error) {
 	if len(messages) == 0 {
-		return 0, nil
+		return nil, nil
 	}
 	missing, err := c.offer(batch)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	for _, i := range missing {
 		if i < 0 || i >= len(messages) {
-			return 0, errors.New("the new home requested a message that was not offered")
+			return nil, errors.New("the new home requested a message that was not offered")
 		}
 		if err := sendMessage(c, 0, messages[i]); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
-	return len(missing), c.readAnswer()
+	return missing, c.readAnswer()
 }

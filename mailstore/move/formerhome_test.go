@@ -202,11 +202,19 @@ func (h *home) copied() (*home, Baseline) {
 	return other, Baseline{Position: p, AsOf: h.now}
 }
 
+func (h *home) sender(from *mailstore.Mailbox, base Baseline) func(*Conn) error {
+	return func(c *Conn) error {
+		_, err := HandOver(h.tb.Context(), h.Deps, c, from, base, noProgress)
+		return err
+	}
+}
+
 func (h *home) tryHandOver(to *home, base Baseline, limitBytes int) (result HandoverResult, err error) {
 	ctx, from, into := h.tb.Context(), h.box(), to.box()
-	err = exchange(limitBytes, func(c *Conn) error { return HandOver(ctx, h.Deps, c, from, base, noProgress) }, func(c *Conn) error {
+	err = exchange(limitBytes, h.sender(from, base), func(c *Conn) error {
 		return AcceptHandover(ctx, to.Deps, c, into, Handover{Position: base.Position, Key: "progress", Space: "progress",
-			Finish: func(_ rows.Reader, r HandoverResult) error { result = r; return nil }})
+			AcceptsFiling: base.AcceptsFiling,
+			Finish:        func(_ rows.Reader, r HandoverResult) error { result = r; return nil }})
 	})
 	return result, err
 }
@@ -368,7 +376,7 @@ func TestOriginalContinuesAboveTheUIDsOfAnAbandonedTakeover(t *testing.T) {
 
 	base.Position.Record = 0
 	for range 2 { // as after a lost confirmation
-		original.must(exchange(noLimit, func(c *Conn) error { return HandOver(ctx, abandoned.Deps, c, abandoned.box(), base, noProgress) },
+		original.must(exchange(noLimit, abandoned.sender(abandoned.box(), base),
 			func(c *Conn) error {
 				return AcceptHandover(ctx, original.Deps, c, original.box(), Handover{Position: base.Position, IsReversed: true,
 					Key: "progress", Space: "progress", Finish: func(rows.Reader, HandoverResult) error { return nil }})

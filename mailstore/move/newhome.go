@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ type Handover struct {
 	Position mailstore.Position // of the Baseline that the former home was given
 	// IsReversed means that the former home is the office that took over at Position, and this mailbox is the original.
 	IsReversed bool
+	// AcceptsFiling lets the former home change the messages that are untouched since JumpAhead at Position.
+	AcceptsFiling bool
 	// Key is the row that records the progress of all attempts, and Space its argument to rows.Store.Update.
 	Key, Space string
 	// Finish is called with the former home's rows once all mail is stored. The former home deletes its
@@ -33,6 +36,7 @@ type HandoverResult struct {
 	Messages, Recoverable int
 	// IsDiverged reports that the former home's data does not continue the replica's, as after a restore.
 	IsDiverged bool
+	Filing     Filing
 }
 
 // handoverProgress is the value of the row Handover.Key.
@@ -44,6 +48,9 @@ type handoverProgress struct {
 	Folders []uint32 `cbor:"4,keyasint,omitempty"`
 	// Pending holds the messages that were about to be stored and are not counted yet.
 	Pending []pendingMessage `cbor:"5,keyasint,omitempty"`
+	// IsFiled means that all of the former home's filing is applied. Filing counts what is so far.
+	IsFiled bool   `cbor:"6,keyasint,omitempty"`
+	Filing  Filing `cbor:"7,keyasint,omitzero"`
 }
 
 type pendingMessage struct {
@@ -60,6 +67,12 @@ const handoverSlackBytes = 1 << 30
 func (m *handoverMessage) cost() int64 {
 	const minBytes, maxBytes = 512, 1 << 40 // the maximum prevents an overflow
 	return min(max(m.Size, minBytes), maxBytes) * int64(max(len(m.Folders), 1))
+}
+
+// exceedsLimit reports whether a handover that has added usedBytes may not add more.
+func (r *handoverReceiver) exceedsLimit(usedBytes, moreBytes int64) bool {
+	quota := r.box.Quota()
+	return quota > 0 && moreBytes > 2*quota+handoverSlackBytes-usedBytes
 }
 
 var (
@@ -101,17 +114,31 @@ func (r *handoverReceiver) run(ctx context.Context, c *Conn) error {
 			return err
 		}
 	}
+
+	// The mailbox now remembers every delivery of the former home, so no relay adds a copy that the filing would miss.
+	if r.plan.HasFiling {
+		r.have = mailstore.Copies{} // frees its memory
+		if err := r.receiveFiling(ctx, c); err != nil {
+			return err
+		}
+	}
 	return r.receiveRows(ctx, c, func(old rows.Reader) error {
 		if err := r.save(ctx); err != nil {
 			return err
 		}
-		return r.Finish(old, HandoverResult{Messages: r.progress.Messages, Recoverable: r.progress.Recoverable, IsDiverged: r.plan.IsDiverged})
+		return r.Finish(old, HandoverResult{
+			Messages:    r.progress.Messages,
+			Recoverable: r.progress.Recoverable,
+			IsDiverged:  r.plan.IsDiverged,
+			Filing:      r.progress.Filing,
+		})
 	})
 }
 
 // start loads the progress of earlier attempts and creates the former home's new folders.
 func (r *handoverReceiver) start(ctx context.Context) error {
-	if len(r.plan.Folders) > mailstore.MaxFolders {
+	mayFile := r.AcceptsFiling && !r.plan.IsDiverged
+	if len(r.plan.Folders) > mailstore.MaxFolders || r.plan.HasFiling && !mayFile {
 		return errHandover
 	}
 	if r.IsReversed {
@@ -198,6 +225,16 @@ func (r *handoverReceiver) folder(ctx context.Context, old handoverFolder) (*mai
 	return f, err
 }
 
+// trash returns the Trash folder, and creates it if necessary. Like folder, it may return the inbox.
+func (r *handoverReceiver) trash(ctx context.Context) (*mailstore.Folder, error) {
+	for _, f := range r.box.NumberedFolders() {
+		if f.Use() == mailstore.Trash {
+			return f, nil
+		}
+	}
+	return r.folder(ctx, handoverFolder{ID: math.MaxUint32, Name: mailstore.Trash.Folder(), Use: mailstore.Trash})
+}
+
 // folders is folder for all copies of a message.
 func (r *handoverReceiver) folders(ctx context.Context, ids []uint32) (all []*mailstore.Folder, err error) {
 	for _, id := range ids {
@@ -222,7 +259,7 @@ func (r *handoverReceiver) findMissing(offers []handoverMessage) (missing []int,
 		return nil, errHandover
 	}
 	missing = []int{}
-	quota, total := r.box.Quota(), r.progress.Bytes
+	total := r.progress.Bytes
 	for i, m := range offers {
 		if m.Size < 0 {
 			return nil, errHandover
@@ -234,7 +271,7 @@ func (r *handoverReceiver) findMissing(offers []handoverMessage) (missing []int,
 		if isKnown || r.have.TakeSum(time.Unix(m.Received, 0), m.Size, m.Sum) {
 			continue
 		}
-		if quota > 0 && m.cost() > 2*quota+handoverSlackBytes-total {
+		if r.exceedsLimit(total, m.cost()) {
 			return nil, errHandoverTooLarge
 		}
 		missing, total = append(missing, i), total+m.cost()
@@ -265,6 +302,14 @@ func (r *handoverReceiver) receiveBatch(ctx context.Context, c *Conn, offers []h
 		adoptions[i] = mailstore.Adoption{AppendMessage: m, ID: offer.ID}
 		if adoptions[i].Folders, err = r.folders(ctx, offer.Folders); err != nil {
 			return err
+		}
+		if r.plan.HasFiling && len(offer.Folders) > 0 && hasDeleted(offer.Flags) {
+			trash, err := r.trash(ctx)
+			if err != nil {
+				return err
+			}
+			adoptions[i].Folders = []*mailstore.Folder{trash}
+			adoptions[i].Flags = withoutDeleted(offer.Flags)
 		}
 		r.progress.Pending = append(r.progress.Pending,
 			pendingMessage{ID: offer.ID, Size: offer.cost(), IsRecoverable: len(offer.Folders) == 0})
