@@ -38,10 +38,30 @@ type Move struct {
 	// IsAfterFailover is true if the move completes a mailbox after a failover. It transfers only
 	// the mail that had not reached the replica by then, and puts it in its original folders.
 	IsAfterFailover bool `json:"after_failover,omitempty"`
+	// Filing says whether such a move has kept the flag changes, moves and deletions that users made at the
+	// source: "kept", or else the reason: "older-version", "restored", "revoked" or "superseded".
+	Filing FilingOutcome `json:"filing,omitempty"`
+	// Refiled counts the messages that got other flags or folders at the destination as a result.
+	Refiled int `json:"refiled,omitempty"`
+	// Trashed counts the messages that were moved to Trash there as a result.
+	Trashed int `json:"trashed,omitempty"`
 	// OmittedDeleted counts the deleted messages that the user could still have recovered, but that
 	// the move left behind because the destination runs an older version.
 	OmittedDeleted int `json:"omitted_deleted,omitempty"`
 }
+
+// FilingOutcome says what became of the flag changes, moves and deletions at an office that was failed over:
+// "kept", "older-version", "restored", "revoked" or "superseded".
+type FilingOutcome string
+
+// The outcomes. All but FilingKept are reasons for discarding the changes.
+const (
+	FilingKept         FilingOutcome = "kept"
+	FilingOlderVersion FilingOutcome = "older-version" // the destination runs a release before 1.6
+	FilingRestored     FilingOutcome = "restored"      // the source was restored or reverted
+	FilingRevoked      FilingOutcome = "revoked"       // the source was revoked, and has rejoined
+	FilingSuperseded   FilingOutcome = "superseded"    // the failover was undone, or another has followed
+)
 
 // MoveState is the state of a mailbox move: "waits" (queued), "copying", "switching" (changing the
 // home office), "done", "cancelled" or "failed".
@@ -87,6 +107,27 @@ func (m *Move) DescribeProgress() string {
 // office, such as "From plzen". That mail is fetched when the office rejoins the company.
 func OldMailFolder(office string) string { return "From " + office }
 
+// describeFiling returns the sentences about Filing, each after a space.
+func (m *Move) describeFiling() string {
+	var reason string
+	switch m.Filing {
+	case FilingKept:
+		return " " + fmt.Sprintf("Flag changes, moves and deletions were applied to the messages that had not changed at the office %s "+
+			"(updated: %d, moved to Trash: %d).", m.To, m.Refiled, m.Trashed)
+	case FilingOlderVersion:
+		reason = fmt.Sprintf("%s runs an older version of Posthouse.", m.To)
+	case FilingRestored:
+		reason = fmt.Sprintf("The office %s was restored or reverted.", m.From)
+	case FilingRevoked:
+		reason = fmt.Sprintf("The office %s had been revoked.", m.From)
+	case FilingSuperseded:
+		reason = "The failover was undone, or another one has followed."
+	default:
+		return ""
+	}
+	return " " + fmt.Sprintf("Flag changes, moves and deletions made at the office %s were discarded.", m.From) + " " + reason
+}
+
 // DescribeResult returns a summary of a finished move.
 func (m *Move) DescribeResult() string {
 	copied := fmt.Sprintf("%s, %s in %s", Pluralize(m.Messages, "message", "messages"), FormatSize(m.Bytes),
@@ -94,7 +135,7 @@ func (m *Move) DescribeResult() string {
 	switch {
 	case m.IsAfterFailover && m.State == MoveDone:
 		return fmt.Sprintf("The mailbox of %s at the office %s now has everything that was left at the office %s after the failover (copied %s).",
-			m.User, m.To, m.From, copied)
+			m.User, m.To, m.From, copied) + m.describeFiling()
 	case m.IsOldMail && m.State == MoveDone:
 		return fmt.Sprintf("The old mail of %s was moved to %s and is in the folder %q (%s).", m.User, m.To, OldMailFolder(m.From), copied)
 	case m.IsOldMail:

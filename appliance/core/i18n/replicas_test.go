@@ -24,3 +24,16 @@ func TestDrillReportsAreTranslated(t *testing.T) {
 		}
 	}
 }
+
+func TestHandoverReportsAreTranslated(t *testing.T) {
+	for _, outcome := range []apitypes.FilingOutcome{
+		apitypes.FilingKept, apitypes.FilingOlderVersion, apitypes.FilingRestored, apitypes.FilingRevoked, apitypes.FilingSuperseded,
+	} {
+		m := apitypes.Move{User: "a@b.test", From: "plzen", To: "hq", State: apitypes.MoveDone, IsAfterFailover: true, Filing: outcome}
+		for _, l := range All[1:] {
+			if left := untranslated(l, m.DescribeResult()); left != "" {
+				t.Errorf("%s: %q stays English in %q", l.Name, left, l.Translate(m.DescribeResult()))
+			}
+		}
+	}
+}

@@ -44,6 +44,11 @@ type Record struct {
 	// Epoch is zero unless the mailbox at From had left the replica's history. It is then the mailbox's epoch after the takeover,
 	// which is above any that clients can have seen at From.
 	Epoch uint32 `cbor:"7,keyasint,omitempty"`
+	// Behind lists the folders in which the replica had every change only up to a lower mod-sequence than in Position, because
+	// a round was interrupted. Releases before 1.6 record neither this nor RevokedKeys.
+	Behind []mailstore.FolderPosition `cbor:"8,keyasint,omitempty"`
+	// RevokedKeys is the length of the domain.Node.RevokedKeys of From, which grows when a revoked office rejoins.
+	RevokedKeys int `cbor:"9,keyasint,omitempty"`
 }
 
 // RowPrefix returns the key prefix under which a mailbox's takeover records are stored.

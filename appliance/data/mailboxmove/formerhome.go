@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/takeover"
@@ -56,6 +57,24 @@ type separation struct {
 	// isReversed means that the old mailbox is the one that took over. The user has since been assigned to the
 	// original again, or the failover happened on the abandoned side of a split.
 	isReversed bool
+	// filing is the result of decideFiling, or "" if that was not called.
+	filing apitypes.FilingOutcome
+}
+
+// decideFiling returns whether the former home's flag changes, moves and deletions may be applied. records are all takeovers of
+// the live mailbox.
+func (s *separation) decideFiling(formerHome *domain.Node, records []takeover.Record) apitypes.FilingOutcome {
+	// Each takeover gives every message a new mod-sequence, which hides the changes that were made before it.
+	hasLaterTakeover := slices.ContainsFunc(records, func(r takeover.Record) bool { return r.Version > s.Version })
+	switch {
+	case s.isReversed || hasLaterTakeover:
+		return apitypes.FilingSuperseded
+	case len(formerHome.RevokedKeys) != s.RevokedKeys:
+		return apitypes.FilingRevoked
+	case s.Epoch != 0:
+		return apitypes.FilingRestored
+	}
+	return apitypes.FilingKept
 }
 
 // findSeparation returns nil if no failover is known to connect the two mailboxes. theirs is the latest record
@@ -112,7 +131,7 @@ func (v *Mover) servesCopyFrom(ctx context.Context, peer mesh.NodeID, u *domain.
 func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, split *separation) error {
 	m := box.ID()
 	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{
-		Position: split.Position, IsReversed: split.isReversed,
+		Position: split.Position, IsReversed: split.isReversed, AcceptsFiling: split.filing == apitypes.FilingKept,
 		Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
 		Finish: func(old rows.Reader, mail move.HandoverResult) error {
 			if err := v.mergeRows(ctx, m, old, split, mail.IsDiverged); err != nil {
@@ -176,6 +195,12 @@ func describeHandover(mail move.HandoverResult, items calendars.HandoverResult) 
 	}
 	if mail.Recoverable > 0 {
 		fmt.Fprintf(&b, "Deleted messages that you can still recover: %d\n", mail.Recoverable)
+	}
+	if mail.Filing.Refiled > 0 {
+		fmt.Fprintf(&b, "Messages that were read, flagged or filed at that office: %d\n", mail.Filing.Refiled)
+	}
+	if mail.Filing.Trashed > 0 {
+		fmt.Fprintf(&b, "Messages that were deleted at that office and are now in Trash: %d\n", mail.Filing.Trashed)
 	}
 	if items.Applied > 0 {
 		fmt.Fprintf(&b, "Events, tasks and contacts added or updated: %d\n", items.Applied)

@@ -1,12 +1,15 @@
 package mailboxmove
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal/journaltest"
+	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -72,6 +75,49 @@ func TestOnlyAFormerHomeMayHandOver(t *testing.T) {
 	} {
 		if trusted, ok := checkFormerHome(u, test.office, test.claimed); trusted != test.trusted || ok != test.isFormerHome {
 			t.Errorf("%s: got %v, %t", name, trusted, ok)
+		}
+	}
+}
+
+func TestDecideFiling(t *testing.T) {
+	own := takeover.Record{Version: 4, RevokedKeys: 1}
+	diverged := takeover.Record{Version: 4, RevokedKeys: 1, Epoch: 9}
+	for name, test := range map[string]struct {
+		split       separation
+		revokedKeys int
+		latest      uint64
+		want        apitypes.FilingOutcome
+	}{
+		"revoked long before":  {separation{Record: own}, 1, 4, apitypes.FilingKept},
+		"revoked and rejoined": {separation{Record: own}, 2, 4, apitypes.FilingRevoked},
+		"diverged":             {separation{Record: diverged}, 1, 4, apitypes.FilingRestored},
+		"failed over again":    {separation{Record: own}, 1, 5, apitypes.FilingSuperseded},
+		"undone":               {separation{Record: own, isReversed: true}, 1, 2, apitypes.FilingSuperseded},
+	} {
+		office := &domain.Node{RevokedKeys: make([]mesh.KeyHash, test.revokedKeys)}
+		if got := test.split.decideFiling(office, []takeover.Record{{Version: 2}, {Version: test.latest}}); got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestReportSaysWhatBecameOfTheFiling(t *testing.T) {
+	for _, test := range []struct {
+		offer  apitypes.FilingOutcome
+		filing *move.Filing
+		want   string
+	}{
+		{apitypes.FilingKept, &move.Filing{Refiled: 3, Trashed: 2}, "not changed at the office hq (updated: 3, moved to Trash: 2)."},
+		{apitypes.FilingKept, nil, "discarded. The office plzen was restored or reverted."},
+		{apitypes.FilingRevoked, nil, "discarded. The office plzen had been revoked."},
+		{apitypes.FilingSuperseded, nil, "discarded. The failover was undone, or another one has followed."},
+		{"", nil, "discarded. hq runs an older version of Posthouse."},
+	} {
+		m := apitypes.Move{User: "eva@example.com", From: "plzen", To: "hq", State: apitypes.MoveDone, IsAfterFailover: true}
+		noteFiling(&m, test.offer, test.filing)
+		got := m.DescribeResult()
+		if !strings.HasSuffix(got, test.want) {
+			t.Errorf("got %q, want it to end with %q", got, test.want)
 		}
 	}
 }

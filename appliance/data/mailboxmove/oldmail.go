@@ -1,6 +1,7 @@
 package mailboxmove
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -157,16 +158,19 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 		return &move.Refusal{Text: reply.Error}
 	}
 	v.set(j, func(x *apitypes.Move) { x.IsAfterFailover = reply.Takeover != nil })
-	err = panics.Catch(v.Log, "transfer of old mail", func() error { // the mailbox must not stay held
-		return v.sendOld(ctx, c, box, reply.Takeover, func(messages int, bytes, of int64) {
+	var filing *move.Filing
+	err = panics.Catch(v.Log, "transfer of old mail", func() (err error) { // the mailbox must not stay held
+		filing, err = v.sendOld(ctx, c, box, &reply, func(messages int, bytes, of int64) {
 			v.set(j, func(x *apitypes.Move) { x.Messages, x.Bytes, x.TotalBytes = messages, bytes, of })
 		})
+		return err
 	})
 	damage, isDamaged := errors.AsType[*move.DamageError](err)
 	if isDamaged {
 		err = nil
 	}
 	if err == nil && reply.Takeover != nil {
+		v.set(j, func(x *apitypes.Move) { noteFiling(x, reply.Filing, filing) })
 		setPhase(ctx, "transfer the outbox")
 		err = errors.Join(v.Outbox.TransferUnsent(ctx, m, u.Home), v.Restores.MarkFailedOver(u, box, reply.Takeover))
 	}
@@ -181,27 +185,51 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 		v.Release(m)
 		return err
 	}
-	v.Log.Info("old mail transferred to the user's new home office", "user", u.Address, "home", j.is.To, "messages", j.is.Messages)
+	v.Log.Info("old mail transferred to the user's new home office", "user", u.Address, "home", j.is.To, "messages", j.is.Messages,
+		"filing", j.is.Filing, "refiled", j.is.Refiled, "trashed", j.is.Trashed)
 	return v.remove(ctx, m)
+}
+
+// noteFiling records the outcome of a handover in its move. offer is moveReply.Filing, and filing the result of move.HandOver.
+func noteFiling(m *apitypes.Move, offer apitypes.FilingOutcome, filing *move.Filing) {
+	switch {
+	case filing != nil:
+		m.Filing = apitypes.FilingKept
+		m.Refiled = filing.Refiled
+		m.Trashed = filing.Trashed
+	case offer == apitypes.FilingKept: // only this office can tell that its mailbox has diverged
+		m.Filing = apitypes.FilingRestored
+	default:
+		m.Filing = cmp.Or(offer, apitypes.FilingOlderVersion)
+	}
 }
 
 // sendOld holds an old mailbox and sends it, or what it has beyond a takeover. If the user is hosted here again
 // meanwhile, new mail waits.
-func (v *Mover) sendOld(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, record *takeover.Record, progress move.Progress) error {
+func (v *Mover) sendOld(
+	ctx context.Context, c *move.Conn, box *mailstore.Mailbox, reply *moveReply, progress move.Progress,
+) (*move.Filing, error) {
 	setPhase(ctx, "hold the mailbox")
 	if err := v.hold(ctx, box.ID()); err != nil {
-		return err
+		return nil, err
 	}
 	// Any write waits for the deliveries that began before the hold. This one deletes a row that does not exist.
 	if err := v.put(ctx, leavingRows, nil); err != nil {
-		return err
+		return nil, err
 	}
+
 	setPhase(ctx, "send old mail")
+	record := reply.Takeover
 	if record == nil {
-		return move.Give(ctx, v.deps(), c, box, progress)
+		return nil, move.Give(ctx, v.deps(), c, box, progress)
 	}
-	hasForked := record.Epoch != 0 || !v.HasMark(record.Mark)
-	base := move.Baseline{Position: record.Position, AsOf: time.Unix(record.AsOf, 0), HasForked: hasForked}
+	base := move.Baseline{
+		Position:      record.Position,
+		AsOf:          time.Unix(record.AsOf, 0),
+		HasForked:     record.Epoch != 0 || !v.HasMark(record.Mark),
+		Behind:        record.Behind,
+		AcceptsFiling: reply.Filing == apitypes.FilingKept,
+	}
 	return move.HandOver(ctx, v.deps(), c, box, base, progress)
 }
 
@@ -258,7 +286,12 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	}
 	setPhase(ctx, "receive old mail")
 	if split != nil && q.KnowsTakeovers {
-		if err := c.Write(&moveReply{Takeover: &split.Record}); err != nil {
+		records, err := takeover.List(v.Store.Rows(), u.Mailbox)
+		if err != nil {
+			return refuse(err)
+		}
+		split.filing = split.decideFiling(sender, records)
+		if err := c.Write(&moveReply{Takeover: &split.Record, Filing: split.filing}); err != nil {
 			return err
 		}
 		return v.acceptHandover(ctx, c, box, split)

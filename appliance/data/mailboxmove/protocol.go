@@ -59,6 +59,9 @@ type moveReply struct {
 	// Takeover is the reply to askMerge if a failover separated the two mailboxes. move.HandOver then
 	// follows in place of move.Give.
 	Takeover *takeover.Record `cbor:"8,keyasint,omitempty"`
+	// Filing goes with Takeover. It is apitypes.FilingKept if the sender may describe its users' filing, and otherwise the
+	// reason. Older versions neither set nor read it.
+	Filing apitypes.FilingOutcome `cbor:"9,keyasint,omitempty"`
 }
 
 // point proposes a change of home, through a master candidate if this node is not one.

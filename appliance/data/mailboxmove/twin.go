@@ -62,7 +62,7 @@ func (v *Mover) HandOverAsTwin(ctx context.Context, open func() (io.ReadWriteClo
 			if err != nil || reply.Takeover == nil { // the user has been deleted
 				return err
 			}
-			if err := v.sendOld(ctx, move.NewConn(s), box, reply.Takeover, func(int, int64, int64) {}); err != nil {
+			if _, err := v.sendOld(ctx, move.NewConn(s), box, reply, func(int, int64, int64) {}); err != nil {
 				return err
 			}
 			return v.Outbox.SendUnsent(s, u.Mailbox)

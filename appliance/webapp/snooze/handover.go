@@ -26,8 +26,8 @@ func acceptEntry(t *rows.Tx, c part.RowChange) error {
 	return write(t, c.Mailbox, entries{id: &theirs})
 }
 
-// parkHandedOver moves the messages of accepted entries to Folder if they are still in their origin and not due. A handover
-// ignores the moves of messages that the replica had.
+// parkHandedOver moves the messages of accepted entries to Folder if they are still in their origin and not due. The handover
+// of the mail leaves them there if they have changed here, or if it discards the former home's moves.
 func (s *Service) parkHandedOver(ctx context.Context, m mesh.MailboxID, keys []string) error {
 	return s.withMailbox(ctx, m, func(b *mailbox) error {
 		var ids []access.StableID

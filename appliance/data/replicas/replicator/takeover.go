@@ -59,6 +59,11 @@ func (r *Replicator) recordTakeover(
 	if record.Position, err = mb.Extent(a.Replica.Position); err != nil {
 		return nil, err
 	}
+	record.Behind = a.Replica.Position.Behind(&record.Position)
+	if from, ok := r.Company.State().Node(a.From); ok {
+		record.RevokedKeys = len(from.RevokedKeys)
+	}
+
 	// The mailbox's own space is still held.
 	if err := r.Store.Rows().Update(ctx, takeover.RowPrefix(m), func(t *rows.Tx) error {
 		t.Removal() // users must be able to read their mail on a full disk too
