@@ -24,7 +24,7 @@ func TestRandomFailovers(t *testing.T) {
 		{"the master of two offices burns down", 2, 90 * time.Second, []string{"burn hq"},
 			[]string{"plzen is promoted", "hq is failed over at plzen", "hq is revoked"}},
 		{"the master of two offices is cut off and returns", 2, 2 * time.Minute, []string{"cut hq / plzen both", "move-back hq"},
-			[]string{"plzen is promoted", "hq's user deletes messages at plzen", "hq's user is back"}},
+			[]string{"plzen is promoted", "hq's user deletes messages at plzen", "hq's user deletes messages at hq", "hq's user is back"}},
 		{"one of three offices loses power, and one is drained", 3, 3 * time.Minute, []string{"kill plzen 2 0", "move-back plzen", "drain hq"},
 			[]string{"plzen is failed over", "plzen's user is back", "hq is drained: OK", "hq is resumed"}},
 	} {
@@ -108,7 +108,10 @@ func TestFailoverCheckersCanFail(t *testing.T) {
 		{name: "deleted mail stays deleted", deletedAt: "hq", final: mail{1: "c1-0", 500: "c4-0", 501: "c3-0"}},
 		{name: "deleted mail returns", deletedAt: "hq", final: mail{1: "c1-0", 500: "c4-0", 501: "c3-0", 502: "c2-0"},
 			want: "c2-0 to " + address + " has returned"},
-		{name: "the former home's deletion loses", deletedAt: "plzen", final: mail{1: "c1-0", 2: "c2-0", 500: "c4-0", 501: "c3-0"}},
+		{name: "the former home's deletion is kept", deletedAt: "plzen", final: mail{1: "c1-0", 500: "c4-0", 501: "c3-0"}},
+		{name: "the former home's deletion is lost", deletedAt: "plzen", final: mail{1: "c1-0", 2: "c2-0", 500: "c4-0", 501: "c3-0"},
+			want: "c2-0 to " + address + " has returned"},
+		{name: "a fire destroys a deletion", isBurnt: true, deletedAt: "plzen", final: mail{1: "c1-0", 2: "c2-0", 500: "c4-0"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -133,7 +136,7 @@ func TestFailoverCheckersCanFail(t *testing.T) {
 				l.inherit(viewKey{"plzen", "hq"}, l.shownLetters(viewKey{"plzen", "plzen"}), asOf)
 				w.setHome(plzen, hq)
 				if c.deletedAt != "" {
-					l.deletions[delivery{"c2-0", address}] = []deletion{{office: w.Office(c.deletedAt), began: time.Now(), ended: time.Now()}}
+					l.deletions[delivery{"c2-0", address}] = []inboxChange{{office: w.Office(c.deletedAt), began: time.Now(), ended: time.Now()}}
 				}
 				l.checkInbox(viewKey{"plzen", "hq"}, inboxOf(c.final))
 				l.checkOutcomes(map[string]*Inbox{address: inboxOf(c.final)})

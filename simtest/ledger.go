@@ -45,7 +45,8 @@ type Ledger struct {
 
 	lastHangs []amnesiaPeriod // hangs during which a node terminated, each until the node had noticed it
 	failovers []*failover
-	deletions map[delivery][]deletion
+	deletions map[delivery][]inboxChange
+	flaggings []flagging
 	bookings  []booking
 }
 
@@ -74,7 +75,7 @@ type amnesiaPeriod struct {
 func newLedger(w *World) *Ledger {
 	return &Ledger{w: w, sizes: map[string]int{}, views: map[viewKey]*inboxView{}, uids: map[string]map[imap.UID]sighting{},
 		validity: map[string]uint32{}, renewed: map[string]bool{}, mayRenew: map[string]bool{}, shown: map[string][]time.Time{},
-		deletions: map[delivery][]deletion{}}
+		deletions: map[delivery][]inboxChange{}}
 }
 
 // Mail is mail that a scenario is about to send.

@@ -127,6 +127,7 @@ func (x *player) checkRecovery() {
 	x.checkRevoked()
 	x.checkReplicas()
 	w.ledger.Check()
+	w.ledger.checkFiling()
 	x.features.check()
 	x.checkGreen()
 	w.checkBookings()

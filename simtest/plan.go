@@ -99,7 +99,7 @@ const (
 	EvDrain    Kind = "drain"     // A enters maintenance
 	EvResume   Kind = "resume"    // A leaves maintenance
 	EvAppend   Kind = "append"    // A's user stores N messages, Span apart, at every office that claims to be the home
-	EvDelete   Kind = "delete"    // A's user deletes the N newest messages
+	EvDelete   Kind = "delete"    // A's user deletes the N newest messages at every office that claims to be the home
 
 	EvBook     Kind = "book"      // A's user requests the Room B for the slot N; see ContestedSlot
 	EvFreeBusy Kind = "free-busy" // A is asked when B's user is free
