@@ -40,6 +40,7 @@ const (
 
 	KindRows    Kind = 13 // rows: small values that engines store with the mail
 	KindArchive Kind = 14 // archive: whether it is enabled, and its read position
+	KindWaiting Kind = 15 // queuecopies: a copy of another node's waiting message, or a change of one
 
 	KindCheckpoint Kind = 11 // journal: the view's rows at a position
 	KindContent    Kind = 12 // a body that other records refer to, written by compaction or for replicas

@@ -182,7 +182,10 @@ func (e *edit) accept(rec log.Record, m *acceptMeta) error {
 			if len(m.Held) > 0 && slices.Contains(m.Held, rc.Key()) {
 				x.State = Held
 			}
-			if m.Quarantine != "" {
+			if m.IsCopy && x.State == Held {
+				x.Last.Text = TextTakenOver
+			}
+			if m.Quarantine != "" && !slices.Contains(m.Released, rc.Key()) {
 				x.State, x.Last.Text = Quarantined, m.Quarantine
 			}
 			n++
@@ -347,6 +350,7 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 	clear(q.lastRows)
 	for _, n := range e.names() {
 		x := e.rows[n]
+		q.watcher.noteMessage(n.seq)
 		d := q.dests[n.dest]
 		if d == nil {
 			d = q.newDest(n.dest)

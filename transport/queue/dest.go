@@ -89,6 +89,7 @@ type dest struct {
 	woken           bool               // Wake was called during the carry
 	timer           time.Duration      // earliest pending timer, 0 for none
 	failures        int                // consecutive
+	isFailing       bool               // the last carry failed, and there has been no result or news since
 	notBefore       time.Duration
 	room            time.Duration // recipients deferred before this time are due; see Queue.Room
 	lastErr         string        // why the last carry ended

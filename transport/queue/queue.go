@@ -168,6 +168,7 @@ type Queue struct {
 	busy         map[legID]int      // LEG records appended, not yet applied
 	reportsDue   map[legID]struct{} // legs with a report due
 	quarantined  quarantineIndex
+	watcher      *watcher                           // nil unless Watch is in effect
 	routes       uint64                             // number of route changes; see Reroute
 	rerouteDue   bool                               // maintain must reroute all legs
 	toReroute    map[legID]struct{}                 // legs to reroute as soon as they are not busy
@@ -291,7 +292,9 @@ func (q *Queue) HasAccepted(ctx context.Context, id transport.MessageID) (bool, 
 // removed.
 var errNoRecipients = errors.New("message without recipients")
 
-func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle, meta acceptMeta) (*journal.Ticket, error) {
+// accept appends an ACCEPT record, in one group with the records that follow it.
+func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle, meta acceptMeta,
+	following ...log.Entry) (*journal.Ticket, error) {
 	if !slices.ContainsFunc(legs, func(l transport.Bundle) bool { return len(l.Rcpts) > 0 }) {
 		return nil, errNoRecipients
 	}
@@ -323,7 +326,8 @@ func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle,
 	if err != nil {
 		return nil, fmt.Errorf("accept message: %w", err)
 	}
-	t := q.j.Append(log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body, Decoded: &meta})
+	entry := log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body, Decoded: &meta}
+	t := q.j.Append(append([]log.Entry{entry}, following...)...)
 	q.lastAccept = t
 	return t, nil
 }
@@ -496,6 +500,7 @@ func (q *Queue) Wake(dst transport.Destination) {
 func (q *Queue) wakeLocked(dst transport.Destination) {
 	if d := q.dests[dst]; d != nil {
 		d.failures, d.notBefore, d.woken = 0, 0, d.running
+		d.isFailing = false
 		d.signal()
 		q.recheck(d)
 	}

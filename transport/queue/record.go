@@ -40,6 +40,8 @@ type acceptMeta struct {
 	Expands    []expandedRcpt `cbor:"8,keyasint,omitempty"`
 	Quarantine string         `cbor:"9,keyasint,omitempty"`  // transport.Verdict.Quarantine
 	Held       []string       `cbor:"10,keyasint,omitempty"` // Message.Held; ignored before 1.4
+	Released   []string       `cbor:"11,keyasint,omitempty"` // Transfer.Released; ignored before 1.6
+	IsCopy     bool           `cbor:"12,keyasint,omitempty"` // accepted by TakeOver; ignored before 1.6
 
 	Routes uint64 `cbor:"-"` // Queue.Routes when the message was routed
 }
@@ -339,6 +341,8 @@ type Accepted struct {
 	Outside  bool // a recipient is external
 	// OfferedBy is the origin for which this gateway sends the message, or 0 if the message entered here.
 	OfferedBy mesh.NodeID
+	// IsCopy is set if the message entered at another node, whose waiting mail this node has taken over.
+	IsCopy bool
 }
 
 // DecodeAccepted decodes the meta of a KindAccept record, for the archive.
@@ -347,7 +351,7 @@ func DecodeAccepted(meta []byte) (a Accepted, err error) {
 	if err := decMode.Unmarshal(meta, &m); err != nil {
 		return a, fmt.Errorf("record of a message: %w", err)
 	}
-	a = Accepted{Envelope: m.Envelope, OfferedBy: m.OfferedBy}
+	a = Accepted{Envelope: m.Envelope, OfferedBy: m.OfferedBy, IsCopy: m.IsCopy}
 	if m.Structure != nil {
 		a.Subject = m.Structure.Envelope.Subject
 	}

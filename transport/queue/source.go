@@ -186,6 +186,7 @@ func (s *source) recordAnswers(out *transport.Leg, as []answer, pin []log.Entry)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s.finished++
+	d.isFailing = false
 	l := d.bySeq[out.Seq]
 	if l == nil || l.inFlight != out { // its DELIVER record has ended the leg, or the leg is pending again
 		return q.clock.src.Now().Sub(out.Accepted)
@@ -361,6 +362,10 @@ func (q *Queue) endCarry(ctx context.Context, s *source, tried bool, err error) 
 		}
 		d.lastErr, d.lastErrAt = why, q.clock.src.Now().UTC()
 		q.d.Logger.Log(ctx, level, "destination waits", "dest", d.key.String(), "attempt", d.failures, "err", err)
+		if !d.isFailing {
+			d.isFailing = true
+			q.watcher.noteDestination(d.key)
+		}
 		d.rescan = true
 		q.rewind(d) // frees the window
 		if takenByGateway(d.key) {
@@ -369,6 +374,7 @@ func (q *Queue) endCarry(ctx context.Context, s *source, tried bool, err error) 
 		}
 	} else if err == nil {
 		d.failures, d.notBefore, d.lastErr = 0, 0, ""
+		d.isFailing = false
 	}
 	d.woken = false
 	d.signal() // others may be waiting for the legs that were in flight

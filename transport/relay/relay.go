@@ -88,7 +88,8 @@ type Deps struct {
 	// Dial opens a stream to a node. ctx bounds the opening only.
 	Dial func(ctx context.Context, node mesh.NodeID, service string) (Conn, error)
 	// Name returns a node's display name.
-	Name   func(mesh.NodeID) string
+	Name func(mesh.NodeID) string
+	// Member reports whether a node is or was a member. Mail that entered at a former one may have been taken over.
 	Member func(mesh.NodeID) bool
 	// Gateways returns the gateways to offer external mail to, best first.
 	Gateways func() []mesh.NodeID

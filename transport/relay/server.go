@@ -205,10 +205,29 @@ func (s *server) begin(offer bool, p []byte) error {
 			s.refuse(err)
 		}
 	}
-	in.Envelope.Hops++
-	if a := in.Envelope.Login; a != "" && s.r.d.LoggedIn != nil && !s.r.d.LoggedIn(s.peer, a) {
-		in.Envelope.Login = ""
+	s.r.addHop(s.peer, &in.Envelope)
+	return nil
+}
+
+// addHop records in an envelope that it has come from peer, and removes a sign-in for which peer is not trusted.
+func (r *Relay) addHop(peer mesh.NodeID, env *transport.Envelope) {
+	env.Hops++
+	if env.Login != "" && r.d.LoggedIn != nil && !r.d.LoggedIn(peer, env.Login) {
+		env.Login = ""
 	}
+}
+
+// Vet validates and amends the envelope of a message that peer has sent in another way, as if peer had relayed it. The
+// recipients may be of both kinds. Deps.Admit is not asked.
+func (r *Relay) Vet(peer mesh.NodeID, env *transport.Envelope, rcpts []transport.Recipient) *transport.Fault {
+	for _, isOffer := range []bool{false, true} {
+		isOtherKind := func(to transport.Recipient) bool { return to.Mailbox.IsZero() != isOffer }
+		f := legFrame{Envelope: *env, Rcpts: slices.DeleteFunc(slices.Clone(rcpts), isOtherKind)}
+		if fault := f.check(peer, isOffer, r.d.Member); fault != nil {
+			return fault
+		}
+	}
+	r.addHop(peer, env)
 	return nil
 }
 
