@@ -170,7 +170,7 @@ func Decode(r log.Record) (m archive.Message, ok bool, err error) {
 	}
 	from := x.Envelope.Origin
 	return archive.Message{ID: x.Envelope.ID, Envelope: x.Envelope, To: x.To, Subject: x.Subject,
-		Outside: x.Outside || from == transport.OriginOutside, Here: x.OfferedBy == 0}, true, err
+		Outside: x.Outside || from == transport.OriginOutside, Here: x.OfferedBy == 0 && !x.IsCopy}, true, err
 }
 
 // unreadable is called for each message that was archived without its content.

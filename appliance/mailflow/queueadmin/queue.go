@@ -291,6 +291,9 @@ func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxI
 	}
 	switch state {
 	case queue.Held:
+		if said == queue.TextTakenOver {
+			return "taken over from another office, which may have sent or deleted it", "when released by an administrator"
+		}
 		return "on hold for an administrator to review", "when released by an administrator"
 	case queue.Undeliverable:
 		return cmp.Or(said, "cannot be delivered"), "when released by an administrator"

@@ -63,7 +63,11 @@ func (s *Service) Part() part.Part {
 func (s *Service) Open() *relay.Relay {
 	h, state := s.h, s.h.Company.State()
 	s.relay = relay.New(relay.Deps{Self: h.Offices.Self(), Dial: s.dial, Name: state.NodeName, Gateways: s.d.Gateways,
-		IsGateway: s.d.IsGateway, Member: func(id mesh.NodeID) bool { x, ok := state.Node(id); return ok && x.Member() },
+		IsGateway: s.d.IsGateway,
+		Member: func(id mesh.NodeID) bool {
+			_, isKnown := state.Node(id)
+			return isKnown
+		},
 		// As with sign-ins, a home is trusted for its own users, and a master candidate for all users.
 		LoggedIn: func(peer mesh.NodeID, address string) bool {
 			u, ok := state.Login(address)

@@ -31,9 +31,9 @@ func (o *Holder) Stamp(env *transport.Envelope) {
 	}
 }
 
-// followsWithdrawal reports whether the author had been disabled, deleted or given another password when the entry office,
+// FollowsWithdrawal reports whether the author had been disabled, deleted or given another password when the entry office,
 // which did not know that, took the message. It is false again once a disabled or deleted author is back.
-func followsWithdrawal(state *domain.Machine, env *transport.Envelope) bool {
+func FollowsWithdrawal(state *domain.Machine, env *transport.Envelope) bool {
 	if env.StateIndex == 0 || env.Login == "" || !env.Original.IsZero() {
 		return false
 	}
@@ -70,7 +70,7 @@ func (o *Holder) CheckRelayed(env *transport.Envelope, senderIndex uint64) *tran
 	state := o.h.Company.State()
 	index, _ := state.Applied()
 	isBehind := senderIndex != 0 && senderIndex < index
-	if isBehind && followsWithdrawal(state, env) {
+	if isBehind && FollowsWithdrawal(state, env) {
 		return errWithdrawn
 	}
 	return nil
@@ -155,7 +155,7 @@ func (o *Holder) Permit(ctx context.Context, leg *transport.Leg) error {
 func (o *Holder) mustWait(leg *transport.Leg) bool {
 	state := o.h.Company.State()
 	env := &leg.Envelope
-	if !o.isUndecided(leg) || !followsWithdrawal(state, env) {
+	if !o.isUndecided(leg) || !FollowsWithdrawal(state, env) {
 		return false
 	}
 
