@@ -47,6 +47,7 @@ import (
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/queueadmin"
+	"posthouse/appliance/mailflow/queuecopies"
 	"posthouse/appliance/mailflow/recall"
 	"posthouse/appliance/mailflow/relaying"
 	"posthouse/appliance/mailflow/resend"
@@ -161,6 +162,7 @@ type Node struct {
 	outage        *outage.Service
 	relaying      *relaying.Service
 	resend        *resend.Service
+	queueCopies   *queuecopies.Service
 	router        *routing.Router
 	sending       *sending
 	space         *freespace.Tracker
@@ -263,6 +265,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.recall = newRecall(n)
 	n.lists = newMailingLists(n)
 	n.resend = newResend(n)
+	n.queueCopies = newQueueCopies(n)
 	n.logo = logo.New(n.host("logo"))
 	if n.mailSettings, err = newMailSettings(n); err != nil {
 		return nil, err

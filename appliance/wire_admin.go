@@ -268,8 +268,9 @@ func newStatus(n *Node) *status.Monitor {
 		DescribeNode: func() apitypes.Status {
 			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
-		AcknowledgeRestore: n.mailboxes.Restores.AcknowledgeRestore,
-		AcknowledgeRevert:  n.mailboxes.Restores.AcknowledgeRevert,
+		AcknowledgeRestore:  n.mailboxes.Restores.AcknowledgeRestore,
+		AcknowledgeFailover: n.failover.AcknowledgeAutomatic,
+		AcknowledgeRevert:   n.mailboxes.Restores.AcknowledgeRevert,
 		AcknowledgeDamagedMail: func(ctx context.Context, name, subject string) error {
 			if n.mailboxes.Moves.AcknowledgeLoss(subject) {
 				return nil

@@ -3,11 +3,13 @@ package appliance
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/rollback"
+	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/takeover"
@@ -39,6 +41,7 @@ import (
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport/link"
 	"posthouse/transport/queue"
 )
 
@@ -91,7 +94,9 @@ func newQueue(n *Node) *queue.Queue {
 		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
 		GiveBack: func(origin mesh.NodeID) bool {
 			peers := n.cluster.Peers
-			return (n.sending.Line.IsDown() || peers.IsRelieved()) && peers.Sender() != "" || peers.MayHaveGivenUp(origin)
+			prefersOther := (n.sending.Line.IsDown() || peers.IsRelieved()) && peers.Sender() != ""
+			// An unreachable origin may be destroyed, and this is then the only copy.
+			return prefersOther && peers.IsReachable(origin) || peers.MayHaveGivenUp(origin)
 		},
 		Event: func(e queue.Event) {
 			n.counters.QueueEvent(e, n.now())
@@ -252,7 +257,20 @@ func newFailover(n *Node) *failover.Service {
 		ConfirmPromotion: n.confirmations.Promote, Promote: n.cluster.Elections.Promote,
 		HasBackups:    func() bool { return n.backups.PublicKey() != "" },
 		VerifyBackups: n.backups.Verify, BackupStatus: n.backups.OfficeStatus,
+		Links:          func() []link.PeerInfo { return n.cluster.Link.Peers() },
+		LocalUse:       n.localUse.Report,
+		IsInternetDown: n.sending.Line.IsDown,
+		IsRestarting:   func(id mesh.NodeID) bool { return restartPlans(n).RestartOf(id) != nil },
+		IsDiskHung:     n.cluster.Peers.IsDiskHung,
+		HasTwin:        n.hasTwin,
 	})
+}
+
+// hasTwin implements failover.Deps.HasTwin.
+func (n *Node) hasTwin(x *domain.Node) bool {
+	_, isUnrecovered := twins.Unrecovered(n.state, x)
+	hasTwoMachines := func(p link.PeerInfo) bool { return p.ID == x.ID && len(p.Twins) > 0 }
+	return isUnrecovered || slices.ContainsFunc(n.cluster.Link.Peers(), hasTwoMachines)
 }
 
 func recoveryPart(n *Node) Part {

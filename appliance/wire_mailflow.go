@@ -33,6 +33,7 @@ import (
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/queueadmin"
+	"posthouse/appliance/mailflow/queuecopies"
 	"posthouse/appliance/mailflow/recall"
 	"posthouse/appliance/mailflow/relaying"
 	"posthouse/appliance/mailflow/reputation"
@@ -40,6 +41,8 @@ import (
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/security/theft"
+	"posthouse/appliance/security/withdrawal"
 	"posthouse/appliance/webapp/listpages"
 	"posthouse/appliance/webapp/push"
 	"posthouse/mailstore"
@@ -96,6 +99,29 @@ func newResend(n *Node) *resend.Service {
 		HasReplicas:     func() bool { return replicas.IsEnabled(n.state) },
 		IsCurrent:       func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
 		Delivered:       func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Mail.Delivered(id, m) }})
+}
+
+func newQueueCopies(n *Node) *queuecopies.Service {
+	return queuecopies.New(n.host("queuecopies"), queuecopies.Deps{
+		Replicas:          replicaSettings{n},
+		Trail:             func() queuecopies.Trail { return n.cluster.Recovery.Trail },
+		IsCurrent:         func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
+		IsStolen:          theft.IsStolen,
+		FollowsWithdrawal: withdrawal.FollowsWithdrawal,
+		Vet: func(peer mesh.NodeID, env *transport.Envelope, rcpts []transport.Recipient) *transport.Fault {
+			return n.relay.Vet(peer, env, rcpts)
+		},
+	})
+}
+
+// replicaSettings implements queuecopies.Replicas.
+type replicaSettings struct{ n *Node }
+
+func (r replicaSettings) AreOn() bool                { return replicas.IsEnabled(r.n.state) }
+func (r replicaSettings) IsLost(id mesh.NodeID) bool { return replicas.IsLost(r.n.state, id) }
+
+func (r replicaSettings) PlaceOf(id mesh.NodeID) mesh.NodeID {
+	return replicas.PlacementOf(r.n.state, id).Office
 }
 
 func newMailingLists(n *Node) *mailinglists.Service {

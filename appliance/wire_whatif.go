@@ -2,14 +2,17 @@ package appliance
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/replicas/failover"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/monitor/whatif"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 func newWhatIf(n *Node) *whatif.Service {
@@ -22,6 +25,7 @@ func newWhatIf(n *Node) *whatif.Service {
 		OutageStart:   n.timeline.OutageStart,
 		OutageURL:     n.autoconfig.OutageURL,
 		WaitingMail:   n.waitingMail,
+		Failover:      n.describeFailover,
 		Protection: func(ctx context.Context) (apitypes.Protection, error) {
 			return api.Protection.Call(ctx, client())
 		},
@@ -44,5 +48,27 @@ func (n *Node) portTest(office mesh.NodeID) whatif.PortTest {
 	return test
 }
 
+// describeFailover implements whatif.Deps.Failover.
+func (n *Node) describeFailover(x *domain.Node) whatif.Failover {
+	to, steps := n.failover.DescribeClientSteps(x)
+	return whatif.Failover{
+		To:          to,
+		Delay:       failover.AutomaticDelay(n.state, x.ID),
+		IsBeside:    n.failover.IsBesideReplicas(x.ID),
+		ClientSteps: strings.Join(steps, " "),
+	}
+}
+
 // waitingMail counts this office's queue and quarantine. The node must have started.
-func (n *Node) waitingMail() (apitypes.WaitingMail, error) { return status.CountWaiting(n.queue) }
+func (n *Node) waitingMail(ctx context.Context) (apitypes.WaitingMail, error) {
+	queued, quarantined, err := n.queueCopies.CountProtected(ctx)
+	if err != nil {
+		return apitypes.WaitingMail{}, err
+	}
+	all, err := status.CountWaiting(n.queue)
+	return apitypes.WaitingMail{
+		Queued:      max(all.Queued-queued, 0),
+		Quarantined: max(all.Quarantined-quarantined, 0),
+		Protected:   queued + quarantined,
+	}, err
+}

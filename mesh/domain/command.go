@@ -61,7 +61,7 @@ const (
 // footers, retention and mailing lists. Level 5 adds API tokens, and copy limits, which are allowed beside older offices.
 // Level 6 adds restores that keep delivery IDs, company mail rules, collected mailboxes, and Finalize.
 // Level 7 adds sending on behalf of a colleague, metered lines and compressed backups.
-// Level 8 adds the branches' names for clients.
+// Level 8 adds the branches' names for clients, copies of waiting mail, and automatic failover.
 const Level uint32 = 8
 
 type kindInfo struct {

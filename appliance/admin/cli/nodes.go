@@ -261,6 +261,7 @@ func (a *app) setNode() *cobra.Command {
 		replaces, outbound      string
 		client, shown           string
 		limit, limitHours, host string
+		autoFailover            string
 	)
 	c := a.asks(&cobra.Command{Use: "set OFFICE", Short: "Change an office's settings, or have it replace a lost office",
 		Args: usage(cobra.ExactArgs(1)),
@@ -294,6 +295,9 @@ that rate. Mail, users' sessions and restores are not limited. With --copy-limit
 the limit applies only during those hours of each day. They are in the company's time
 zone, unless you add another, as in "7-18 Europe/London".
 
+With --auto-failover, the master fails the office over to its replicas once it has been
+unreachable for that long. A cut line looks the same, so read the advice that it prints.
+
 With --metered, a branch-only office has less idle traffic, for a line that is billed by
 volume. An outage or a new IP address then takes up to two minutes to be noticed.
 
@@ -309,6 +313,7 @@ office's automatic groups, access rules, administrators and settings.`,
   posthouse office set plzen --client-name plzen.company.com
   posthouse office set plzen --copy-limit 1Mbit --copy-limit-hours 7-18
   posthouse office set plzen --copy-limit none
+  posthouse office set hq --auto-failover 10m
   posthouse office set hq --priority 100
   posthouse office set plzen --replaces plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -317,10 +322,16 @@ office's automatic groups, access rules, administrators and settings.`,
 				ClientName: ifSet(c, "client-name", client), DisplayName: ifSet(c, "display-name", shown),
 				CopyLimit: ifSet(c, "copy-limit", limit), CopyLimitHours: ifSet(c, "copy-limit-hours", limitHours), Host: ifSet(c, "host", host),
 				Metered: ifSet(c, "metered", metered)}
-			if r == (apitypes.NodeChange{Name: args[0]}) {
+			hasOtherChanges := r != apitypes.NodeChange{Name: args[0]}
+			if c.Flags().Changed("auto-failover") {
+				if err := a.setAutoFailover(c.Context(), n, args[0], autoFailover); err != nil || !hasOtherChanges {
+					return err
+				}
+			}
+			if !hasOtherChanges {
 				return &ExitError{exUsage,
-					errors.New("no settings specified; use --candidate, --client-name, --copy-limit, --host, --metered, --mx, --outbound, " +
-						"--priority, --replaces or --display-name\nFor details, see posthouse office set --help")}
+					errors.New("no settings specified; use --auto-failover, --candidate, --client-name, --copy-limit, --host, --metered, --mx, " +
+						"--outbound, --priority, --replaces or --display-name\nFor details, see posthouse office set --help")}
 			}
 			var moved []string
 			var replicated int
@@ -374,6 +385,7 @@ office's automatic groups, access rules, administrators and settings.`,
 	c.Flags().BoolVar(&metered, "metered", false, "reduce the idle traffic of a branch-only office; its outages are noticed later")
 	c.Flags().StringVar(&limit, "copy-limit", "", "highest rate of replicas, backups and other copies, such as 1Mbit or 500kbit, or none")
 	c.Flags().StringVar(&limitHours, "copy-limit-hours", "", "hours in which the copy limit applies, such as 7-18 or 22:30-6, or always")
+	c.Flags().StringVar(&autoFailover, "auto-failover", "", "time after which an unreachable office is failed over, such as 10m, or off")
 	c.Flags().IntVar(&priority, "priority", 0, "election priority; the available master candidate with the highest priority becomes master")
 	c.Flags().StringVar(&replaces, "replaces", "",
 		"revoked office to replace (may have the same name as OFFICE); its users get empty mailboxes at OFFICE")

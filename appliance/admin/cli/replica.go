@@ -219,10 +219,11 @@ func (a *app) failover() *cobra.Command {
 		Long: `Makes the replicas of the office's mailboxes the live mailboxes. Run it at a master
 candidate when the office is lost. If only its connection may be down, wait instead.
 
-Mail that the office accepted itself in its last seconds, its outgoing queue and its
-quarantine may be missing. Users without a complete replica stay at the office, and so
-do rooms until it is revoked. If no master can be elected, the command also promotes
-this office, as posthouse mesh promote does. After an interruption, run it again.
+Mail that the office accepted itself in its last seconds may be missing. Its waiting mail
+continues from the copies at other offices, with external recipients on hold. Users without
+a complete replica stay at the office, and so do rooms until it is revoked. If no master
+can be elected, the command also promotes this office, as posthouse mesh promote does.
+After an interruption, run it again.
 
 At an office that is running, only mailboxes with diverged replicas are failed over.`,
 		Example: `  posthouse office failover plzen`,
@@ -287,6 +288,9 @@ func describeCopyProgress(p *apitypes.CopyProgress) string {
 
 func (a *app) printReplicaDetails(o apitypes.ReplicaStatus) {
 	a.line(o.Summary)
+	if o.AutoFailoverSeconds > 0 {
+		a.line("  " + describeAutoFailover(o.AutoFailoverSeconds))
+	}
 	if o.Error != "" {
 		a.line("  Last error: " + o.Error)
 	}
@@ -321,4 +325,23 @@ func (a *app) printReplicaStatus(ctx context.Context, n *api.Client, s apitypes.
 		return nil
 	}
 	return a.printReplicas(list)
+}
+
+func describeAutoFailover(delaySeconds int64) string {
+	if delaySeconds == 0 {
+		return "Automatic failover: off"
+	}
+	return fmt.Sprintf("Automatic failover: after %d min", delaySeconds/60)
+}
+
+func (a *app) setAutoFailover(ctx context.Context, n *api.Client, office, delay string) error {
+	choice, err := api.SetAutoFailover.Call(ctx, n, apitypes.AutoFailoverChange{Office: office, Delay: delay})
+	if err != nil {
+		return err
+	}
+	a.line(describeAutoFailover(choice.DelaySeconds))
+	if choice.DelaySeconds > 0 {
+		a.line(choice.Advice)
+	}
+	return nil
 }

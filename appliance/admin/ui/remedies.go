@@ -190,6 +190,8 @@ func dataRemedies() []remedy {
 		newRemedy(i18n.Text("Replicas are not up to date"), replicasPath,
 			alerts.ReplicaDiverged, alerts.ReplicaNoSpace, alerts.ReplicaLagging),
 		newRemedy(i18n.Text("A replica has failed a check"), replicasPath, alerts.ReplicaDamaged, alerts.ReplicaDrillFailed),
+		newRemedy(i18n.Text("An office was failed over"), replicasPath, alerts.FailedOver),
+		newRemedy(i18n.Text("An automatic failover is blocked"), replicasPath, alerts.FailoverBlocked),
 		newRemedy(i18n.Text("Former replicas are being kept"), replicasPath, alerts.ReplicaKept),
 	}
 }

@@ -76,14 +76,52 @@ func (s *Server) routeReplicas(mux router) {
 	mux.HandleFunc("GET "+replicasPath, s.page(s.replicasPage))
 	s.routeActions(mux, map[string]action{"replicas": s.changeReplicas, "replicas-place": s.placeReplicas, "failover": s.failOver,
 		"replicas-verify": s.verifyReplicas, "replicas-reset": simple(s, replicasPath, api.ResetReplicas), "accept-risk": s.acceptRisk,
-		"office-copy-limit": s.changeCopyLimit})
+		"office-copy-limit": s.changeCopyLimit, "auto-failover": s.setAutoFailover})
+}
+
+// replicasBody is the content of the page Replicas.
+type replicasBody struct {
+	replicaList
+	Automatic []autoFailover
+}
+
+type autoFailover struct{ apitypes.AutoFailover }
+
+// Minutes returns the delay, which is 0 if automatic failover is off.
+func (a autoFailover) Minutes() int { return int(a.DelaySeconds / 60) }
+
+// Choices returns the delays in minutes that the page offers, including the current one.
+func (a autoFailover) Choices() []int {
+	choices := []int{5, 10, 30, 60}
+	if a.Minutes() > 0 && !slices.Contains(choices, a.Minutes()) {
+		choices = append(choices, a.Minutes())
+		slices.Sort(choices)
+	}
+	return choices
 }
 
 func (s *Server) replicasPage(ctx context.Context, x *frame, _ *http.Request) error {
 	x.Page, x.Command, x.JSON = "replicas", "posthouse replica status", "/api/v1/replicas"
 	replicas, err := api.Replicas.Call(ctx, s.node)
-	x.Body = replicaList{replicas}
-	return err
+	body := &replicasBody{replicaList: replicaList{replicas}}
+	x.Body = body
+	if err != nil || !replicas.On || !api.IsAllowed(x.Actor.Role, api.AutoFailovers) {
+		return err
+	}
+
+	choices, err := api.AutoFailovers.Call(ctx, s.node)
+	if err != nil { // as at a branch-only office
+		s.d.Log.Debug("the page lacks the automatic failover", "err", err)
+	}
+	for _, c := range choices {
+		body.Automatic = append(body.Automatic, autoFailover{c})
+	}
+	return nil
+}
+
+func (s *Server) setAutoFailover(ctx context.Context, r *http.Request) (done, error) {
+	change := apitypes.AutoFailoverChange{Office: r.PostFormValue("name"), Delay: r.PostFormValue("delay")}
+	return done{Back: replicasPath, Message: i18n.Text("Saved.")}, api.SetAutoFailover.Do(ctx, s.node, change)
 }
 
 // changeCopyLimit sets the rate and the hours of an office's copy limit.

@@ -4,7 +4,7 @@ package alerts
 // alerts about past events, which no change of state ends.
 func (c Condition) CanAcknowledge() bool {
 	switch c.Name {
-	case OfficeRestored, RolledBack, KeyRestored, MeshDamaged, ArchiveUnreadable, JoinFailed:
+	case OfficeRestored, RolledBack, KeyRestored, MeshDamaged, ArchiveUnreadable, JoinFailed, FailedOver:
 		return true
 	case StoreDamaged, MailLost, MailRepaired, BackupKeyReplaced, BucketEmptied, DeletedMailGivenUp:
 		return true

@@ -443,6 +443,10 @@ const (
 	// FailoverAvailable reports that an office is down and that an administrator can fail its
 	// mailboxes over to their replicas.
 	FailoverAvailable = "replica.failover"
+	// FailedOver reports that the master has failed an office over automatically.
+	FailedOver = "replica.failed-over"
+	// FailoverBlocked reports why an office with automatic failover is not failed over.
+	FailoverBlocked = "replica.failover-blocked"
 	// OfficeReturned reports that an office is running again after a failover, but its users'
 	// mailboxes are still hosted at other offices.
 	OfficeReturned = "replica.returned"

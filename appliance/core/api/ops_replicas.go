@@ -27,6 +27,11 @@ var (
 	// FailOver makes the replicas of a lost office's mailboxes the live mailboxes. It can be repeated
 	// after an interruption.
 	FailOver = newOp[apitypes.FailoverRequest, apitypes.Failover]("failover", companyAdmin, destructive)
+	// AutoFailovers returns, for every office, whether the master fails it over by itself, and advice on that choice.
+	AutoFailovers = newRead[[]apitypes.AutoFailover]("failover/automatic", companyAdmin)
+	// SetAutoFailover turns the automatic failover of an office on or off. Turning it on requires replicas, and version 1.6
+	// at all offices.
+	SetAutoFailover = newOp[apitypes.AutoFailoverChange, apitypes.AutoFailover]("failover/automatic/set", companyAdmin, harmless)
 	// OfficeReplicas describes the mailbox replicas that this office sends and stores. Internal:
 	// used between offices.
 	OfficeReplicas = newRead[apitypes.OfficeReplicas]("replicas/here", companyAdmin)

@@ -71,7 +71,10 @@ type ReplicaStatus struct {
 	State ReplicaState `json:"state"`
 	// Mailboxes is the number of users, shared mailboxes and rooms that the office hosts.
 	Mailboxes int `json:"mailboxes"`
-	// Waiting counts the office's queued and quarantined mail, which is in no replica. It is omitted if it is unknown.
+	// AutoFailoverSeconds is how long the office must be unreachable before it is failed over automatically. It is
+	// omitted if that is off.
+	AutoFailoverSeconds int64 `json:"auto_failover_s,omitempty"`
+	// Waiting counts the office's queued and quarantined mail that has no second copy. It is omitted if it is unknown.
 	Waiting *WaitingMail `json:"waiting,omitempty"`
 	// HasNoCopy is true if the office has mail, and neither replicas nor a backup on another machine are set up for it.
 	HasNoCopy bool `json:"no_copy,omitempty"`

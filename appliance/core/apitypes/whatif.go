@@ -146,11 +146,13 @@ type AnswerAcceptance struct {
 	Undo bool `json:"undo,omitempty"`
 }
 
-// WaitingMail counts the messages at an office that are in no mailbox, and therefore in no replica.
+// WaitingMail counts the messages at an office that are in no mailbox, and of which no other office has a copy.
 type WaitingMail struct {
 	Queued      int `json:"queued"`      // messages in the queue, counted once per destination
 	Quarantined int `json:"quarantined"` // messages in quarantine
+	// Protected counts the queued and quarantined messages that the other fields omit, because another office has them too.
+	Protected int `json:"protected,omitempty"`
 }
 
-// Total returns the number of all waiting messages.
+// Total returns the number of waiting messages that have only one copy.
 func (w WaitingMail) Total() int { return max(w.Queued, 0) + max(w.Quarantined, 0) }

@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/restore"
 	"posthouse/appliance/mailflow/archiving"
+	"posthouse/appliance/mailflow/queuecopies"
 	"posthouse/appliance/mailflow/resend"
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal"
@@ -56,6 +57,7 @@ func open(ctx context.Context, opts journal.Options) (*Store, error) {
 	o.Rows = rows.New(j, time.Now)
 	archive.New(archive.Deps{Journal: j, Decode: archiving.Decode}) // it determines which records the log must keep
 	resend.RegisterKeeper(j, o.Rows)
+	queuecopies.Register(j)
 	localstore.RegisterQueue(j, queue.Deps{
 		Carrier: func(transport.Destination) transport.Carrier { return nil },
 		Route:   func(*transport.Recipient) (transport.Destination, bool) { return transport.Destination{}, false },

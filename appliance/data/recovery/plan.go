@@ -517,10 +517,14 @@ func (p *plan) addWarnings(usesReplicas bool) {
 	switch {
 	case p.IsBack:
 	case p.request.Cause == apitypes.LineCut && usesReplicas:
-		p.warn(phrase.New("Users at the office %s may still be working there. When it is back, their new mail is added, "+
-			"but their deletions and changes to message flags are discarded. If the line will be repaired soon, wait instead.", p.Office))
+		p.warn(phrase.New("Users at the office %s may still be working there. They keep that work, but then depend on the connection "+
+			"until you move them back. If the line will be repaired soon, wait instead.", p.Office))
 	case p.request.Cause != apitypes.LineCut && p.isHarmful:
-		p.warn(phrase.New("The outgoing queue and the quarantine of the lost machine are not recovered."))
+		if replicas.IsEnabled(p.Company.State()) {
+			p.warn(phrase.New("Its queue and quarantine continue from their second copies, if they have any. External recipients go on hold."))
+		} else {
+			p.warn(phrase.New("The outgoing queue and the quarantine of the lost machine are not recovered."))
+		}
 		if p.IsArchiving() {
 			p.warn(phrase.New("The archive may lack mail that the office accepted in its last minute, or while it was cut off."))
 		}

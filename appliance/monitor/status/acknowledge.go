@@ -53,6 +53,10 @@ func (o *Monitor) acknowledge(ctx context.Context, r apitypes.AlertAcknowledgmen
 			if err := o.d.AcknowledgeRestore(c.Subject); err != nil {
 				return count, err
 			}
+		case alerts.FailedOver:
+			if err := o.d.AcknowledgeFailover(ctx); err != nil {
+				return count, err
+			}
 		case alerts.RolledBack:
 			if err := o.d.AcknowledgeRevert(); err != nil {
 				return count, err

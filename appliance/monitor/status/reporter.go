@@ -30,6 +30,7 @@ var seenByAll = map[string]bool{
 	alerts.OfficeRevoked:        true,
 	alerts.OfficeUnverified:     true,
 	alerts.Twins:                true,
+	alerts.FailedOver:           true,
 	alerts.DirectConnectionLost: true,
 	alerts.NoDirectConnection:   true,
 	alerts.Tunneled:             true,

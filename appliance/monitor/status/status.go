@@ -96,6 +96,8 @@ type Deps struct {
 	FullMailboxes func() map[mesh.MailboxID]int
 	// AcknowledgeDamagedMail ends an alerts.MailLost or alerts.MailRepaired alert.
 	AcknowledgeDamagedMail func(ctx context.Context, name, subject string) error
+	// AcknowledgeFailover ends the alerts.FailedOver alert at all offices.
+	AcknowledgeFailover func(context.Context) error
 	// AcknowledgeRestore ends the alerts.OfficeRestored alert with the given subject.
 	AcknowledgeRestore func(subject string) error
 	// AcknowledgeRevert deletes the report behind the alerts.RolledBack alert.

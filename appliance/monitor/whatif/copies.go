@@ -95,7 +95,7 @@ func aged(a apitypes.Answer, age time.Duration) apitypes.Answer {
 	return a
 }
 
-// queued describes the destroyed office's queue and quarantine, which no replica has.
+// queued describes the destroyed office's queue and quarantine.
 func (f fault) queued() (all []apitypes.Answer) {
 	waiting := f.lost.Waiting
 	switch {
@@ -107,6 +107,8 @@ func (f fault) queued() (all []apitypes.Answer) {
 		}))
 	case waiting == nil:
 		return append(all, answer("queued.unknown", unknown, phrase.New("Its queue is unknown: it has not responded, or runs an older version.")))
+	case waiting.Total() == 0 && waiting.Protected > 0:
+		return append(all, answer("queued.copied", ok, phrase.New("All mail that is queued or quarantined there has a second copy.")))
 	case waiting.Total() == 0:
 		return append(all, answer("queued.none", ok, phrase.New("No mail is queued or quarantined there now.")))
 	}

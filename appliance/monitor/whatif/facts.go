@@ -50,6 +50,7 @@ type Office struct {
 	Local apitypes.OfficeLocalUse
 	// OutageURL is where its users read their replicas while it is down, or "".
 	OutageURL string
+	Failover  Failover
 
 	// WantsMX is true if the office is configured to have an MX record.
 	WantsMX bool
@@ -65,6 +66,18 @@ type Office struct {
 	Waiting *apitypes.WaitingMail
 	// Accepted lists the codes of the answers whose risk an administrator has accepted.
 	Accepted []string
+}
+
+// Failover describes how an office's users would continue from their replicas.
+type Failover struct {
+	// To is the office that stores the replicas, or "".
+	To string
+	// Delay is 0 unless the failover is automatic.
+	Delay time.Duration
+	// IsBeside is true if To is in the same network, so that a cut line hides both.
+	IsBeside bool
+	// ClientSteps says in English which DNS entries or settings of the mail clients must change.
+	ClientSteps string
 }
 
 func (o *Office) isDown() bool { return !o.DownSince.IsZero() }

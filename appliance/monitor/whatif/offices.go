@@ -12,15 +12,35 @@ func (f fault) users() []apitypes.Answer {
 	switch {
 	case !f.lost.hasUsers():
 		return nil
+	case !f.isDestroyed && f.failsOverByItself() && !f.lost.Failover.IsBeside:
+		text := phrase.New("After %s, it is failed over although it runs.", apitypes.FormatDuration(f.lost.Failover.Delay))
+		return []apitypes.Answer{f.usersWhileCut(), answer("users.mistaken-failover", note, text)}
 	case !f.isDestroyed:
 		return []apitypes.Answer{f.usersWhileCut()}
-	case f.hasCompleteReplicas() && f.lost.OutageURL != "":
-		text := phrase.New("Until you fail it over, its users have only the webmail at %s.", f.lost.OutageURL)
-		return []apitypes.Answer{answer("users.failover", note, text)}
-	case f.hasCompleteReplicas():
-		return []apitypes.Answer{answer("users.failover", note, phrase.New("Its users wait until you fail it over."))}
+	case !f.hasCompleteReplicas():
+		return []apitypes.Answer{answer("users.recovery", note, phrase.New("Its users wait until you recover the office."))}
+	case f.lost.Failover.Delay > 0 && f.lost.Failover.ClientSteps != "":
+		return []apitypes.Answer{f.usersUntilFailover(), answer("users.dns", note, phrase.For(f.lost.Failover.ClientSteps))}
 	}
-	return []apitypes.Answer{answer("users.recovery", note, phrase.New("Its users wait until you recover the office."))}
+	return []apitypes.Answer{f.usersUntilFailover()}
+}
+
+// failsOverByItself reports whether a master remains that would fail the lost office over.
+func (f fault) failsOverByItself() bool {
+	isHolderUp := slices.ContainsFunc(f.main, func(o *Office) bool { return o.Name == f.lost.Failover.To })
+	return f.lost.Failover.Delay > 0 && f.hasCompleteReplicas() && isHolderUp && f.keepsMajority() && !f.lost.IsInMaintenance
+}
+
+func (f fault) usersUntilFailover() apitypes.Answer {
+	failover := f.lost.Failover
+	switch {
+	case f.failsOverByItself():
+		text := phrase.New("After %s, its users continue at %s automatically.", apitypes.FormatDuration(failover.Delay), failover.To)
+		return answer("users.automatic-failover", ok, text)
+	case f.lost.OutageURL != "":
+		return answer("users.failover", note, phrase.New("Until you fail it over, its users have only the webmail at %s.", f.lost.OutageURL))
+	}
+	return answer("users.failover", note, phrase.New("Its users wait until you fail it over."))
 }
 
 func (f fault) usersWhileCut() apitypes.Answer {

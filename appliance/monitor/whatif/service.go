@@ -42,8 +42,10 @@ type Deps struct {
 	OutageStart func(office string) (time.Time, bool)
 	// OutageURL returns where an office's users can read their replicas, or "".
 	OutageURL func(mesh.NodeID) string
+	// Failover describes the failover of an office.
+	Failover func(*domain.Node) Failover
 	// WaitingMail counts this office's queue and quarantine.
-	WaitingMail func() (apitypes.WaitingMail, error)
+	WaitingMail func(context.Context) (apitypes.WaitingMail, error)
 	// AcceptNoCopy implements api.AcceptRisk.
 	AcceptNoCopy func(context.Context, apitypes.RiskAcceptance) error
 }
@@ -196,6 +198,7 @@ func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
 		IsUnverified:    state.IsUnverified(x.ID),
 		IsInMaintenance: m.Maintenance,
 		OutageURL:       s.d.OutageURL(x.ID),
+		Failover:        s.d.Failover(x),
 		WantsMX:         x.MX,
 		SMTPPort:        tested.SMTP,
 		Outbound:        m.Outbound,
@@ -230,9 +233,9 @@ func (s *Service) waitingAt(ctx context.Context, office mesh.NodeID) *apitypes.W
 	return &waiting
 }
 
-func (s *Service) serveWaiting(context.Context, peer.Caller, peer.None) (apitypes.WaitingMail, error) {
+func (s *Service) serveWaiting(ctx context.Context, _ peer.Caller, _ peer.None) (apitypes.WaitingMail, error) {
 	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.WaitingMail{}, err
 	}
-	return s.d.WaitingMail()
+	return s.d.WaitingMail(ctx)
 }

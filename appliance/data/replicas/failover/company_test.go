@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 	"posthouse/mesh/publish"
+	"posthouse/transport/link"
 )
 
 // company is a set of offices that share one domain state and call each other in process. The first
@@ -33,6 +35,8 @@ type company struct {
 	ctx     context.Context
 	state   *domain.Machine
 	offices []*office
+
+	isLineDown, isRestarting, hasTwin atomic.Bool
 
 	mu          sync.Mutex
 	refuse      func(domain.Body) error
@@ -100,7 +104,20 @@ func (c *company) admit(name string) {
 			c.with(func() { b = o.backup })
 			return b, nil
 		},
-		WaitingMail: func() (w apitypes.WaitingMail, err error) {
+		Links: func() []link.PeerInfo {
+			if c.isLineDown.Load() {
+				return nil
+			}
+			return []link.PeerInfo{{Connected: true, MinRTT: 20 * time.Millisecond}}
+		},
+		LocalUse: func(context.Context, apitypes.LocalUseRequest) (apitypes.LocalUse, error) {
+			return apitypes.LocalUse{Offices: []apitypes.OfficeLocalUse{{Office: "shop-online", RemoteUsers: 3}}}, nil
+		},
+		IsInternetDown: c.isLineDown.Load,
+		IsRestarting:   func(mesh.NodeID) bool { return c.isRestarting.Load() },
+		IsDiskHung:     func(mesh.NodeID) bool { return false },
+		HasTwin:        func(*domain.Node) bool { return c.hasTwin.Load() },
+		WaitingMail: func(context.Context) (w apitypes.WaitingMail, err error) {
 			c.with(func() { w = o.waiting })
 			return w, nil
 		},

@@ -31,6 +31,7 @@ func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 	}
 	if s.Company.CheckCanAdminister() == nil {
 		s.failoverConditions(add)
+		s.automaticConditions(add)
 	}
 }
 

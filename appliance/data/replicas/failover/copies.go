@@ -23,7 +23,7 @@ var acceptedRisks = setting.Key[[]string]{Name: "accepted-risks", Codec: setting
 	Label: setting.Label{Name: "offices whose mail needs no copy", IsSecondary: true}}
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(acceptedRisks, publishedReport)
+var Declared = setting.Declare(acceptedRisks, automaticDelays, lastAutomatic, publishedReport)
 
 func isRiskAccepted(state *domain.Machine, office mesh.NodeID) bool {
 	return slices.Contains(acceptedRisks.Get(state), office.String())

@@ -34,7 +34,11 @@ func (s *Service) failOver(ctx context.Context, r apitypes.FailoverRequest) (f a
 	if err != nil {
 		return f, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), failoverTimeout)
+	return s.execute(context.WithoutCancel(ctx), r, p, v)
+}
+
+func (s *Service) execute(ctx context.Context, r apitypes.FailoverRequest, p *plan, v *survey) (f apitypes.Failover, err error) {
+	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	f = apitypes.Failover{Office: p.home.Name, Moved: []apitypes.FailoverMove{}}
 	if p.hasWork() {
@@ -316,7 +320,13 @@ func (s *Service) DNSSteps(lost, to *domain.Node) []string {
 				lost.Name, n.Host)}
 		}
 	}
-	return dnsSteps(state.Settings().ClientName, lost, to)
+	shared := state.Settings().ClientName
+	if s.areAtOneSite(lost.ID, to.ID) && strings.EqualFold(clientnames.Local(state, lost), shared) && shared != "" {
+		text := fmt.Sprintf("In the local DNS server, %s needs an A record for each of the machines %s and %s. "+
+			"Mail clients then need no change.", shared, lost.Name, to.Name)
+		return []string{text}
+	}
+	return dnsSteps(shared, lost, to)
 }
 
 // dnsSteps implements DNSSteps. shared is the company's shared host name, which only master candidates have a certificate for.

@@ -1,7 +1,7 @@
 // Package failover is the administrator's side of replicas. It turns them on and off, decides where
 // they are stored, reports their state, runs the monthly drill, and makes the replicas of a lost office
-// the live mailboxes. It also reports the offices whose mail has no copy on another machine. It copies no mail;
-// package replicator does.
+// the live mailboxes, on request or automatically. It also reports the offices whose mail has no copy on another machine.
+// It copies no mail; package replicator does.
 package failover
 
 import (
@@ -20,6 +20,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
+	"posthouse/transport/link"
 )
 
 // Replicator sends replicas of this office's mailboxes to another office and stores those of other
@@ -56,7 +57,7 @@ type Deps struct {
 	// DiskUsage returns the size of the mailboxes hosted here and the free disk space.
 	DiskUsage func(context.Context) (mailBytes, freeBytes int64, err error)
 	// WaitingMail counts this office's queue and quarantine. It may be used only once the node has started.
-	WaitingMail func() (apitypes.WaitingMail, error)
+	WaitingMail func(context.Context) (apitypes.WaitingMail, error)
 	// CanElect reports whether this office can reach enough voting offices to elect a master. It is
 	// also true if a master is already reachable.
 	CanElect func() bool
@@ -71,6 +72,18 @@ type Deps struct {
 	BackupStatus func(context.Context) (apitypes.OfficeBackup, error)
 	// VerifyBackups checks the backup files that this office stores against their checksums. It continues v, like Replicator.Verify.
 	VerifyBackups func(ctx context.Context, v *backup.Verification, progress func(done, total int)) error
+
+	// Links describes the connections to the other offices, and LocalUse implements api.LocalUse.
+	Links    func() []link.PeerInfo
+	LocalUse func(context.Context, apitypes.LocalUseRequest) (apitypes.LocalUse, error)
+	// IsInternetDown reports whether this office has failed to reach the Internet's mail servers.
+	IsInternetDown func() bool
+	// IsRestarting reports whether Posthouse has started an update or a restart that explains an office's absence.
+	IsRestarting func(mesh.NodeID) bool
+	// IsDiskHung reports whether the disk of a reachable office hangs.
+	IsDiskHung func(mesh.NodeID) bool
+	// HasTwin reports whether two machines use an office's key, or an administrator is choosing between them.
+	HasTwin func(*domain.Node) bool
 }
 
 // Service implements the operations on replicas. It is safe for concurrent use.
@@ -80,12 +93,14 @@ type Service struct {
 	changed       task.Signal // the placement may be out of date
 	folderChanged task.Signal // the backup folder may be another one
 	drillWanted   task.Signal // an administrator has started a drill
+	choiceChanged task.Signal // an office may have automatic failover now
 
 	publishing chan struct{} // holds a token while this office's report is changed and stored
 	totals     atomic.Pointer[totals]
 
 	mu       sync.Mutex
 	progress *apitypes.DrillProgress // nil unless a drill is running or about to
+	outages  map[mesh.NodeID]outage  // of the offices with automatic failover; empty unless this is the master
 }
 
 // New returns a Service. It starts no goroutines.
@@ -106,6 +121,8 @@ func (s *Service) Part() part.Part {
 			api.VerifyReplicas.Handle(s.startDrills),
 			api.PlanFailover.Handle(s.preview),
 			api.FailOver.HandleWithConfirmation(s.confirmFailover, s.failOver),
+			api.AutoFailovers.Handle(s.listAutomatic),
+			api.SetAutoFailover.Handle(s.setAutomatic),
 			api.OfficeReplicas.Handle(s.describeOffice),
 			api.Protection.Handle(s.describeProtection),
 			api.OfficeCopies.Handle(s.describeCopies),
@@ -118,6 +135,7 @@ func (s *Service) Part() part.Part {
 			if c.Parts&(domain.Nodes|domain.Values) != 0 {
 				s.changed.Notify()
 				s.folderChanged.Notify()
+				s.choiceChanged.Notify()
 			}
 		},
 		Conditions: func(now time.Time, add func(alerts.Condition)) { s.conditions(now, add); s.copyConditions(now, add) },
@@ -125,6 +143,7 @@ func (s *Service) Part() part.Part {
 		Run:        []func(context.Context) error{s.runPlacement},
 		Tasks: []task.Task{
 			{Name: "replica drill schedule", Step: task.Daily(drillHour, s.Company.Now, s.scheduleDrill)},
+			{Name: "automatic failover", Wake: &s.choiceChanged, Step: s.watch},
 			{Name: "backup folder check", Wake: &s.folderChanged, Step: s.checkFolder},
 			{Name: "replica drill", Delay: task.UntilWoken, Wake: &s.drillWanted, Step: s.runDrill},
 			{Name: "resumption of the replica drill", Delay: resumeDelay, Step: s.resumeDrill},

@@ -39,7 +39,7 @@ func TestFailoverUsesTheMostCurrentCompleteReplica(t *testing.T) {
 		}
 		q, err := hq.confirmFailover(c.ctx, failOverPlzen)
 		c.must(err)
-		c.expectText(q, "2 mailboxes from plzen will fail over to hq and praha, using replicas that are 4 s old", "its quarantine",
+		c.expectText(q, "2 mailboxes from plzen will fail over to hq and praha, using replicas that are 4 s old", "no second copy",
 			"queued: eva@company.test", "double bookings: room@company.test", "wait instead")
 
 		f, err := hq.failOver(c.ctx, failOverPlzen)

@@ -54,6 +54,7 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 		return st
 	}
 	place := replicas.PlacementOf(state, x.ID)
+	st.AutoFailoverSeconds = seconds(AutomaticDelay(state, x.ID))
 	if place.Office != 0 {
 		st.At, st.IsChosen = state.NodeName(place.Office), place.IsChosen
 	}
@@ -170,7 +171,7 @@ func (s *Service) summarize(x *domain.Node, st *apitypes.ReplicaStatus, p protec
 	}
 	switch {
 	case st.Waiting != nil && st.Waiting.Total() > 0:
-		text += " " + fmt.Sprintf("Its queue and quarantine have no replica, and hold %s.",
+		text += " " + fmt.Sprintf("In its queue and quarantine, there is no second copy of %s.",
 			apitypes.Pluralize(st.Waiting.Total(), "message", "messages"))
 	case st.Waiting == nil && p.users > 0 && st.State != apitypes.ReplicasHomeDown:
 		text += " " + "Its queue and quarantine have no replica, and their size is unknown."

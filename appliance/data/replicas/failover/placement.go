@@ -128,6 +128,7 @@ func (s *Service) runPlacement(ctx context.Context) error {
 			continue
 		}
 		s.logPlacementError(ctx, s.reportRoom(ctx))
+		s.logPlacementError(ctx, s.reportSite(ctx))
 		if s.Offices.Master() != s.Offices.Self() {
 			continue
 		}

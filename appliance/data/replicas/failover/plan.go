@@ -207,8 +207,8 @@ func (s *Service) describe(p *plan) apitypes.Confirmation {
 		q = q.WithLine("%s is running, so only the mailboxes with diverged replicas are failed over. "+
 			"That office will then add any mail that is missing from the replicas.", name)
 	case len(p.moves) > 0:
-		q = q.WithLine("The following may be missing: mail that %s accepted directly just before it failed, its outgoing queue and its "+
-			"quarantine. Mail that other offices relayed to the failed office will be sent again. "+
+		q = q.WithLine("The following may be missing: mail that %s accepted directly just before it failed, and queued or "+
+			"quarantined mail that had no second copy. Mail that other offices relayed to the failed office will be sent again. "+
 			"If the office returns with its disk, the missing mail will be restored.", name)
 	}
 	q = p.addWarnings(q)
@@ -218,8 +218,8 @@ func (s *Service) describe(p *plan) apitypes.Confirmation {
 	}
 	if p.isDown && p.home.Member() && len(p.moves) > 0 {
 		q = q.WithLine("If the office may have lost only its network connection, wait instead. "+
-			"Users at the office %s may still be working there, "+
-			"and a failover will discard their changes to message flags and undo their deletions.", name)
+			"Users at the office %s may still be working there. "+
+			"They keep that work, but then depend on the connection until you move them back.", name)
 	}
 	return q
 }

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
@@ -14,7 +15,8 @@ import (
 // offices. Package publish uses it as both the kind and the name of that data.
 const PublicationKind = "replicas"
 
-// publishedReport holds an office's last drill, whether its replicas lack room, and whether its backup folder is local.
+// publishedReport holds an office's last drill, whether its replicas lack room or are current, which offices are near, and
+// whether its backup folder is local.
 var publishedReport = setting.Publication{Name: PublicationKind, IsForCandidates: true}
 
 // report is what an office publishes about its replicas, as JSON. It changes rarely, and remains
@@ -26,6 +28,11 @@ type report struct {
 	Drill    *apitypes.Drill `json:"drill,omitempty"`
 	// LocalFolder is the backup folder, if it is on this office's own machine.
 	LocalFolder string `json:"local_folder,omitempty"`
+	// Near lists the offices that are at most maxSiteRTT away. Network is this office's local network, if there are any.
+	Near    []mesh.NodeID `json:"near,omitempty"`
+	Network netip.Prefix  `json:"network,omitzero"`
+	// AreCurrent is set while the office has automatic failover, and no replica is more than maxCurrentLag behind.
+	AreCurrent bool `json:"current,omitempty"`
 }
 
 // Limits on the text that one office can have the others display.

@@ -45,7 +45,7 @@ func (s *Service) describeOffice(ctx context.Context) (o apitypes.OfficeReplicas
 	o.DrillProgress = s.progress
 	s.mu.Unlock()
 	o.Drill = s.reportOf(s.Offices.Self()).Drill
-	waiting, err := s.WaitingMail()
+	waiting, err := s.WaitingMail(ctx)
 	if err != nil {
 		return o, err
 	}
