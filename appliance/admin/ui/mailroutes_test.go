@@ -58,7 +58,7 @@ func TestPartRoutesAreEditedInTheirCards(t *testing.T) {
 	b.Fill("#smart-host [name=user]", "company")
 	b.Fill("#smart-host [name=password]", "secret")
 	submit("#smart-host", "Save", "Saved.", apitypes.MailRouteChange{Domain: apitypes.DefaultRoute, Host: new("relay.example.net"),
-		TLS: new("auto"), User: new("company"), TenantID: new(""), ClientID: new(""), Secret: "secret"})
+		TLS: new("auto"), User: new("company"), TenantID: new(""), ClientID: new(""), Secret: "secret", SecretExpires: new("")})
 	b.Click("#new-route summary")
 	b.Fill("#new-route [name=domain]", "b.test")
 	if dir := os.Getenv("PICTURES"); dir != "" {
