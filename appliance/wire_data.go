@@ -92,6 +92,10 @@ func newQueue(n *Node) *queue.Queue {
 		Carrier: n.queueCarrier, Route: n.router.Next, Resolve: n.router.ResolveReport, Full: n.space.IsDestinationFull,
 		Seen: n.cluster.Peers.IsDestinationOnline, Lost: n.cluster.Peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
 		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
+		HomeVersion: func(m mesh.MailboxID) uint64 {
+			_, version, _ := n.router.Home(m)
+			return version
+		},
 		GiveBack: func(origin mesh.NodeID) bool {
 			peers := n.cluster.Peers
 			prefersOther := (n.sending.Line.IsDown() || peers.IsRelieved()) && peers.Sender() != ""

@@ -33,7 +33,7 @@ func (b *bouncer) answer(id transport.MessageID, other mesh.NodeID) transport.Re
 		return transport.Result{Outcome: transport.Delivered}
 	}
 	b.hops[id]--
-	return transport.Result{Outcome: transport.Moved, Home: other}
+	return transport.Result{Outcome: transport.Moved, Home: other, Version: homeVersion + 1}
 }
 
 // carrier answers concurrently and in any order, as the relay does.
@@ -78,6 +78,31 @@ func TestMessagesThatBounceBetweenTwoHomesArriveWithoutDelay(t *testing.T) {
 			if left := w.left(); left != "" {
 				t.Fatalf("round %d left messages in the queue: %s", round, left)
 			}
+		}
+	})
+}
+
+// A new home that has not heard of a failover names the dead office.
+func TestAnOutdatedHintIsNotFollowed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.start()
+		defer w.crash()
+		w.setHome(bob, toPlzen)
+		results := []transport.Result{{Outcome: transport.Moved, Home: brno, Version: homeVersion - 1}, {Outcome: transport.Delivered}}
+		w.carry(toPlzen, func(ctx context.Context, _ transport.Destination, src transport.Source) error {
+			if l, err := src.Next(ctx); err == nil {
+				src.Finish(l, results[:1])
+				results = results[1:]
+			}
+			return nil
+		})
+
+		w.accept(1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		if len(results) > 0 {
+			t.Error("the message has not reached its new home")
 		}
 	})
 }

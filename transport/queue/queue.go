@@ -45,6 +45,8 @@ type Deps struct {
 	// Route returns a waiting recipient's destination by the current domain state and view. A zero Destination means
 	// unknown, and the recipient stays where it is. gone means that the state is current and has no such mailbox.
 	Route func(r *transport.Recipient) (dest transport.Destination, gone bool)
+	// HomeVersion returns the version of a mailbox's home in the current domain state, or 0 if it is unknown. Optional.
+	HomeVersion func(mesh.MailboxID) uint64
 	// Resolve routes a report to an address. It returns no bundles if the address does not exist.
 	Resolve func(env *transport.Envelope, address string) []transport.Bundle
 	// Domain returns the destination of an external address at a gateway.

@@ -222,14 +222,16 @@ func (s *source) deferInFlight(cause error) bool {
 }
 
 // routeMoved returns the destination of a recipient that was reported as moved. The other node's hint is used only if
-// the local routing has no other destination, and only if the hint names a member.
+// the local routing has no other destination, and only if the hint is newer and names a member. A new home that has not heard
+// of a failover names the dead one, from which nothing would bring the message back.
 func (q *Queue) routeMoved(at transport.Destination, r *transport.Recipient, res *transport.Result) (transport.Destination, bool) {
 	to, gone := q.d.Route(r)
 	if gone || to.Scope != 0 && to != at {
 		return to, gone
 	}
+	isOutdated := q.d.HomeVersion != nil && res.Version <= q.d.HomeVersion(r.Mailbox)
 	switch h := res.Home; {
-	case h == 0 || h == at.Node || !q.d.Member(h):
+	case h == 0 || h == at.Node || isOutdated || !q.d.Member(h):
 		return to, false
 	case h == q.d.Self:
 		if at.Scope == transport.ScopeLocal {

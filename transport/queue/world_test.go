@@ -27,6 +27,8 @@ const (
 	self  mesh.NodeID = 1
 	plzen mesh.NodeID = 2
 	brno  mesh.NodeID = 3
+
+	homeVersion = 2 // of every mailbox
 )
 
 var (
@@ -133,6 +135,7 @@ func (w *world) deps() Deps {
 			d, ok := w.routes[r.Address]
 			return d, ok && d.Scope == 0
 		},
+		HomeVersion: func(mesh.MailboxID) uint64 { return homeVersion },
 		Resolve: func(_ *transport.Envelope, a string) []transport.Bundle {
 			w.mu.Lock()
 			defer w.mu.Unlock()
