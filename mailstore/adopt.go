@@ -23,7 +23,7 @@ type Origin struct {
 	IsDelivery bool
 }
 
-// adoptedRecord is the appendRecord of an adopted message.
+// adoptedRecord is the appendRecord of a message that another office stored first: an adopted, moved or replicated one.
 type adoptedRecord struct {
 	appendRecord
 	Origin *transport.MessageID `cbor:"13,keyasint,omitempty"` // the Origin.ID at the former home

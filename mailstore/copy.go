@@ -15,6 +15,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/transport"
 )
 
 // A mailbox is copied to another node with all the state that mail clients cache. The destination is made to match the
@@ -338,6 +339,8 @@ type Copied struct {
 	Received  time.Time
 	Draft     *log.Draft
 	Structure *mime.Structure
+	// Origin is the message's Origin.ID at the source, or nil if that runs an older version.
+	Origin *transport.MessageID
 }
 
 // Add adds messages, which must be in the order of Missing within each folder. It takes ownership of the drafts.
@@ -363,10 +366,11 @@ func (in *Incoming) Add(ctx context.Context, cs []Copied) error {
 		if err != nil {
 			return fmt.Errorf("structure of a copied message: %w", err)
 		}
-		entries = append(entries, log.Entry{Kind: log.KindAppend, Body: c.Draft, Meta: encode(&appendRecord{
+		r := appendRecord{
 			Version: recordVersion, Mailbox: in.mb.id, Folder: c.Folder, UID: c.UID, ModSeq: ms[i].mod, Created: ms[i].created,
 			System: sys, Keywords: words, Size: c.Draft.Size(), Time: c.Received.Unix(), Structure: structure,
-		})})
+		}
+		entries = append(entries, log.Entry{Kind: log.KindAppend, Body: c.Draft, Meta: encode(&adoptedRecord{r, c.Origin})})
 		acts = append(acts, &recordEffect{})
 	}
 	in.mb.mu.Lock()

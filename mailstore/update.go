@@ -346,7 +346,11 @@ func (u *Update) Add(ctx context.Context, index int, draft *log.Draft, structure
 	if u.d.IsCheck {
 		u.Repaired++
 	}
-	u.entries = append(u.entries, log.Entry{Kind: log.KindAppend, Body: draft, Meta: encode(&r)})
+	stored := adoptedRecord{appendRecord: r}
+	if !delivered.IsZero() {
+		stored.Origin = &delivered
+	}
+	u.entries = append(u.entries, log.Entry{Kind: log.KindAppend, Body: draft, Meta: encode(&stored)})
 	u.size += draft.Size()
 	if err := u.remember(delivered, m.Received); err != nil {
 		return err

@@ -257,7 +257,7 @@ func sendRequested(c *Conn, batch *handoverBatch, messages []*mailstore.Message)
 		if i < 0 || i >= len(messages) {
 			return nil, errors.New("the new home requested a message that was not offered")
 		}
-		if err := sendMessage(c, 0, messages[i]); err != nil {
+		if err := sendMessage(c, item{}, messages[i]); err != nil {
 			return nil, err
 		}
 	}

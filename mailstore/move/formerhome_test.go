@@ -182,10 +182,9 @@ func firstHome(tb testing.TB) *home {
 	return h
 }
 
-// copied returns another office with an exact copy, and the baseline of a failover to it.
-func (h *home) copied() (*home, Baseline) {
-	ctx, other := h.tb.Context(), newHome(h.tb)
-	other.now = h.now
+// copyTo makes the last round of a move.
+func (h *home) copyTo(other *home) {
+	ctx := h.tb.Context()
 	h.must(exchange(noLimit, func(c *Conn) error {
 		_, err := Send(ctx, h.Deps, c, failedOver, true, noProgress)
 		return err
@@ -193,6 +192,13 @@ func (h *home) copied() (*home, Baseline) {
 		_, err := Receive(ctx, other.Deps, c, failedOver, nil, func() error { return nil })
 		return err
 	}))
+}
+
+// copied returns another office with an exact copy, and the baseline of a failover to it.
+func (h *home) copied() (*home, Baseline) {
+	other := newHome(h.tb)
+	other.now = h.now
+	h.copyTo(other)
 	state, err := h.box().State()
 	h.must(err)
 	p := mailstore.Position{Epoch: state.Epoch, Counter: state.Counter, Record: h.Journal.Applied()}
@@ -293,6 +299,19 @@ func TestHandoverNeitherRepeatsNorResurrectsMail(t *testing.T) {
 	if n, err := inbox.Restore(t.Context(), deleted); n != 1 || err != nil {
 		t.Errorf("recovered %d messages: %v", n, err)
 	}
+}
+
+func TestHandoverRecognizesResentMailAfterAMove(t *testing.T) {
+	first := firstHome(t)
+	second, _ := first.copied()
+	replica, base := second.copied()
+	first.deliver("just before the move")
+	first.copyTo(second)
+
+	replica.deliver("just before the move") // resent after a failover
+	want := replica.contents()
+	second.handOver(replica, base, HandoverResult{})
+	replica.check(want...)
 }
 
 func TestHandoverRacesWithResending(t *testing.T) {

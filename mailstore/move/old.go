@@ -160,7 +160,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 				if k < 0 || k >= len(texts) {
 					return there, errors.New("the other end asks for a message that there is not")
 				}
-				if err := sendMessage(c, 0, texts[k]); err != nil {
+				if err := sendMessage(c, item{}, texts[k]); err != nil {
 					return there, err
 				}
 			}
