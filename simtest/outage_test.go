@@ -244,6 +244,12 @@ func TestARepeatedSendAsksIfAnotherOfficeMayHaveSentIt(t *testing.T) {
 		repeatAt(s.praha, "through-praha", true)
 		s.killHome()
 		repeatAt(s.praha, "during-the-outage", true)
+		if err := api.FailOver.Do(Ctx(), s.praha.API(), apitypes.FailoverRequest{Office: "plzen"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(steady)
+		repeatAt(s.praha, "after-the-failover-at-praha", true)
+		repeatAt(w.Office("hq"), "after-the-failover-at-hq", true)
 	})
 }
 

@@ -54,9 +54,7 @@ func (s *Webmail) checkDraft(v *request, f *postedForm, d *compose.Draft, hasAtt
 		form.Error, form.Ask = v.Lang.T("You entered a date. To send the message on that date, choose Schedule send."), v.Lang.T("Send now")
 		return to, nil
 	}
-	// During an outage, the first request may have ended at an office that this one cannot ask.
-	involvesOtherOffice := f.isAway || api.PeerFromContext(v.Context()) != 0
-	if f.Has("repeat") && involvesOtherOffice {
+	if f.Has("repeat") && s.involvesOtherOffice(v, f) {
 		form.Error = v.Lang.T("Another office may already have sent this message. Send it again only if no one received it.")
 		form.Ask = v.Lang.T("Send anyway")
 		return to, nil
@@ -72,6 +70,14 @@ func (s *Webmail) checkDraft(v *request, f *postedForm, d *compose.Draft, hasAtt
 		form.ErrorCauses += " subject"
 	}
 	return to, err
+}
+
+// involvesOtherOffice reports whether an earlier request may have ended where this office cannot ask: during an outage, or
+// before a failover.
+func (s *Webmail) involvesOtherOffice(v *request, f *postedForm) bool {
+	u, exists := s.h.Company.State().UserByMailbox(v.User.Mailbox)
+	hadOtherHome := exists && len(u.Before) > 0
+	return hadOtherHome || f.isAway || api.PeerFromContext(v.Context()) != 0
 }
 
 func missingImageMessage(v *request) string {
