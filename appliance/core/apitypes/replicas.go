@@ -263,6 +263,8 @@ type OfficeReplicas struct {
 	FirstCopy *CopyProgress `json:"first_copy,omitempty"`
 	// Waiting counts the office's mail that is in no replica. Versions up to 1.5 omit it.
 	Waiting *WaitingMail `json:"waiting,omitempty"`
+	// Behind names the offices with automatic failover whose replicas were not current when they last reported to this one.
+	Behind []string `json:"behind,omitempty"`
 	// MailBytes is the size of the mailboxes that the office hosts.
 	MailBytes int64 `json:"mail_bytes"`
 	// FreeBytes is the free space on the office's disk.

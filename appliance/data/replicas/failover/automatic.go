@@ -75,12 +75,18 @@ func (s *Service) watch(ctx context.Context) (time.Duration, error) {
 // reportCurrency publishes whether this office's replicas are current. The master needs that when the office is gone.
 func (s *Service) reportCurrency(ctx context.Context) error {
 	self := s.Offices.Self()
+	wereCurrent := s.reportOf(self).AreCurrent
+	allowedLag := maxCurrentLag
+	if !wereCurrent && time.Since(s.started) < 2*maxCurrentLag { // a start forgets how old the backlog is
+		allowedLag = 0
+	}
+
 	isBehind := func(r replicas.Outgoing) bool {
 		isKnown := r.State != replicas.Connecting || s.Offices.IsReachable(r.Office)
-		return !isKnown || r.Lag > maxCurrentLag
+		return !isKnown || r.Lag > allowedLag
 	}
 	areCurrent := AutomaticDelay(s.Company.State(), self) > 0 && !slices.ContainsFunc(s.Replicator.Outgoing(), isBehind)
-	if areCurrent == s.reportOf(self).AreCurrent {
+	if areCurrent == wereCurrent {
 		return nil
 	}
 
@@ -168,9 +174,24 @@ func (s *Service) knownObstacle(x *domain.Node) *phrase.Message {
 	case hasLast && last.ID != x.ID:
 		return phrase.New("The automatic failover of %s has not been acknowledged.", last.Name)
 	case x.Level < automaticLevel || !s.reportOf(x.ID).AreCurrent:
-		return phrase.New("Its replicas were not known to be current at the last contact.")
+		return notCurrent()
 	}
 	return nil
+}
+
+func notCurrent() *phrase.Message {
+	return phrase.New("Its replicas were not known to be current at the last contact.")
+}
+
+// officesBehind returns the offices with automatic failover whose last report here did not call their replicas current.
+func (s *Service) officesBehind() (names []string) {
+	state := s.Company.State()
+	for _, x := range state.Members() {
+		if AutomaticDelay(state, x.ID) > 0 && !s.reportOf(x.ID).AreCurrent {
+			names = append(names, x.Name)
+		}
+	}
+	return names
 }
 
 // findWitness returns the name of an office that reaches x, or "".
@@ -201,6 +222,8 @@ func (s *Service) planObstacle(p *plan, v *survey, downFor time.Duration) *phras
 	newSince := s.Now().Add(-downFor - maxCurrentLag)
 	isEstablished := func(u *domain.User) bool { return u.Created.Std().Before(newSince) }
 	switch {
+	case slices.Contains(v.behind, p.home.Name): // this master may have been off when the office reported that
+		return notCurrent()
 	case slices.ContainsFunc(p.staying, isEstablished), len(p.staying) > 0 && len(p.moves) == 0:
 		return phrase.New("No reachable office has a complete replica of %s.", p.staying[0].Address)
 	case slices.ContainsFunc(p.moves, func(m move) bool { return len(v.diverged(m.user)) > 0 }):

@@ -87,6 +87,40 @@ func TestAutomaticFailoverNamesItsObstacle(t *testing.T) {
 	}
 }
 
+func TestAMasterThatMissedTheLastReportAsksTheOthers(t *testing.T) {
+	withCompany(t, "hq praha shop", func(c *company) {
+		u := c.automate("shop")
+		shop := c.at("shop")
+		c.with(func() {
+			c.at("hq").outdated = map[mesh.NodeID][]byte{shop.node.ID: shop.published}
+			shop.outgoing[0].Lag = time.Hour
+		})
+		time.Sleep(time.Minute)
+
+		c.setOff("shop", true)
+		time.Sleep(2 * testDelay)
+		c.expectHome(u, "shop")
+		c.expectText(c.alert(alerts.FailoverBlocked), "known to be current")
+	})
+}
+
+func TestABacklogFromBeforeAStartIsNotCurrent(t *testing.T) {
+	withCompany(t, "hq praha shop", func(c *company) {
+		u := c.addUser("user", "shop")
+		c.replicate(u, "hq", time.Second)
+		c.turnOn()
+		_, err := c.at("hq").setAutomatic(c.ctx, apitypes.AutoFailoverChange{Office: "shop", Delay: "10 min"})
+		c.must(err)
+
+		for _, want := range []bool{false, true} {
+			time.Sleep(90 * time.Second)
+			if got := c.at("hq").reportOf(u.Home).AreCurrent; got != want {
+				t.Errorf("the replicas count as current: %v, want %v", got, want)
+			}
+		}
+	})
+}
+
 func TestOfficesMayReconnectAfterTheMastersLineHasFailed(t *testing.T) {
 	withCompany(t, "hq praha shop", func(c *company) {
 		u := c.automate("shop")

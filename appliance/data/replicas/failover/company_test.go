@@ -60,7 +60,8 @@ type office struct {
 	backup               apitypes.OfficeBackup
 	waiting              apitypes.WaitingMail
 	published            []byte
-	hasMissedOutage      bool // all offices still seem connected to it
+	outdated             map[mesh.NodeID][]byte // the reports that it has in place of the published ones
+	hasMissedOutage      bool                   // all offices still seem connected to it
 }
 
 // withCompany runs f in virtual time. An office whose name starts with "shop" is branch-only.
@@ -312,7 +313,12 @@ func (o *office) Get(owner mesh.NodeID, _ string) (p publish.Piece, ok bool) {
 	if owner != o.node.ID && !o.node.Candidate() { // see publishedReport
 		return p, false
 	}
-	o.with(func() { p.Data = o.offices[owner-1].published })
+	o.with(func() {
+		p.Data = o.offices[owner-1].published
+		if data, ok := o.outdated[owner]; ok {
+			p.Data = data
+		}
+	})
 	return p, p.Data != nil
 }
 

@@ -97,6 +97,7 @@ type Service struct {
 
 	publishing chan struct{} // holds a token while this office's report is changed and stored
 	totals     atomic.Pointer[totals]
+	started    time.Time // monotonic
 
 	mu       sync.Mutex
 	progress *apitypes.DrillProgress // nil unless a drill is running or about to
@@ -105,7 +106,7 @@ type Service struct {
 
 // New returns a Service. It starts no goroutines.
 func New(h part.Host, d Deps) *Service {
-	return &Service{Host: h, Deps: d, publishing: make(chan struct{}, 1)}
+	return &Service{Host: h, Deps: d, publishing: make(chan struct{}, 1), started: time.Now()}
 }
 
 // Part returns the API operations, alerts and background tasks that the node registers for failover.

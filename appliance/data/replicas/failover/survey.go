@@ -15,6 +15,7 @@ import (
 type survey struct {
 	offices map[mesh.NodeID]*apitypes.OfficeReplicas
 	stored  map[mesh.MailboxID][]replica // the most current first
+	behind  []string                     // see apitypes.OfficeReplicas.Behind
 }
 
 func newSurvey() *survey {
@@ -45,6 +46,9 @@ func (s *Service) describeOffice(ctx context.Context) (o apitypes.OfficeReplicas
 	o.DrillProgress = s.progress
 	s.mu.Unlock()
 	o.Drill = s.reportOf(s.Offices.Self()).Drill
+	if self, _ := s.Company.State().Node(s.Offices.Self()); self != nil && self.Candidate() {
+		o.Behind = s.officesBehind()
+	}
 	waiting, err := s.WaitingMail(ctx)
 	if err != nil {
 		return o, err
@@ -75,6 +79,7 @@ func (v *survey) add(x *domain.Node, o *apitypes.OfficeReplicas) {
 	if !x.Candidate() {
 		return
 	}
+	v.behind = append(v.behind, o.Behind...)
 	for _, r := range o.Stored {
 		all := append(v.stored[r.Mailbox], replica{r, x})
 		slices.SortFunc(all, func(a, b replica) int {
