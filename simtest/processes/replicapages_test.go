@@ -70,7 +70,13 @@ func TestPartConsoleRunsReplicasMaintenanceAndFailover(t *testing.T) {
 	b.ClickText("#replicas button", "Verify now")
 	b.WaitText(".said", "Verification started")
 	waitText("/replicas", "#replicas", "Last verified on")
+	b.Click("#automatic-plzen summary")
+	b.Click("#automatic-plzen select")
+	b.Press("End")
+	b.Press("Enter")
 	audit("replicas")
+	b.ClickText("#automatic-plzen button", "Save")
+	b.WaitText("#automatic-plzen .pill", "after 60 min")
 
 	b.Open(origin + "/system/office?name=plzen")
 	b.ClickText("#maintenance button", "Start maintenance…")
