@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -102,6 +103,9 @@ func (c *comparison) start(which side, users int) (s *server, err error) {
 		s, err = startOffices(c.baseline, dir, users)
 	case ours:
 		s, err = startOffices(c.program, dir, users)
+	}
+	if err == nil && c.hasReplicas && which != theirs {
+		_, err = output(exec.Command(c.programOf(which), "replica", "on", "--socket", s.homeSocket))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", which, err)

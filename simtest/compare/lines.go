@@ -201,6 +201,9 @@ func (c *comparison) startRig(w lineWork, which side, number int) (r *rig, err e
 	} else {
 		err = r.startOffices(w.users)
 	}
+	if err == nil && c.hasReplicas && r.program != "" && !w.isOurs {
+		err = errors.Join(r.command(0, "replica", "on"), waitFor(setupLimit, r.checkReplicas))
+	}
 	if r.side = which; err == nil {
 		err = w.prepare(r)
 	}

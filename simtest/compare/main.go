@@ -30,6 +30,7 @@ type options struct {
 	baselineGroups groupList
 	peersOnce      groupList
 	lines          lineList
+	hasReplicas    bool
 	repetitions    int
 	messages       int // in each large folder
 	officeUsers    int
@@ -66,6 +67,7 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.Var(&o.baselineGroups, "baseline-groups", "the `groups` in which the baseline takes part")
 	flags.Var(&o.peersOnce, "peers-once", "measure Postfix and Dovecot only once in these `groups`, to save time")
 	flags.Var(&o.lines, "lines", "in the group lines, measure only these lines or `rows`, such as dsl or far-small")
+	flags.BoolVar(&o.hasReplicas, "replicas", false, "turn on Posthouse's replicas, except in rows that do so themselves")
 	flags.IntVar(&o.repetitions, "repetitions", 3, "how often each measurement is repeated")
 	flags.IntVar(&o.messages, "messages", defaultMessages, "the number of messages in each large folder")
 	flags.IntVar(&o.officeUsers, "office-users", officeUsers, "the number of users in the group office")
