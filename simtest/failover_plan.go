@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -9,6 +10,41 @@ import (
 // firstFailoverSeed is the seed from which every third random plan is a FailoverPlan, and plans have conditions.
 // Tests rely on the plans of lower seeds.
 const firstFailoverSeed = 600
+
+// firstFeatureFailoverSeed is the seed from which every random plan is a featureFailoverPlan.
+const firstFeatureFailoverSeed = 300_000_000
+
+// featureFailoverPlan returns a random plan in which mail passes through the features while offices are failed over, by an
+// administrator or automatically. It has three master candidates, and a branch-only office in one plan in three.
+func featureFailoverPlan(seed uint64, nodes int, length time.Duration) Plan {
+	gen := func(concern uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, concern)) }
+	p := NewPlan(seed, max(3, cmp.Or(nodes, 3+gen(17).IntN(3)/2)), length)
+	p.Replicas = true
+	p.Sites = map[string]Site{}
+	for _, name := range p.Offices[3:] {
+		p.Sites[name] = Site{IsBranchOnly: true}
+	}
+	p.Gateways = slices.DeleteFunc(p.Gateways, func(name string) bool { return p.Sites[name].IsBranchOnly })
+	p.shortenBursts()
+
+	o := &outagePlanner{Plan: &p, r: outageRandom(seed), members: slices.Clone(p.Offices), mayBeAutomatic: true}
+	if o.r.IntN(2) == 0 {
+		o.wait(5, 30)
+		o.fireWhileMailWaits()
+	}
+	for o.wait(5, 30); o.at < p.Length-time.Minute; o.wait(5, 30) {
+		o.outage(o.pick())
+	}
+
+	f := featurePlanner{machinePlanner: machinePlanner{Plan: &p, r: gen(18)}, homes: p.Offices}
+	f.uses()
+	f.r = gen(19)
+	f.providerFaults()
+	p.packets(gen(6))
+	p.clocks(gen(8))
+	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return p
+}
 
 // FailoverPlan returns a random plan with replicas on. Besides the faults of NewPlan, offices are cut off, lose power or burn
 // down, are failed over and return, or are drained. It has no narrow uplinks and no other changes of membership.
@@ -31,6 +67,8 @@ type outagePlanner struct {
 	r       *rand.Rand
 	members []string
 	at      time.Duration // of the next event
+
+	mayBeAutomatic bool
 }
 
 // outages starts with a fire in one plan in three. A later fire could destroy mail that a returning office has not yet handed over.
@@ -89,6 +127,45 @@ func (o *outagePlanner) fire(office string) {
 	o.traffic(office)
 	o.wait(1, 6)
 	o.add(office, Event{Do: EvBurn})
+	o.recoverFromFire(office)
+}
+
+// fireWhileMailWaits destroys an office that has mail for another one, which is down, and perhaps for the Internet.
+func (o *outagePlanner) fireWhileMailWaits() {
+	office := o.pick()
+	others := o.others(office)
+	down := others[o.r.IntN(len(others))]
+	o.add(down, Event{Do: EvKill, Way: "2 0"})
+	if o.r.IntN(2) == 0 {
+		o.add(office, Event{Do: EvShut})
+	}
+	o.add(office, Event{Do: EvMail, B: []string{down, "keep@" + outsideDomain}, Way: "submission", N: 5, Span: time.Second})
+	o.wait(45, 60)
+
+	wait := o.allowAutomatic(office)
+	o.traffic(office)
+	o.wait(4, 8)
+	o.add(office, Event{Do: EvBurn})
+	o.wait(15, 20)
+	o.add(down, Event{Do: EvStart})
+	o.add(office, Event{Do: EvOpen})
+	o.at += wait
+	o.recoverFromFire(office)
+}
+
+// allowAutomatic turns on automatic failover for half of the outages that begin within seconds. It returns how much longer
+// the outage must last.
+func (o *outagePlanner) allowAutomatic(office string) time.Duration {
+	const wait = automaticDelay + 25*time.Second
+	if !o.mayBeAutomatic || o.r.IntN(2) == 0 {
+		return 0
+	}
+	o.add(office, Event{Do: EvAutoFailover, Span: wait + 20*time.Second})
+	o.wait(6, 8) // until the office has reported that its replicas are current
+	return wait
+}
+
+func (o *outagePlanner) recoverFromFire(office string) {
 	o.wait(1, 30)
 	o.add(office, Event{Do: EvFailOver})
 	o.wait(5, 20)
@@ -102,11 +179,15 @@ func (o *outagePlanner) outage(office string) {
 	if o.r.IntN(3) == 0 {
 		begin, end = Event{Do: EvKill, Way: "2 0"}, Event{Do: EvStart}
 	}
+	wait := o.allowAutomatic(office)
 	o.traffic(office)
 	o.wait(1, 6)
 	o.add(office, begin)
 	o.wait(10, 25)
-	o.add(office, Event{Do: EvFailOver, Way: "perhaps"})
+	o.at += wait
+	if wait == 0 {
+		o.add(office, Event{Do: EvFailOver, Way: "perhaps"})
+	}
 	o.wait(2, 10)
 	o.deletion(office)
 	o.traffic(office)

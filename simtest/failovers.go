@@ -276,6 +276,8 @@ func (x *player) doFailoverEvent(o *Office, e Event) {
 		switch e.Do {
 		case EvFailOver:
 			x.failOver(o, e.Way == "perhaps")
+		case EvAutoFailover:
+			x.failOverAutomatically(o, e.Span)
 		case EvMoveBack:
 			defer w.lockMembership()()
 			if err := w.MoveBack(o.Name, x.patience()); err != nil {

@@ -43,6 +43,26 @@ func (f *featureLoad) settle() {
 		}
 	}
 	time.Sleep(transitTime)
+	f.approvePosts()
+}
+
+// approvePosts approves the posts that a list holds since its failover, as a moderator would who has not received them.
+func (f *featureLoad) approvePosts() {
+	w := f.w
+	for _, m := range f.mail {
+		if m.feature != List || !w.hasReplicas {
+			continue
+		}
+		list := List.addressAt(m.to)
+		posts, _ := api.HeldPosts.Call(Ctx(), w.admin(), list) // without them, the post counts as lost
+		i := slices.IndexFunc(posts, func(p apitypes.HeldPost) bool { return p.Subject == m.subject() && p.MayBeSent })
+		if i < 0 || len(w.Outside.acceptances(delivery{m.name(), externalRecipient})) > 0 {
+			continue
+		}
+		err := api.ApprovePost.Do(Ctx(), w.admin(), apitypes.HeldPostRef{List: list, ID: posts[i].ID})
+		w.note("%s is approved: %s", m.subject(), outcomeText(err))
+		time.Sleep(transitTime)
+	}
 }
 
 // readFolder returns the messages in a folder, except those of EvMail. The user's office may no longer be a member.
@@ -193,7 +213,8 @@ func (f *featureLoad) checkOtherAddresses(m *markedMail, recipients []string, al
 	f.w.checked(RefusedIsNowhere, 1)
 	for _, address := range reached {
 		// A branch-only office is not trusted to add to Sent, so its copy for the author goes to the INBOX.
-		isSentCopy := address == m.author && m.feature == OutageReply && m.to.isBranchOnly
+		isAtBranch := m.feature == OutageReply && m.to.isBranchOnly || m.wasSentAway && m.entries[0].isBranchOnly
+		isSentCopy := address == m.author && isAtBranch
 		if !slices.Contains(recipients, address) && !isSentCopy {
 			f.w.violation(RefusedIsNowhere, "%s reached %s, who is not a recipient", f.describe(m), address)
 		}
@@ -280,7 +301,15 @@ func (l *Ledger) mayBeMissing(m *markedMail, to string, dependsOnEntry bool) boo
 		isEntry := dependsOnEntry && slices.Contains(m.entries, x.o)
 		isInImage := m.answered.Before(x.image) && !m.feature.isCollected()
 		hadCollectingResumed := m.retrievedUpTo.After(x.at)
+		failover := l.lastFailover(userAddress(x.o.Name, 1), x.o)
 		switch {
+		case failover != nil: // only what the office was still working on
+			done := later(m.due, m.answered).Add(transitTime)
+			isSafe := done.Before(failover.asOf) && x.o.hadCopied(done)
+			isInvolved := isEntry || isPassing || x.o == m.to && m.feature.isCollected()
+			if isInvolved && !isSafe && !m.began.After(x.at) {
+				return true
+			}
 		case isPassing && x.image.IsZero() && !hadCollectingResumed: // the members, the forwarding and the list of old mail were on that disk
 			return true
 		case m.began.After(x.at):
@@ -314,7 +343,7 @@ func (l *Ledger) mayKeepRefused(m *markedMail) bool {
 func (f *featureLoad) checkPhones() {
 	isOther := func(subject string) bool { return !isTest(subject) && !markedName.MatchString(subject) }
 	for o, phone := range f.phones {
-		stored, err := f.w.Inbox(o.Name)
+		stored, err := f.w.undeletedSubjects(o.Name)
 		if err != nil || o.apart.Load() {
 			continue // Ledger.Check reports it
 		}
@@ -328,4 +357,32 @@ func (f *featureLoad) checkPhones() {
 			f.w.violation(OneOutcome, "the phone of %s shows %q (%s), but the INBOX has %q", o.Name, shown, outcomeText(err), stored)
 		}
 	}
+}
+
+// undeletedSubjects lists the INBOX of an office's user without the messages that an interrupted deletion has left flagged.
+func (w *World) undeletedSubjects(user string) (subjects []string, _ error) {
+	c, err := w.LogInAs(w.Home(user).Name, user, testPassword)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+
+	box, err := c.Select("INBOX", &imap.SelectOptions{ReadOnly: true}).Wait()
+	if err != nil || box.NumMessages == 0 {
+		return nil, err
+	}
+	messages, err := c.Fetch(imap.SeqSet{{Start: 1}}, &imap.FetchOptions{Envelope: true, Flags: true}).Collect()
+	for _, m := range messages {
+		if !slices.Contains(m.Flags, imap.FlagDeleted) {
+			subjects = append(subjects, m.Envelope.Subject)
+		}
+	}
+	return subjects, err
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

@@ -104,7 +104,8 @@ func (f *featureLoad) sendByWebmail(m *markedMail, user, front *Office) answer {
 		if response.location == nil || response.location.Path != "/webmail" {
 			return wasUnanswered // an error page does not promise that nothing was sent
 		}
-		m.wasSentAway = m.wasSentAway || front != user && !front.reaches(user)
+		home := f.w.Home(user.Name)
+		m.wasSentAway = m.wasSentAway || front != home && !front.reaches(home)
 		return wasAccepted
 	})
 }

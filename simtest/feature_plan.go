@@ -78,12 +78,17 @@ func layoutPlan(r *rand.Rand, seed uint64, nodes int, length time.Duration) Plan
 		})
 	}
 
+	p.shortenBursts()
+	return p
+}
+
+// shortenBursts leaves the bursts of mail to the lower seeds.
+func (p *Plan) shortenBursts() {
 	for i, e := range p.Events {
 		if e.Do == EvMail {
-			p.Events[i].N = min(e.N, 3) // the lower seeds have the bursts
+			p.Events[i].N = min(e.N, 3)
 		}
 	}
-	return p
 }
 
 func (f featurePlanner) machineFaults() {

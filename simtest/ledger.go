@@ -48,6 +48,8 @@ type Ledger struct {
 	deletions map[delivery][]inboxChange
 	flaggings []flagging
 	bookings  []booking
+
+	hasReleasedCopies bool // see releaseTakenOver
 }
 
 // attempt is one message to one recipient, as its client saw it.
@@ -442,6 +444,9 @@ func (l *Ledger) isReplyLost(a *attempt, took []acceptance) bool {
 		return t.answered && !slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {
 			return f.at == t.from && !t.at.Before(f.from) && !t.at.After(f.to)
 		})
+	}
+	if l.hasReleasedCopies && l.w.Office(a.at).burnt.Load() { // the administrator was warned
+		return true
 	}
 	return slices.ContainsFunc(took, isByLostGateway) || l.twoGateways(a, took) || !slices.ContainsFunc(took[:len(took)-1], isRecorded)
 }

@@ -90,6 +90,7 @@ func (x *player) checkRecovery() {
 			}
 		}
 	}
+	x.releaseTakenOver()
 	x.features.settle()
 	began, asked := time.Now(), time.Time{}
 	_, ok = w.within(outsideLimit, func() bool {

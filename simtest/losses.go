@@ -88,7 +88,8 @@ func (l *Ledger) lostSince(o *Office, t time.Time) bool {
 // or the delivered copy lost data. The caller holds l.mu.
 func (l *Ledger) excused(a *attempt, r string) bool {
 	o, outside := l.w.Office(a.at), !strings.HasSuffix(r, "@"+Domain)
-	if o.lost.Load() && a.when.UnixNano() > o.emptySince.Load()-int64(time.Second) {
+	isCopied := o.hadCopied(a.after) && !strings.HasPrefix(r, "refuse") // no office makes the report of a gateway's result
+	if o.lost.Load() && !isCopied && a.when.UnixNano() > o.emptySince.Load()-int64(time.Second) {
 		return true
 	}
 	for _, x := range l.losses {
@@ -108,6 +109,7 @@ func (l *Ledger) excused(a *attempt, r string) bool {
 			return true
 		case failover != nil && x.o == o && a.after.After(failover.asOf): // accepted too recently to be in the replica
 			return true
+		case x.o == o && isCopied:
 		case x.o == o && a.after.After(held.Add(-time.Second)): // a queue shows a message only once it is synced
 			return true
 		case outside && (x.o == o || x.o.gateway) && !x.image.IsZero(): // held for an administrator's decision

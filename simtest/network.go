@@ -269,5 +269,10 @@ func (n names) LookupNetIP(ctx context.Context, _, host string) ([]netip.Addr, e
 			return []netip.Addr{n.w.seenAt(o).Addr()}, nil
 		}
 	}
+	if strings.HasSuffix(host, ".com") { // only the Internet knows that the name does not exist
+		if err := n.cut(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return nil, n.notFound(host)
 }

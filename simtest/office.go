@@ -56,6 +56,8 @@ type Office struct {
 	ports       atomic.Int32 // number of UDP ports opened besides the mesh port
 	lost        atomic.Bool  // destroyed or revoked
 	emptySince  atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
+	copiedUpTo  atomic.Int64 // in Unix nanoseconds; see hadCopied
+	calm        calm
 	diskHistory diskHistory
 	lastChange  atomic.Int64 // when a client that changed a mailbox last got its reply, in Unix nanoseconds
 

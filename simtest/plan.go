@@ -94,12 +94,13 @@ const (
 	EvThaw     Kind = "thaw"      // A's disk responds again
 	EvLoseDisk Kind = "lose-disk" // A's disk is destroyed; after Span a new node with its name replaces it
 
-	EvFailOver Kind = "failover"  // A's users continue on their replicas; Way "perhaps": if that is possible within a minute
-	EvMoveBack Kind = "move-back" // A's user moves back to A
-	EvDrain    Kind = "drain"     // A enters maintenance
-	EvResume   Kind = "resume"    // A leaves maintenance
-	EvAppend   Kind = "append"    // A's user stores N messages, Span apart, at every office that claims to be the home
-	EvDelete   Kind = "delete"    // A's user deletes the N newest messages at every office that claims to be the home
+	EvFailOver     Kind = "failover"      // A's users continue on their replicas; Way "perhaps": if that is possible within a minute
+	EvAutoFailover Kind = "auto-failover" // A has automatic failover for Span, with a delay of one minute
+	EvMoveBack     Kind = "move-back"     // A's user moves back to A
+	EvDrain        Kind = "drain"         // A enters maintenance
+	EvResume       Kind = "resume"        // A leaves maintenance
+	EvAppend       Kind = "append"        // A's user stores N messages, Span apart, at every office that claims to be the home
+	EvDelete       Kind = "delete"        // A's user deletes the N newest messages at every office that claims to be the home
 
 	EvBook     Kind = "book"      // A's user requests the Room B for the slot N; see ContestedSlot
 	EvFreeBusy Kind = "free-busy" // A is asked when B's user is free
@@ -173,6 +174,9 @@ var faultKinds = []Kind{EvCut, EvSlow, EvLossy, EvKill, EvCrashAt, EvStop, EvFai
 
 // RandomPlan returns the plan for a seed. If nodes is 0, the seed selects the number of offices.
 func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
+	if seed >= firstFeatureFailoverSeed {
+		return featureFailoverPlan(seed, nodes, length)
+	}
 	if seed >= FirstFeatureSeed {
 		return featurePlan(seed, nodes, length)
 	}

@@ -532,6 +532,7 @@ func (x *player) watch(stop chan struct{}) {
 			}
 		}
 		x.features.observeFaults()
+		x.w.observeCopies()
 		if x.r.Plan.Follow {
 			x.detours(since)
 		}

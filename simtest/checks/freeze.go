@@ -10,9 +10,9 @@ import (
 // frozenFile has a line for each release whose features are complete: its number, and the ranges of seeds for .ci/seeds.
 const frozenFile = ".ci/frozen"
 
-// seedRanges are those of the first frozen release. Each later one continues them. Plans with features have no failovers
-// and no changes of membership, which the second range adds; see "Faults" in simtest/DESIGN.md.
-var seedRanges = []struct{ first, count int }{{200_000_000, 70}, {800_000, 30}}
+// seedRanges are those of the first frozen release. Each later one continues them. The first range has the features, the
+// second adds changes of membership, and the third has the features with failovers; see "Faults" in simtest/DESIGN.md.
+var seedRanges = []struct{ first, count int }{{200_000_000, 70}, {800_000, 30}, {310_000_000, 30}}
 
 // freeze marks the features of the next release as complete, so that no earlier pass counts for it. A release that is
 // frozen again keeps its seeds, because new ones could hide a failure.

@@ -1,0 +1,104 @@
+package simtest
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+)
+
+// This file decides which mail must survive the destruction of the office where it waits. It relies on the faults alone,
+// and not on what the office reports.
+
+// copyTime is how long an office has to deliver a message or to copy it: it must notice the outage, and then make a round.
+const copyTime = 30 * time.Second
+
+// calm is a period in which an office could copy its waiting mail, and nothing waited for bandwidth.
+type calm struct {
+	since time.Time
+	// processes has each member's process, or nil for one that is down or cut off.
+	processes []*process
+}
+
+// observeCopies advances Office.copiedUpTo. Only one goroutine may call it, every few seconds.
+func (w *World) observeCopies() {
+	if !w.hasReplicas {
+		return
+	}
+	for _, o := range w.members() {
+		processes := w.surroundings(o)
+		if processes == nil || !slices.Equal(processes, o.calm.processes) {
+			o.calm = calm{since: time.Now(), processes: processes}
+		} else if time.Since(o.calm.since) >= copyTime {
+			o.copiedUpTo.Store(time.Now().Add(-copyTime).UnixNano())
+		}
+	}
+}
+
+// surroundings returns calm.processes if every member is either sound or out of reach, and another master candidate is
+// sound. Otherwise it returns nil.
+func (w *World) surroundings(o *Office) (processes []*process) {
+	reached := w.component(o)
+	hasHolder := false
+	for _, other := range w.members() {
+		if !slices.Contains(reached, other) {
+			processes = append(processes, nil)
+			continue
+		}
+		if !other.isSound() || !w.areLinesSound(o.Addr, other.Addr) {
+			return nil
+		}
+		processes = append(processes, other.process())
+		hasHolder = hasHolder || other != o && !other.isBranchOnly && !other.isRelay
+	}
+	if !hasHolder {
+		return nil
+	}
+	return processes
+}
+
+func (o *Office) isSound() bool {
+	hasSoundDisk := o.syncTime.Load() == 0 && !o.full.Load() && !o.IsDiskHung()
+	return o.Up() && hasSoundDisk && !o.isAway.Load()
+}
+
+func (w *World) areLinesSound(a, b netip.Addr) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isUnlimited := w.uplinks[a] == nil && w.uplinks[b] == nil
+	return isUnlimited && w.lines[[2]netip.Addr{a, b}] == line{} && w.lines[[2]netip.Addr{b, a}] == line{}
+}
+
+// hadCopied reports whether a destroyed office had to have delivered or copied the mail that it had at a time.
+func (o *Office) hadCopied(t time.Time) bool {
+	return o.burnt.Load() && t.UnixNano() < o.copiedUpTo.Load()
+}
+
+// releaseTakenOver releases the mail that is on hold since its office was destroyed, as an administrator would.
+func (x *player) releaseTakenOver() {
+	w := x.w
+	if !w.hasReplicas || !slices.ContainsFunc(w.Offices, func(o *Office) bool { return o.burnt.Load() }) {
+		return
+	}
+	time.Sleep(transitTime) // a holder may have just returned
+
+	for _, o := range w.members() {
+		entries, err := api.Queue.Call(Ctx(), o.API())
+		if err != nil {
+			w.violation(HealsInTime, "%s: list the queue: %v", o.Name, err)
+		}
+		for _, e := range entries {
+			if !strings.HasPrefix(e.Reason, "taken over") {
+				continue
+			}
+			_, err := api.QueueRelease.Call(Ctx(), o.API(), apitypes.QueueSelector{ID: e.ID})
+			w.note("message %s, which %s has taken over, is released: %s", e.ID, o.Name, outcomeText(err))
+			w.ledger.mu.Lock()
+			w.ledger.hasReleasedCopies = true
+			w.ledger.mu.Unlock()
+		}
+	}
+}
