@@ -30,6 +30,7 @@ import (
 	"posthouse/appliance/data/replicas/replicator"
 	"posthouse/appliance/data/restore"
 	"posthouse/appliance/data/retention"
+	"posthouse/appliance/mailflow/collect"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/monitor/clocks"
@@ -41,6 +42,7 @@ import (
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport"
 	"posthouse/transport/link"
 	"posthouse/transport/queue"
 )
@@ -142,6 +144,9 @@ func newMailboxes(n *Node) *mailboxes {
 		},
 		Outbox: movingOutbox{n}, Repairs: func() mailboxmove.Repairs { return ms.Repairs }, HasMark: n.hasMark,
 		NotifyUser: n.mailer.NotifyOnce, HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
+		Renamed: func(m mesh.MailboxID) (func(transport.MessageID) bool, error) {
+			return collect.Renamed(n.host("collect"), m)
+		},
 	})
 	ms.Repairs = repair.New(n.host("repair"), repair.Deps{Moves: ms.Moves, Index: func() *words.Index { return n.store.Words }})
 	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{

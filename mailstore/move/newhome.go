@@ -23,6 +23,8 @@ type Handover struct {
 	IsReversed bool
 	// AcceptsFiling lets the former home change the messages that are untouched since JumpAhead at Position.
 	AcceptsFiling bool
+	// IsRenamed, if not nil, reports whether the mailbox has had a message under another ID.
+	IsRenamed func(transport.MessageID) bool
 	// Key is the row that records the progress of all attempts, and Space its argument to rows.Store.Update.
 	Key, Space string
 	// Finish is called with the former home's rows once all mail is stored. The former home deletes its
@@ -268,6 +270,7 @@ func (r *handoverReceiver) findMissing(offers []handoverMessage) (missing []int,
 		if err != nil {
 			return nil, err
 		}
+		isKnown = isKnown || r.IsRenamed != nil && r.IsRenamed(m.ID)
 		if isKnown || r.have.TakeSum(time.Unix(m.Received, 0), m.Size, m.Sum) {
 			continue
 		}

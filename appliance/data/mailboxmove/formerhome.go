@@ -130,7 +130,15 @@ func (v *Mover) servesCopyFrom(ctx context.Context, peer mesh.NodeID, u *domain.
 // acceptHandover adds what the former home had beyond the separation, and notifies the user.
 func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, split *separation) error {
 	m := box.ID()
-	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{
+	var isRenamed func(transport.MessageID) bool
+	if v.Renamed != nil {
+		var err error
+		if isRenamed, err = v.Renamed(m); err != nil {
+			return err
+		}
+	}
+
+	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{IsRenamed: isRenamed,
 		Position: split.Position, IsReversed: split.isReversed, AcceptsFiling: split.filing == apitypes.FilingKept,
 		Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
 		Finish: func(old rows.Reader, mail move.HandoverResult) error {

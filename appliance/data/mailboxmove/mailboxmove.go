@@ -77,6 +77,8 @@ type Deps struct {
 	TakeOver func(ctx context.Context, m mesh.MailboxID, a Arrival, version uint64, release func()) error
 	// HandoverRules returns the rules of all parts.
 	HandoverRules func() []part.HandoverRule
+	// Renamed, if not nil, returns the move.Handover.IsRenamed of a mailbox.
+	Renamed func(mesh.MailboxID) (func(transport.MessageID) bool, error)
 	// NotifyUser sends a translated message to a user, unless this office has sent one with that ID before.
 	NotifyUser func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error
 	// BackUpSoon schedules a backup of this office. It does not block.

@@ -2,8 +2,11 @@ package collect
 
 import (
 	"context"
+	"strings"
 
 	"posthouse/appliance/core/part"
+	"posthouse/mesh"
+	"posthouse/transport"
 )
 
 // arrive implements part.Part.OnArrival.
@@ -55,4 +58,39 @@ func (s *Service) dropRepeat(ctx context.Context, a *part.Arrival) error {
 	env.ID = identifyQuery{Account: env.Collected, Key: env.ID, Digest: env.Digest, IsKeyUsed: true}.newID()
 	row := digestRow{ID: env.ID, SizeBytes: unknownSize, GoneSince: s.h.TrustedNow().Unix()}
 	return writeReceipts(ctx, s.h.Store.Rows(), mailbox, map[string][]byte{prefix + env.ID.String(): row.encode()})
+}
+
+// Renamed returns a test for the former IDs of the messages that a mailbox has stored under the new ID from dropRepeat. A former
+// home knows them only by those.
+func Renamed(h part.Host, mailbox mesh.MailboxID) (func(transport.MessageID) bool, error) {
+	s := Service{h: h}
+	all, err := s.readDigests(identityRows.Key(mailbox))
+	if err != nil {
+		return nil, err
+	}
+
+	stored := map[transport.MessageID]identifyQuery{}
+	for name, row := range all {
+		fields := strings.Split(name, "/") // account, digest and key
+		if row.SizeBytes != unknownSize || len(fields) != 3 || fields[1] == unknownDigest {
+			continue
+		}
+		isStored, err := h.Store.Mail().HasStored(row.ID, mailbox)
+		if err != nil {
+			return nil, err
+		}
+		if isStored {
+			stored[row.ID] = identifyQuery{Account: fields[0], Digest: fields[1], IsKeyUsed: true}
+		}
+	}
+
+	return func(former transport.MessageID) bool {
+		for id, q := range stored {
+			q.Key = former
+			if q.newID() == id {
+				return true
+			}
+		}
+		return false
+	}, nil
 }

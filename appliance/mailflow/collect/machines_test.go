@@ -73,7 +73,16 @@ func TestForgottenContentDoesNotConfirmAReusedID(t *testing.T) {
 		forgotten.Digest = "other"
 		a := part.Arrival{Envelope: &forgotten, Recipient: &transport.Recipient{Mailbox: f.user.Mailbox}}
 		f.must(New(f.home.Host(), Deps{}).dropRepeat(f.t.Context(), &a))
-		f.deliver(queuedMessage{forgotten.ID, "Subject: forgotten\r\n\r\nText\r\n"})
+		for _, isStored := range []bool{false, true} {
+			if isStored {
+				f.deliver(queuedMessage{forgotten.ID, "Subject: forgotten\r\n\r\nText\r\n"})
+			}
+			isRenamed, err := Renamed(f.home.Host(), f.user.Mailbox)
+			f.must(err)
+			if isRenamed(f.accepted["new"].ID) != isStored || isRenamed(transport.MessageID{1}) {
+				f.t.Errorf("a former home's ID is misjudged; stored: %t", isStored)
+			}
+		}
 		f.isQueueStuck = false
 		f.run(2)
 		f.expect("forgotten new", "")
