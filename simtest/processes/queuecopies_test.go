@@ -34,9 +34,11 @@ func (m *Mesh) rollBack(t *testing.T, office string) {
 	m.replace(office, program(t, "1.5"))
 	m.bin = Binary(t)
 	m.agree(time.Minute, "hq", "plzen")
-	m.WaitFor(office+" has reported its version", time.Minute, func() bool {
-		return m.alertText("plzen", alerts.SettingsIgnored) != "" || m.alertText("hq", alerts.SettingsIgnored) != ""
-	})
+	m.WaitFor(office+" has reported its rollback", time.Minute, m.hasOlderOffice)
+}
+
+func (m *Mesh) hasOlderOffice() bool {
+	return m.alertText("plzen", alerts.SettingsIgnored) != "" || m.alertText("hq", alerts.SettingsIgnored) != ""
 }
 
 // plzen is the origin of mail for praha, and hq holds the copies.
@@ -83,6 +85,7 @@ func TestIntegrationCopiesOfWaitingMailAcrossARollback(t *testing.T) {
 					m.replace(older, Binary(t))
 				}
 				if remaining > 1 {
+					m.WaitFor(older+" has reported its update", time.Minute, func() bool { return !m.hasOlderOffice() })
 					m.waitUntilCopied("plzen", remaining)
 				}
 			}
