@@ -104,6 +104,10 @@ func newQueue(n *Node) *queue.Queue {
 			// An unreachable origin may be destroyed, and this is then the only copy.
 			return prefersOther && peers.IsReachable(origin) || peers.MayHaveGivenUp(origin)
 		},
+		MayGiveBack: func(gateway mesh.NodeID) bool {
+			m, _ := n.cluster.Peers.View.Load().Member(gateway)
+			return m.Offline || m.IsRelieved()
+		},
 		Event: func(e queue.Event) {
 			n.counters.QueueEvent(e, n.now())
 			n.internetMail.QueueEvent(e)

@@ -129,6 +129,37 @@ func TestOriginPollsGatewayAndReoffersIfItIsLost(t *testing.T) {
 }
 
 // A gateway that cannot reach the Internet returns its unsent messages. The origin gets Moved and may offer them again.
+func TestMailAtAGatewayIsStalledWhileItMayBeGivenBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.routes["x@far.example"] = gateway
+		w.start()
+		taken := eachLeg(func(*transport.Leg) []transport.Result {
+			return all(1, transport.Result{Outcome: transport.Taken, Home: plzen})
+		})
+		w.carry(gateway, taken)
+		w.carry(byPlzen, taken)
+		want(t, w.q.Watch(func() {}), nil)
+		w.accept(1, anna, transport.OriginSubmission, one(gateway, far("x@far.example")))
+		time.Sleep(time.Minute)
+
+		for _, isOffline := range []bool{false, true, false} {
+			w.offline.Store(isOffline)
+			w.q.Reroute()
+			synctest.Wait()
+			ids, err := w.q.Changed(t.Context())
+			if err != nil || len(ids) != 1 {
+				t.Fatal(ids, err)
+			}
+			p, err := w.q.Inspect(ids[0])
+			if err != nil || len(p.Rcpts) != 1 || p.IsStalled != isOffline {
+				t.Errorf("offline: %t; got %+v, %v", isOffline, p, err)
+			}
+		}
+		w.crash()
+	})
+}
+
 func TestOfflineGatewayReturnsUnsentMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

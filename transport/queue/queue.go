@@ -64,6 +64,8 @@ type Deps struct {
 	Lost func(gateway mesh.NodeID) bool
 	// GiveBack reports whether Reroute returns the unsent messages that this gateway has accepted from an origin. Optional.
 	GiveBack func(origin mesh.NodeID) bool
+	// MayGiveBack reports whether another gateway may be doing that. Call Reroute when it changes. Optional.
+	MayGiveBack func(gateway mesh.NodeID) bool
 	// Decode reads a KindDeliver record (mailstore.ReadDelivered).
 	Decode func(log.Record) (Delivered, error)
 	// Host returns this node's host name, and Postmaster the sender address, for reports.

@@ -38,9 +38,10 @@ func DecodeTransfer(data []byte) (*Transfer, error) {
 
 // Pending describes what is left to do for a queued message.
 type Pending struct {
-	// Transfer has the recipients for whom no other node keeps the message. Until Load, its envelope has only the ID.
+	// Transfer has the recipients that have not ended, unless IsOffered is set. Until Load, its envelope has only the ID.
 	Transfer
 	// IsStalled is set if one of those recipients is held, quarantined or deferred, or has an unreachable destination.
+	// One that a gateway has taken counts only while that gateway may give it back.
 	IsStalled bool
 	// IsOffered is set if this gateway sends the message for another node, which keeps it.
 	IsOffered bool
@@ -91,7 +92,7 @@ func (q *Queue) describe(legs []legID) (*Pending, error) {
 			return nil, err
 		}
 		if r != nil {
-			p.add(n.dest, r, q.isFailing(n.dest))
+			p.add(n.dest, r, q.isFailing(n.dest), q.mayGiveBack(n.dest))
 		}
 	}
 	if p.Quarantine == "" {
@@ -107,8 +108,12 @@ func (q *Queue) isFailing(dest transport.Destination) bool {
 	return d != nil && d.isFailing
 }
 
+func (q *Queue) mayGiveBack(dest transport.Destination) bool {
+	return takenByGateway(dest) && q.d.MayGiveBack != nil && q.d.MayGiveBack(dest.Node)
+}
+
 // add adds one leg of the message.
-func (p *Pending) add(dest transport.Destination, r *row, isFailing bool) {
+func (p *Pending) add(dest transport.Destination, r *row, isFailing, mayGiveBack bool) {
 	p.Envelope.ID = r.ID
 	p.SizeBytes = r.Size
 	p.accepted = r.Ref
@@ -122,13 +127,14 @@ func (p *Pending) add(dest transport.Destination, r *row, isFailing bool) {
 
 	for i := range r.Rcpts {
 		x := &r.Rcpts[i]
-		isAtGateway := x.State == Waiting && takenByGateway(dest) && !isUnconfirmed(x)
-		if x.State == Done || isAtGateway {
+		if x.State == Done {
 			continue
 		}
 		p.Rcpts = append(p.Rcpts, x.R)
-		if x.State != Waiting || x.Attempts > 0 || isFailing {
-			p.IsStalled = true
+		if x.State == Waiting && takenByGateway(dest) && !isUnconfirmed(x) {
+			p.IsStalled = p.IsStalled || mayGiveBack
+		} else {
+			p.IsStalled = p.IsStalled || x.State != Waiting || x.Attempts > 0 || isFailing
 		}
 
 		if x.State == Quarantined {
