@@ -39,7 +39,9 @@ func (f *featureLoad) settle() {
 		err := api.ReleaseQuarantined.Do(Ctx(), w.admin(), apitypes.QueueSelector{Office: entry.Office, ID: entry.ID})
 		w.note("%s is released at %s: %s", entry.Subject, entry.Office, outcomeText(err))
 		for _, m := range f.mail {
-			m.wasQuarantined = m.wasQuarantined || m.subject() == entry.Subject
+			if m.subject() == entry.Subject {
+				m.releases++
+			}
 		}
 	}
 	time.Sleep(transitTime)
@@ -191,7 +193,7 @@ func (f *featureLoad) checkMessage(m *markedMail, all folders) {
 			m.fate = max(m.fate, f.checkMissing(m, to))
 		case isForbidden:
 			w.violation(RefusedIsNowhere, "%s was delivered to %s", f.describe(m), to)
-		case m.rule == QuarantineRule && !m.wasQuarantined:
+		case m.rule == QuarantineRule && m.releases == 0:
 			w.violation(RefusedIsNowhere, "%s has bypassed the quarantine on its way to %s", f.describe(m), to)
 		case copies > 1 && !w.ledger.mayRepeat(m, took):
 			w.violation(OneOutcome, "%s reached %s %d times %s", f.describe(m), to, copies, w.deliveredBy(took))
@@ -327,6 +329,10 @@ func (l *Ledger) mayBeMissing(m *markedMail, to string, dependsOnEntry bool) boo
 func (l *Ledger) mayRepeat(m *markedMail, took []acceptance) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// Two offices may have taken over a copy each, and the administrator has released both.
+	if len(took) > 1 && len(took) <= m.releases && m.entries[0].burnt.Load() {
+		return true
+	}
 	return len(took) > 1 && slices.ContainsFunc(m.senders(), func(o *Office) bool { return l.isReplyLost(m.attemptAt(o), took) })
 }
 

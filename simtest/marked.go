@@ -62,8 +62,8 @@ type markedMail struct {
 	// retrievedUpTo is that of its inbox when it arrived.
 	retrievedUpTo time.Time
 
-	wasQuarantined bool
-	fate           fate
+	releases int // from the quarantine
+	fate     fate
 }
 
 func (m *markedMail) name() string { return fmt.Sprint("marked-", m.number) }
