@@ -35,7 +35,7 @@ var reportingActions = []string{
 	"relay-test", "replicas", "replicas-place", "replicas-verify", "reputation-check", "reputation-set", "restarts-night",
 	"route-test", "senders", "sso-set", "sso-test", "step-aside", "stolen-letters", "token-add", "update", "updates-all",
 	"updates-look", "updates-night", "user-add", "user-leave", "user-return", "webhook-test",
-	"accept-answer", "node-leave", "office-candidate", "protect", "sso-confirm", "updates-upload", "updates-withdraw",
+	"accept-answer", "auto-failover", "node-leave", "office-candidate", "protect", "sso-confirm", "updates-upload", "updates-withdraw",
 }
 
 func TestEveryActionHasAResult(t *testing.T) {
