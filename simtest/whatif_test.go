@@ -241,7 +241,7 @@ func TestWhatIfCountsQueuedMailAndAdmitsWhatIsUnknown(t *testing.T) {
 		time.Sleep(time.Minute)
 		succeeds(t, w.deliverFromInternet("hq", "praha", "queued"))
 		time.Sleep(time.Second) // the 250 waits only for the log, not for the queue's index
-		if got := summary(); strings.Contains(got, "no mail would be missing") || !strings.Contains(got, "hold 1 message.") {
+		if got := summary(); strings.Contains(got, "no mail would be missing") || !strings.Contains(got, "no second copy of 1 message.") {
 			t.Errorf("with a queued message: %s", got)
 		}
 		if got := answerOn(w.whatIf("hq").Destroyed, apitypes.TopicQueued); got.Text != "1 queued message has no second copy." {
