@@ -30,6 +30,19 @@ func (f *featureLoad) settle() {
 		time.Sleep(time.Until(m.due.Add(transitTime)))
 	}
 
+	f.releaseQuarantine()
+	// A message with the ID and size of a quarantined one is collected only after the release of that.
+	isBehind := func(m *markedMail) bool {
+		return m.feature.isCollected() && m.rule == QuarantineRule && m.releases == 0
+	}
+	if slices.ContainsFunc(f.mail, isBehind) {
+		time.Sleep(settleTime)
+		f.releaseQuarantine()
+	}
+	f.approvePosts()
+}
+
+func (f *featureLoad) releaseQuarantine() {
 	w := f.w
 	held, err := api.CompanyQuarantine.Call(Ctx(), w.admin())
 	if err != nil {
@@ -45,7 +58,6 @@ func (f *featureLoad) settle() {
 		}
 	}
 	time.Sleep(transitTime)
-	f.approvePosts()
 }
 
 // approvePosts approves the posts that a list holds since its failover, as a moderator would who has not received them.

@@ -130,7 +130,7 @@ func participants(organizer *Office, guests ...string) string {
 }
 
 func (w *World) invite(m *markedMail, organizer *Office) answer {
-	isPast := func() bool { return organizer.now().After(w.slotTime(0)) } // such a meeting sends nothing
+	isPast := func() bool { return w.Home(organizer.Name).now().After(w.slotTime(0)) } // such a meeting sends nothing
 	wasPast := isPast()
 	err := w.putMeeting(organizer, m.name(), 0, "DESCRIPTION:"+m.text()+"\r\n"+participants(organizer, m.recipients...))
 	if err != nil || wasPast || isPast() {
