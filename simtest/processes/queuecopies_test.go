@@ -43,6 +43,7 @@ func (m *Mesh) hasOlderOffice() bool {
 
 // plzen is the origin of mail for praha, and hq holds the copies.
 func TestIntegrationCopiesOfWaitingMailAcrossARollback(t *testing.T) {
+	program(t, "1.5") // builds it once, before the parallel tests
 	for role, older := range map[string]string{"origin": "plzen", "holder": "hq"} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
