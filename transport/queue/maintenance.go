@@ -65,11 +65,7 @@ func (q *Queue) Reroute() {
 	q.mu.Lock()
 	q.routes++
 	q.rerouteDue = true
-	for dest := range q.dests {
-		if takenByGateway(dest) {
-			q.watcher.noteDestination(dest) // see Deps.MayGiveBack
-		}
-	}
+	q.noteGateways()
 	q.mu.Unlock()
 	q.poke(q.maintenance)
 	q.Wake(transport.Destination{Scope: transport.ScopeGateway})

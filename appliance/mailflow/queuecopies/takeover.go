@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxAge is the age from which a copy goes on hold: its origin has given up the message or may soon, and the homes
+	// maxAge is the age from which a copy goes on hold: its origin has bounced the message or may soon, and the homes
 	// do not recognize a repeat forever. A removed origin is expected back for as long.
 	maxAge = 30 * 24 * time.Hour
 	// currentPoll is the interval at which a holder with work waits for a master.

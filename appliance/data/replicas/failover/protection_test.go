@@ -72,7 +72,8 @@ func TestSummaryCountsQueuedAndQuarantinedMail(t *testing.T) {
 		c.expectText(c.status("shop").Summary, "no mail would be missing")
 
 		c.with(func() { c.at("shop").waiting = apitypes.WaitingMail{Queued: 5, Quarantined: 2} })
-		c.expectText(c.status("shop").Summary, "to hq with all stored mail. In its queue and quarantine, there is no second copy of 7 messages.")
+		c.expectText(c.status("shop").Summary,
+			"to hq with all stored mail. In its queue and quarantine, there is no second copy of 7 messages.")
 
 		fromOlderOffice := apitypes.ReplicaStatus{Mailboxes: 1, State: apitypes.ReplicasReplicating}
 		summary := c.at("hq").summarize(c.at("shop").node, &fromOlderOffice, protection{users: 1, offices: []string{"hq"}})
