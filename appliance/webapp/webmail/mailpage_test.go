@@ -226,6 +226,7 @@ func TestMessageHeader(t *testing.T) {
 			summary: "To: ida@example.net"},
 		{name: "many recipients", header: "From: ida@example.net\nTo: " + crowd + "anna@company.test\n",
 			summary: "To: Guest, Guest, Guest, Guest, Guest, me and 15 others"},
+		{name: "no name", header: "From: ida@example.net\n", row: "ida@example.net", author: "ida@example.net External"},
 		{name: "no addresses", header: "Subject: Empty\n", row: "(no sender)", summary: "To: (no recipients)"},
 		{name: "markup in a name", header: "From: \"<b>Ida</b>\" <ida@example.net>\nTo: \"<i>\" <x@example.net>\n", row: "<b>Ida</b>",
 			summary: "To: <i>"},
