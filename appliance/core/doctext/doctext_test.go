@@ -175,7 +175,7 @@ func TestCellsAreShownAsFormattedAndFoundAsStored(t *testing.T) {
 	if !strings.HasSuffix(got.Content, "Shift\t08:30\nDelivery\t2026-07-02 14:15\nDiscount\t15%\nTotal\t1028.67") {
 		t.Errorf("%q", got.Content)
 	}
-	if want := "02.07.2026\n2.7.2026\n7/2/2026\n0.15\n1028.66666666667\n1028,67\n"; got.OtherSpellings != want {
+	if want := "02.07.2026\n2.7.2026\n7/2/2026\n0.15\n1028,67\n1028.66666666667\n"; got.OtherSpellings != want {
 		t.Errorf("%q", got.OtherSpellings)
 	}
 

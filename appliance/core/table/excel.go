@@ -232,9 +232,11 @@ func (x *excel) display(number float64, style int) string {
 	}
 
 	shown, others := format.apply(number, x.epoch())
+	known := shown
 	for _, other := range others {
-		if !strings.Contains(shown, other) {
+		if !strings.Contains(known, other) {
 			x.options.OnOtherSpelling(other)
+			known += "\n" + other
 		}
 	}
 	return shown

@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"posthouse/appliance/core/i18n"
 )
 
-// Excel's number formats (ECMA-376 part 1, sections 18.8.30 and 18.8.31). A workbook does not record the separators or the names of
-// months, which Excel takes from the reader's system, so these are English.
+// Excel's number formats (ECMA-376 part 1, sections 18.8.30 and 18.8.31). Excel takes the separators from the reader's system,
+// so these are English. So are the names of months and days, unless a format names a locale in one of our languages.
 
 // Excel's own limits are lower.
 const (
@@ -31,8 +33,10 @@ var builtInFormats = map[string]string{
 var (
 	formatToken = regexp.MustCompile(`(?is)"[^"]*"|\[[^]]*\]|[\\_*].|general|am/pm|e[+-]|y+|m+|d+|h+|s+(?:\.0{1,3})?|.`)
 	dateToken   = regexp.MustCompile(`^(?:[ymdhs]|am/pm|\[(?:h+|m+|s+)\])`)
-	// unsupportedToken matches an exponent or a condition.
-	unsupportedToken = regexp.MustCompile(`^(?:e[+-]|\[[<>=])`)
+	// conditionToken matches a comparison and its operand, as in [<=9999999].
+	conditionToken = regexp.MustCompile(`^\[([<>=]+) *(.*)\]$`)
+	// localeToken matches the language of [$-cs-CZ], or the hexadecimal Windows locale ID of [$-405].
+	localeToken = regexp.MustCompile(`^\[\$[^-]*-(\w+)`)
 )
 
 // token is a placeholder in lowercase, or else literal text.
@@ -40,13 +44,28 @@ type token struct{ code, literal string }
 
 func (t token) isDigit() bool { return t.code == "0" || t.code == "#" || t.code == "?" }
 
-// section is the part of a format for positive numbers, negative numbers or zero.
+// section is the part of a format for positive numbers, negative numbers or zero, or for the numbers that meet a condition.
 type section struct {
-	tokens []token
-	isDate bool // or a time
+	tokens     []token
+	isDate     bool           // or a time
+	language   *i18n.Language // may be nil
+	comparison string         // such as "<=", or "" for all numbers
+	operand    float64
 }
 
-// numberFormat is nil for the formats that are not supported: fractions, exponents and conditions.
+func (s section) accepts(number float64) bool {
+	switch {
+	case s.comparison == "":
+		return true
+	case number < s.operand:
+		return strings.Contains(s.comparison, "<")
+	case number > s.operand:
+		return strings.Contains(s.comparison, ">")
+	}
+	return strings.Contains(s.comparison, "=")
+}
+
+// numberFormat is nil for the formats that are not supported: fractions and exponents.
 type numberFormat []section
 
 func parseFormat(code string) numberFormat {
@@ -55,14 +74,25 @@ func parseFormat(code string) numberFormat {
 	}
 
 	format := numberFormat{{}}
-	for _, text := range formatToken.FindAllString(code, -1) {
+	for _, text := range formatToken.FindAllString(strings.TrimSuffix(code, ";@"), -1) { // that section is for text
 		s := &format[len(format)-1]
 		t := token{code: strings.ToLower(text)}
-		switch {
+		if locale := localeToken.FindStringSubmatch(t.code); locale != nil {
+			s.language = languageOf(locale[1])
+		}
+
+		switch condition := conditionToken.FindStringSubmatch(text); {
 		case text == ";":
 			format = append(format, section{})
 			continue
-		case unsupportedToken.MatchString(t.code), text == "/" && slices.ContainsFunc(s.tokens, token.isDigit):
+		case condition != nil:
+			operand, err := strconv.ParseFloat(condition[2], 64)
+			if err != nil {
+				return nil
+			}
+			s.comparison, s.operand = condition[1], operand
+			continue
+		case t.code == "e+", t.code == "e-", text == "/" && slices.ContainsFunc(s.tokens, token.isDigit):
 			return nil
 		case dateToken.MatchString(t.code):
 			s.isDate = true
@@ -73,7 +103,33 @@ func parseFormat(code string) numberFormat {
 		}
 		s.tokens = append(s.tokens, t)
 	}
+
+	if len(format) == 2 && format[0].comparison == "" {
+		format[0].comparison = ">="
+	}
+	for i, implied := range []string{">", "<"} {
+		if len(format) > 2 && format[i].comparison == "" {
+			format[i].comparison = implied
+		}
+	}
 	return format
+}
+
+// languageOf returns the language of a lowercase language code or locale ID, or nil.
+func languageOf(locale string) *i18n.Language {
+	const languageBits, czech, german = 0x3ff, 0x05, 0x07 // MS-LCID section 2.2
+	switch id, _ := strconv.ParseUint(locale, 16, 32); id & languageBits {
+	case czech:
+		locale = "cs"
+	case german:
+		locale = "de"
+	}
+	return i18n.ByCode(locale)
+}
+
+// sectionFor returns the index of the section that displays a number, or -1.
+func (f numberFormat) sectionFor(number float64) int {
+	return slices.IndexFunc(f, func(s section) bool { return s.accepts(number) })
 }
 
 func literalOf(text string) string {
@@ -100,28 +156,28 @@ func generalNumber(number float64) string {
 	return plainNumber(strconv.FormatFloat(number, 'g', 15, 64))
 }
 
-// Czech and German systems display other separators.
+// Czech and German systems display other separators, and users type numbers without those of thousands.
 var (
 	czechSeparators  = strings.NewReplacer(",", " ", ".", ",")
 	germanSeparators = strings.NewReplacer(",", ".", ".", ",")
+	ungroupedPoint   = strings.NewReplacer(",", "")
+	ungroupedComma   = strings.NewReplacer(",", "", ".", ",")
 )
 
 // apply returns a finite number as it is displayed, and other spellings of it: as stored, and as other systems display it.
 func (f numberFormat) apply(number float64, epoch time.Time) (shown string, others []string) {
 	const maxSerialDay = 2_958_465 // December 31, 9999
 	stored := generalNumber(number)
-	if f == nil {
+	index := f.sectionFor(number)
+	if index < 0 {
 		return stored, []string{czechSeparators.Replace(stored)}
 	}
 
-	s, sign := f[0], ""
-	switch {
-	case number < 0 && len(f) > 1:
-		s = f[1]
-	case number < 0:
+	// A section that is only for negative numbers has its own sign.
+	s, sign := f[index], ""
+	isSameSection := func(other float64) bool { return f.sectionFor(other) == index }
+	if number < 0 && slices.ContainsFunc([]float64{0, math.SmallestNonzeroFloat64, -number}, isSameSection) {
 		sign = "-"
-	case number == 0 && len(f) > 2:
-		s = f[2]
 	}
 
 	if !s.isDate {
@@ -129,7 +185,10 @@ func (f numberFormat) apply(number float64, epoch time.Time) (shown string, othe
 		if strings.ContainsAny(shown, "123456789") {
 			shown = sign + shown
 		}
-		return shown, []string{stored, czechSeparators.Replace(shown), germanSeparators.Replace(shown)}
+		for _, separators := range []*strings.Replacer{czechSeparators, germanSeparators, ungroupedPoint, ungroupedComma} {
+			others = append(others, separators.Replace(shown))
+		}
+		return shown, append(others, stored)
 	}
 	if number < 0 || number > maxSerialDay {
 		return stored, nil
@@ -230,12 +289,36 @@ func (s section) formatDate(days float64, epoch time.Time) (string, time.Time) {
 			fmt.Fprintf(&b, "%0*d", min(len(code), 2), hour)
 		case unit == 'm' && len(code) <= 2 && s.isMinute(i):
 			fmt.Fprintf(&b, "%0*d", len(code), at.Minute())
+		case (unit == 'm' || unit == 'd') && len(code) > 2 && s.language != nil:
+			b.WriteString(s.localName(at, unit, len(code) == 3))
 		default:
 			layouts := dateLayouts[unit]
 			b.WriteString(at.Format(layouts[min(len(code), len(layouts))-1] + t.code[len(code):]))
 		}
 	}
 	return strings.TrimSpace(b.String()), at
+}
+
+// shortMonths holds the abbreviations of Windows, by language.
+var shortMonths = map[string][]string{
+	"en": strings.Fields("Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec"),
+	"cs": strings.Fields("led úno bře dub kvě čvn čvc srp zář říj lis pro"),
+	"de": strings.Fields("Jan Feb Mrz Apr Mai Jun Jul Aug Sep Okt Nov Dez"),
+}
+
+// localName returns the name of a day or a month in the section's language. Czech inflects a month that comes with a day.
+func (s section) localName(at time.Time, unit byte, isShort bool) string {
+	switch {
+	case unit == 'd' && isShort:
+		return s.language.T(at.Format("Mon"))
+	case unit == 'd':
+		return s.language.T(at.Weekday().String())
+	case isShort && shortMonths[s.language.Code] != nil:
+		return shortMonths[s.language.Code][at.Month()-1]
+	case slices.Contains(s.tokens, token{code: "d"}), slices.Contains(s.tokens, token{code: "dd"}):
+		return s.language.T(at.Month().String())
+	}
+	return s.language.T(at.Month().String() + "§alone")
 }
 
 // dateLayouts holds the layouts of package time for each unit, by the length of the placeholder.

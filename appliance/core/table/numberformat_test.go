@@ -8,6 +8,7 @@ import (
 
 func TestNumbersAreDisplayedByTheirFormat(t *testing.T) {
 	const accounting = `_("$"* #,##0.00_);_("$"* \(#,##0.00\);_("$"* "-"??_);_(@_)`
+	const phone = `[<=9999999]###-####;(###) ###-####`
 	for _, c := range []struct {
 		code        string
 		number      float64
@@ -40,7 +41,28 @@ func TestNumbersAreDisplayedByTheirFormat(t *testing.T) {
 		{"yyyy", -1, "-1", ""},
 		{"# ?/?", 0.5, "0.5", ""},
 		{"0.00E+00", 1500, "1500", ""},
-		{`[>999]0,"k";0`, 1500, "1500", ""},
+		{`[>999]0,"k";0`, 1500, "2k", "1500"},
+		{`[>999]0,"k";0`, -5, "-5", ""},
+		{`[>999]0,"k";[=0]"-";0`, -5000, "-5000", ""},
+		{`[>999]0,"k";(0);0.0`, -5, "(5)", ""},
+		{`[>999]0,"k";(0);0.0`, 5, "5.0", ""},
+		{`[Red][<-9.5](0);0`, -10, "(10)", ""},
+		{`[<>1]0" days";0" day"`, 1, "1 day", ""},
+		{`[=1]"yes";[=0]"no"`, 2, "2", ""},
+		{`[>x]0.0`, 2, "2", ""},
+		{"0.0;@", -2, "-2.0", ""},
+		{phone, 2125550188, "(212) 555-0188", "2125550188"},
+		{phone, 9999999, "999-9999", ""},
+		{`#,##0.00\ [$Kč-405]`, 55432.1, "55,432.10 Kč", "55432,10 Kč"},
+		{"#,##0.00", 55432.1, "55,432.10", "55432.10"},
+		{`[$-405]d\.\ mmmm\ yyyy`, 46470, "24. března 2027", "24.3.2027"},
+		{`[$-cs-CZ]ddd mmmm yy;@`, 46470, "st Březen 27", ""},
+		{`[$-1010405]d-mmm`, 46470, "24-bře", ""},
+		{`[$-407]dddd, d. mmmm yyyy`, 46470, "Mittwoch, 24. März 2027", ""},
+		{`[$-C07]mmm yy`, 46470, "Mrz 27", ""},
+		{`[$-de-DE]mmmm`, 46470, "März", ""},
+		{`[$-en-US]ddd d mmm, mmmm`, 46470, "Wed 24 Mar, March", ""},
+		{`[$-40C]mmmm`, 46470, "March", ""},
 	} {
 		got, others := parseFormat(c.code).apply(c.number, new(excel).epoch())
 		if got != c.want || c.other != "" && !slices.Contains(others, c.other) {
@@ -49,8 +71,22 @@ func TestNumbersAreDisplayedByTheirFormat(t *testing.T) {
 	}
 }
 
+func TestADisplayedNumberIsAlsoSpelledWithoutGrouping(t *testing.T) {
+	for _, c := range [][3]string{
+		{"55\u00a0432,10 Kč", "55432.1", "55432,10 Kč"},
+		{"-1.234.567,125", "-1234567.125", "-1234567,125"},
+		{"0.125", "0.125", "0.125"},
+		{"call 602 123", "", "call 602 123"},
+	} {
+		if got := withoutGrouping(c[0], c[1]); got != c[2] {
+			t.Errorf("got %q, want %q", got, c[2])
+		}
+	}
+}
+
 func FuzzNumberFormat(f *testing.F) {
-	for _, code := range []string{`#,##0.00\ [$€-407];(0%)`, "[hh]:mm:ss.00 am/pm", `"`, "[", "_", `\`, "ſ", "0.0.0,", "d0#"} {
+	for _, code := range []string{`#,##0.00\ [$€-407];(0%)`, "[hh]:mm:ss.00 am/pm", `"`, "[", "_", `\`, "ſ", "0.0.0,", "d0#",
+		"[<=9]0;[=]0", "[$-405]dddd mmm mmmmm"} {
 		f.Add(code, 46433.75)
 		f.Add(code, -math.MaxFloat64)
 	}

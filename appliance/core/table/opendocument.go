@@ -3,6 +3,8 @@ package table
 import (
 	"cmp"
 	"encoding/xml"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -55,6 +57,9 @@ func (w *workbook) readOpenDocument() error {
 				if stored := cmp.Or(day, attribute(e, "value")); !strings.Contains(text, stored) {
 					report(stored)
 				}
+				if ungrouped := withoutGrouping(text, attribute(e, "value")); ungrouped != text {
+					report(ungrouped)
+				}
 			} else if date := attribute(e, "date-value"); date != "" && w.options.ISODates {
 				text, _, _ = strings.Cut(date, "T")
 				w.pendingBytes += len(date)
@@ -79,4 +84,19 @@ func repeatCount(e xml.StartElement, name string) int {
 		return 1
 	}
 	return n
+}
+
+// groupSeparator matches a separator of thousands in any locale, with the digits after it.
+var groupSeparator = regexp.MustCompile(`[\pZ.,'’]\d{3}`)
+
+// withoutGrouping removes the separators of thousands from a displayed number. The stored value tells how many there are.
+func withoutGrouping(shown, stored string) string {
+	const maxGroups = 10
+	whole, _, _ := strings.Cut(strings.TrimPrefix(stored, "-"), ".")
+	for _, at := range slices.Backward(groupSeparator.FindAllStringIndex(shown, min(max(len(whole)-1, 0)/3, maxGroups))) {
+		if at[0] > 0 && shown[at[0]-1] >= '0' && shown[at[0]-1] <= '9' {
+			shown = shown[:at[0]] + shown[at[1]-3:]
+		}
+	}
+	return shown
 }
