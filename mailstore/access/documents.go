@@ -63,6 +63,11 @@ func IsDocument(name, mediaType string) bool {
 		strings.HasPrefix(mediaType, "application/vnd.oasis.opendocument.")
 }
 
+// needsExtraction reports whether a file is a document, or a text file whose encoding the extractor has to detect, as the preview does.
+func needsExtraction(name, mediaType, charset string) bool {
+	return IsDocument(name, mediaType) || IsTextFile(name) && charset == ""
+}
+
 // mayHaveDocuments reports whether p has a document, or a container that package display unpacks.
 func mayHaveDocuments(p *mime.Part) bool {
 	if len(p.Children) > 0 {
@@ -70,10 +75,13 @@ func mayHaveDocuments(p *mime.Part) bool {
 	}
 
 	name := strings.ToLower(p.Filename())
+	if name == "" && p.Type == "text" && p.Disposition == "attachment" {
+		name = "attachment.txt" // as package display names it
+	}
 	isTNEF := name == "winmail.dat" || strings.HasSuffix(p.Subtype, "ms-tnef")
 	isCMS := name == "smime.p7m" || strings.HasSuffix(p.Subtype, "pkcs7-mime")
 	isContainer := isTNEF || isCMS || p.Type == "message"
-	return isContainer || IsDocument(name, p.Type+"/"+p.Subtype)
+	return isContainer || needsExtraction(name, p.Type+"/"+p.Subtype, p.Param("charset"))
 }
 
 // findDocuments returns the documents of a message and of the messages attached to it, as far as they can be read.
@@ -88,7 +96,7 @@ func findDocuments(msg *mailstore.Message, raw io.ReaderAt) (documents []*displa
 		p := parts[i]
 		if attached, _ := p.Message(); attached != nil {
 			parts = append(parts, attached.Attachments...)
-		} else if IsDocument(p.Name, p.Type) {
+		} else if needsExtraction(p.Name, p.Type, p.Params["charset"]) {
 			documents = append(documents, p)
 		}
 	}

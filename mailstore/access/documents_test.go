@@ -13,6 +13,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal/journaltest"
@@ -21,7 +24,8 @@ import (
 	"posthouse/mesh"
 )
 
-// documentOffice runs both indexers. The text of a file is its content, and one that starts with "slow" takes 30 seconds.
+// documentOffice runs both indexers. The text of a file is its content in UTF-8 or Windows-1250,
+// and one that starts with "slow" takes 30 seconds.
 type documentOffice struct {
 	*office
 	documents     *DocumentIndexer
@@ -72,6 +76,9 @@ func (o *documentOffice) extract(ctx context.Context, file io.ReadSeeker) (strin
 	}
 	o.extractions.Add(1)
 	text, _ := io.ReadAll(file)
+	if !utf8.Valid(text) {
+		text, _ = charmap.Windows1250.NewDecoder().Bytes(text)
+	}
 	if strings.HasPrefix(string(text), "slow") {
 		wait(ctx, 30*time.Second)
 	}
@@ -131,6 +138,19 @@ func TestATextFileIsSearchedWhateverItsType(t *testing.T) {
 		o.receive(strings.NewReplacer("octet-stream", "vnd.ms-excel", "PDF", "csv").Replace(withFiles("A", "hornbeam;4")))
 		time.Sleep(time.Minute)
 		o.expect(textQuery("hornbeam"), "A 1.csv")
+	})
+}
+
+func TestATextFileWithoutACharsetIsSearchedAsTheExtractorDecodesIt(t *testing.T) {
+	withDocumentOffice(t, func(t *testing.T, o *documentOffice) {
+		receive := func(subject, contentType string) {
+			o.receive(strings.Replace(withFiles(subject, "Dvo\xf8\xe1k"), "application/octet-stream; name=1.PDF", contentType, 1))
+		}
+		receive("A", "text/csv; name=1.csv")
+		receive("B", "text/plain\r\nContent-Disposition: attachment")
+		receive("C", "text/csv; name=1.csv; charset=windows-1252")
+		time.Sleep(time.Minute)
+		o.expect(textQuery("Dvořák"), "B attachment.txt A 1.csv")
 	})
 }
 
