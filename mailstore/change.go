@@ -84,8 +84,9 @@ func (f *Folder) Replace(ctx context.Context, old UID, m AppendMessage) (uidVali
 
 // preparedAppend is a message and its record, which still lacks the UID and the ModSeq.
 type preparedAppend struct {
-	record appendRecord
-	draft  *log.Draft
+	record      appendRecord
+	draft       *log.Draft
+	omitsExcess bool
 }
 
 func (p *preparedAppend) quotaBytes() int64 { return p.record.Size + int64(len(p.record.Structure)) }
@@ -102,7 +103,7 @@ func (f *Folder) prepareAppend(m AppendMessage) (preparedAppend, error) {
 	if m.Received.IsZero() {
 		m.Received = f.mb.s.opt.Now()
 	}
-	return preparedAppend{draft: m.Draft, record: appendRecord{
+	return preparedAppend{draft: m.Draft, omitsExcess: m.OmitsExcess, record: appendRecord{
 		Version: recordVersion, Mailbox: f.mb.id, Folder: f.id,
 		System: sys, Keywords: words, Size: m.Draft.Size(), Time: m.Received.Unix(), Structure: structure,
 	}}, nil
@@ -126,8 +127,12 @@ func (f *Folder) appendPrepared(ctx context.Context, msgs []preparedAppend, old 
 		freed += m.Size
 	}
 	var words keywordTable
+	omitsExcess := !slices.ContainsFunc(msgs, func(m preparedAppend) bool { return !m.omitsExcess })
 	for i := range msgs {
-		if words = words.with(msgs[i].record.Keywords); len(words) > MaxKeywords {
+		if len(words) <= MaxKeywords { // more would only slow the search in words
+			words = words.with(msgs[i].record.Keywords)
+		}
+		if len(msgs[i].record.Keywords) > MaxKeywords || len(words) > MaxKeywords && !omitsExcess {
 			return 0, nil, ErrTooMany
 		}
 		size += msgs[i].quotaBytes()
@@ -145,7 +150,7 @@ func (f *Folder) appendPrepared(ctx context.Context, msgs []preparedAppend, old 
 		f.mb.mu.Unlock()
 		return 0, nil, ErrQuota
 	}
-	if err := f.reserveKeywords(words); err != nil {
+	if err := f.reserveKeywords(words); err != nil && !omitsExcess {
 		f.mb.mu.Unlock()
 		return 0, nil, err
 	}

@@ -130,6 +130,11 @@ func TestEveryWriteReportsTheKeywordsThatItOmits(t *testing.T) {
 			_, err := w.s.Deliver(t.Context(), d)
 			return err
 		},
+		"append": func(w *world) error {
+			m := mailstore.AppendMessage{Draft: w.draft(text("x")), Structure: structure(text("x")), Flags: flags, OmitsExcess: true}
+			_, _, err := w.folder(1, "INBOX").Append(t.Context(), []mailstore.AppendMessage{m})
+			return err
+		},
 		"adoption": func(w *world) error {
 			m := mailstore.AppendMessage{Draft: w.draft(text("x")), Structure: structure(text("x")), Flags: flags}
 			folders := []*mailstore.Folder{w.folder(1, "INBOX")}

@@ -117,6 +117,8 @@ type AppendMessage struct {
 	Structure *mime.Structure
 	Flags     []Flag
 	Received  time.Time // zero: now
+	// OmitsExcess is as in FlagChange. A message that alone has more than MaxKeywords is still refused.
+	OmitsExcess bool
 }
 
 // FlagOp says how SetFlags combines the given flags with the existing ones.

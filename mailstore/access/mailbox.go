@@ -340,6 +340,7 @@ func (m *Mailbox) Add(ctx context.Context, name string, n NewMessage) (ID, error
 	}
 	return m.store(ctx, n, func(a mailstore.AppendMessage) (uint32, mailstore.UID, error) {
 		m.divertNewMarks(ctx, &a)
+		a.OmitsExcess = true
 		return appendOne(ctx, f.Folder, a)
 	})
 }

@@ -76,7 +76,9 @@ func (s *session) newBatch(x *Shared, inner, name string) (batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.mb.NewBatch(f), nil
+	b := s.mb.NewBatch(f)
+	b.OmitsExcess = true // setting the flags is only a SHOULD, and a client would leave a refused message behind
+	return b, nil
 }
 
 // appendMessage reads one message with its flags and date, and adds it unless the command has
