@@ -37,6 +37,18 @@ func ScheduleOnServer(object *ical.Component) {
 	}
 }
 
+// CatchUp gives all events of an object the SEQUENCE of mailed, the Version of a message that the organizer's app has sent, if it is
+// ahead of them. Guests would otherwise ignore the server's next message.
+func CatchUp(object *ical.Component, mailed string) {
+	number := sequenceIn(mailed)
+	if number <= sequenceIn(Version(object)) {
+		return
+	}
+	for _, event := range object.Events() {
+		setSequence(event, number)
+	}
+}
+
 // corrections returns quiet messages for the colleagues and rooms whom the organizer's app notifies. Their calendars ignore the
 // app's own message if its SEQUENCE is lower than one that the server has sent.
 func (c *Calendar) corrections(oldObject, newObject *ical.Component, stamp string) (out []Message) {

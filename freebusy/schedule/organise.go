@@ -5,7 +5,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -85,10 +84,8 @@ func (c *Calendar) prepare(oldObject *ical.Component, oldDates dates, newObject,
 		}
 		setSequence(newEvent, number)
 	}
-	seenSequence, _, wasDeleted := strings.Cut(c.Seen, " ")
-	if wasDeleted && oldObject == nil { // the event is being restored
-		last, _ := strconv.Atoi(seenSequence)
-		setSequence(newEvent, max(sequence(newEvent), last+1))
+	if c.Seen != "" && oldObject == nil { // the event is being restored
+		setSequence(newEvent, max(sequence(newEvent), sequenceIn(c.Seen)+1))
 	}
 	newEvent.Set("DTSTAMP", stamp)
 	c.keepPlace(newEvent, oldEvent)

@@ -269,6 +269,13 @@ func Version(object *ical.Component) (v string) {
 	return v
 }
 
+// sequenceIn returns the SEQUENCE of a Version.
+func sequenceIn(version string) int {
+	digits, _, _ := strings.Cut(version, " ")
+	n, _ := strconv.Atoi(digits)
+	return n
+}
+
 // stamped returns the DTSTAMP of a component.
 func stamped(event *ical.Component) string { return strings.TrimSpace(event.Value("DTSTAMP")) }
 

@@ -100,11 +100,12 @@ type arrival struct {
 
 func (s *Store) newArrival(data *ical.Component, st *mime.Structure, header []byte, from Sender, known bool) *arrival {
 	a := &arrival{data: data, header: header, from: from, isKnown: known, isQuiet: known && isQuiet(header, from)}
-	if len(st.Envelope.From) != 1 {
+	authors := mime.JoinNames(st.Envelope.From)
+	if len(authors) != 1 || authors[0].Email() == "" {
 		return a
 	}
 
-	author := strings.ToLower(st.Envelope.From[0].Mailbox + "@" + st.Envelope.From[0].Host)
+	author := strings.ToLower(authors[0].Email())
 	if !known { // an external reply often has an automated return address, and the attendee's address in From
 		a.from.Is = func(address string) bool { return from.Is(address) || strings.EqualFold(address, author) }
 	}
@@ -145,13 +146,15 @@ func (s *Store) inviteFromOutside(ctx context.Context, m mesh.MailboxID, data *i
 	})
 }
 
-// Answer returns the reply to an invitation that a message contains, or nil.
-func (s *Store) Answer(st *mime.Structure, body transport.Body) (*ical.Component, error) {
-	data, err := s.ReadPart(st, body)
-	if err != nil || data == nil || method(data) != "REPLY" {
-		return nil, err
+// Submitted records in a user's calendar what it must know about the calendar part of a message that the user has sent.
+func (s *Store) Submitted(ctx context.Context, m mesh.MailboxID, data *ical.Component) error {
+	switch method(data) {
+	case "REPLY":
+		return s.Answered(ctx, m, data)
+	case "REQUEST", "CANCEL":
+		return s.recordMailedVersion(ctx, m, data)
 	}
-	return data, nil
+	return nil
 }
 
 // Answered records in a user's calendar a reply that the user has sent by mail. It sends nothing,

@@ -29,6 +29,9 @@ func (w *office) mailFromOutlook(method string, hour, sequence int) {
 	message := "From: eva@x\r\nContent-Type: text/calendar\r\n\r\n" + string(part(method, data))
 	st, err := mime.Parse(strings.NewReader(message), int64(len(message)))
 	w.must(calendars.Written{}, err)
+	submitted, err := w.s.ReadPart(st, text(message))
+	w.must(calendars.Written{}, err)
+	w.must(calendars.Written{}, w.s.Submitted(w.Context(), people["eva@x"], submitted))
 	for _, to := range []string{"jan@x", "room@x"} {
 		from := calendars.Sender{Address: "eva@x", Is: func(a string) bool { return a == "eva@x" }}
 		_, err := w.s.Arrived(w.Context(), people[to], st, text(message), from, true)
@@ -153,6 +156,30 @@ func TestColleaguesFollowTheStoredEventWhenOutlookNumbersLower(t *testing.T) {
 	w.expectHour(0)
 	if got := w.mailTo("jan@x"); len(got) > 0 {
 		t.Errorf("the server has repeated Outlook's mail: %q", got)
+	}
+}
+
+func TestGuestsFollowTheWebmailWhenOutlookNumbersHigher(t *testing.T) {
+	for name, isUploaded := range map[string]bool{"after the upload": true, "without an upload": false} {
+		for _, hour := range []int{12, 0} {
+			t.Run(fmt.Sprint(name, hour), func(t *testing.T) {
+				w := newOffice(t)
+				w.mailFromOutlook("REQUEST", 10, 0)
+				w.upload(10, 0)
+				w.mailFromOutlook("REQUEST", 11, 7)
+				w.mailFromOutlook("REQUEST", 10, 3) // delayed
+				if isUploaded {
+					w.upload(11, 1)
+					if _, stored, _ := w.s.Find(people["eva@x"], "1"); !strings.Contains(string(stored.Data), "SEQUENCE:7\r\n") {
+						t.Errorf("the event has not kept Outlook's number:\n%s", stored.Data)
+					}
+				}
+				w.expectHour(11)
+
+				w.moveTo(hour, calendars.Write{SendsNoMail: true})
+				w.expectHour(hour)
+			})
+		}
 	}
 }
 

@@ -82,12 +82,12 @@ func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := w.s.Answer(st, text(mail))
+	answer, err := w.s.ReadPart(st, text(mail))
 	if err != nil || answer == nil {
 		t.Fatal(answer, err)
 	}
 	for range 2 {
-		if err := w.s.Answered(t.Context(), people["jan@x"], answer); err != nil {
+		if err := w.s.Submitted(t.Context(), people["jan@x"], answer); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -198,5 +198,17 @@ func TestClientAcceptsAnEventBeforeSyncingIt(t *testing.T) {
 	var conflict *calendars.ConflictError // the second time it is an error
 	if _, err := w.write("jan@x", "again.ics", accepted); !errors.As(err, &conflict) || conflict.Name != "of-thunderbird.ics" {
 		t.Error(err)
+	}
+}
+
+func TestReplyCountsAlthoughItsSendersNameHasAnUnquotedComma(t *testing.T) {
+	w := newOffice(t)
+	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jitka@example.net")))
+	reply := strings.Replace(event("1", 10, "eva@x", "jitka@example.net"),
+		"ATTENDEE:mailto:eva@x\r\nATTENDEE:", "DTSTAMP:20270105T100000Z\r\nATTENDEE;PARTSTAT=ACCEPTED:", 1)
+	header := "From: Horka, Jitka <jitka@example.net>\r\nContent-Type: text/calendar; method=REPLY\r\n\r\n"
+	w.arrives("eva@x", "bounces@example.net", header+reply, false)
+	if w.accepted("eva@x", "1") != 1 {
+		t.Error("the reply is not recorded")
 	}
 }

@@ -31,6 +31,9 @@ func (s space) invitationKey(o *ical.Component) string {
 
 const responseSeparator = "|"
 
+// maxVersionBytes limits the recorded schedule.Version of a message, whose DTSTAMP is untrusted.
+const maxVersionBytes = 40
+
 // heldReplyKey is the key of the row with the time at which the last held reply to an event is due, as in the keys of the outbox.
 func (s space) heldReplyKey(uid string) string { return s.uid("s", "held reply\x00"+uid) }
 
@@ -42,7 +45,7 @@ func (s *Store) recordInvitation(ctx context.Context, m mesh.MailboxID, data *ic
 	}
 	return s.update(ctx, m, func(t *rows.Tx) error {
 		key, version := in(m).invitationKey(data), schedule.Version(data)
-		version = version[:min(len(version), 40)] // DTSTAMP is untrusted
+		version = version[:min(len(version), maxVersionBytes)]
 		record, _, err := get[seen](t, key)
 		if known, _, _ := strings.Cut(record.Version, responseSeparator); err == nil && version > known {
 			put(t, key, seen{Version: strings.ReplaceAll(version, responseSeparator, ""), At: s.d.Now().Unix()})

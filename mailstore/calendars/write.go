@@ -249,7 +249,9 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 		who.KeepAttachments(old, data)
 	}
 	data.PackFiles(old)
-	x.takeOverScheduling(w, old, data)
+	if err := x.takeOverScheduling(w, who, uid, old, data); err != nil {
+		return out, err
+	}
 	var tell []schedule.Message
 	var hasResponded bool
 	actingUser := who.ActingUser(old)
@@ -424,7 +426,9 @@ func (x *change) delete(c *Collection, o *Object, w Write) error {
 	if err != nil {
 		return err
 	}
-	x.takeOverScheduling(w, old, nil)
+	if err := x.takeOverScheduling(w, who, o.UID, old, nil); err != nil {
+		return err
+	}
 	var tell []schedule.Message
 	switch {
 	case x.p.Room != nil:

@@ -10,7 +10,7 @@ import (
 	"posthouse/transport/intake"
 )
 
-// WrapRouter wraps the router for submitted mail so that a reply to an invitation also updates the
+// WrapRouter wraps the router for submitted mail so that a scheduling message also updates the
 // sender's own calendar. This works regardless of which office a mail client connects to, because
 // its mail is submitted through the user's home office.
 func (p *Service) WrapRouter(next intake.Router) intake.Router { return replyRouter{next, p} }
@@ -21,7 +21,7 @@ type replyRouter struct {
 }
 
 // Route routes a message with the wrapped router. If the sender is a local user, the returned plan
-// also records invitation replies in that user's calendar. Route implements intake.Router.
+// also records scheduling messages in that user's calendar. Route implements intake.Router.
 func (a replyRouter) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
 	p, fault := a.Router.Route(env, rcpts)
 	if u, ok := a.service.state.Login(env.Login); fault == nil && env.Login != "" && ok && u.Home == a.service.h.Offices.Self() {
@@ -38,20 +38,20 @@ type replyPlan struct {
 }
 
 // Take implements intake.Plan: it accepts a message for delivery and returns its queue ID. If the
-// message is a reply to an invitation, Take also records the reply in the sender's calendar.
+// message has a calendar part, Take also records it in the sender's calendar.
 func (p replyPlan) Take(
 	ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string,
 ) (string, error) {
-	answer, err := p.service.calendars.Answer(s, draft)
+	data, err := p.service.calendars.ReadPart(s, draft)
 	if err != nil {
 		return "", err
 	}
 	queued, err := p.Plan.Take(ctx, env, draft, s, quarantine)
-	if err != nil || answer == nil {
+	if err != nil || data == nil {
 		return queued, err
 	}
-	if err := p.service.calendars.Answered(context.WithoutCancel(ctx), p.mailbox, answer); err != nil { // the reply is sent anyway
-		p.service.h.Log.Warn("cannot record emailed invitation reply in calendar", "user", env.Login, "err", err)
+	if err := p.service.calendars.Submitted(context.WithoutCancel(ctx), p.mailbox, data); err != nil { // the message is sent anyway
+		p.service.h.Log.Warn("cannot record a scheduling message in its sender's calendar", "user", env.Login, "err", err)
 	}
 	return queued, nil
 }
