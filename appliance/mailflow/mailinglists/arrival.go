@@ -151,7 +151,8 @@ func (s *Service) handle(ctx context.Context, t *rows.Tx, l List, m *message, ta
 
 // author returns the address in From, or false unless there is exactly one.
 func (m *message) author() (mime.Address, bool) {
-	from, fields := m.structure.Envelope.From, 0
+	from := mime.JoinNames(m.structure.Envelope.From)
+	fields := 0
 	for f := range mime.Fields(m.header) {
 		if f.Is("From") {
 			fields++
@@ -163,6 +164,9 @@ func (m *message) author() (mime.Address, bool) {
 	return from[0], true
 }
 
+// hasSplitName reports whether an unquoted comma makes the author's name look like further addresses.
+func (m *message) hasSplitName() bool { return len(m.structure.Envelope.From) > 1 }
+
 // authenticate determines who sent m, from the sign-in or from what the filter verified.
 func (s *Service) authenticate(m *message) {
 	author, ok := m.author()
@@ -173,7 +177,7 @@ func (s *Service) authenticate(m *message) {
 	m.from = author.Mailbox + "@" + author.Host
 	switch {
 	case m.env.Origin == transport.OriginOutside:
-		m.isProven, m.isForged = filter.Sender(m.env, m.structure.Envelope.From, m.header, s.isCompanyHost)
+		m.isProven, m.isForged = filter.Sender(m.env, []mime.Address{author}, m.header, s.isCompanyHost)
 	case m.env.Login != "": // the office that accepted the message has checked From against the sign-in
 		m.isProven = true
 	case m.env.Origin != transport.OriginSubmission: // a device or a program; a branch-only office could invent it
@@ -182,6 +186,9 @@ func (s *Service) authenticate(m *message) {
 	}
 	// Members would believe a colleague's address that nothing has verified. Another list of the company has checked that already.
 	if !m.isProven && m.env.List == "" && s.state.IsLocalDomain(author.Host) {
+		m.isForged = true
+	}
+	if !m.isProven && m.hasSplitName() { // DMARC may have skipped such a field instead of failing
 		m.isForged = true
 	}
 }

@@ -52,7 +52,7 @@ func (s *Service) distribute(ctx context.Context, t *rows.Tx, l List, m *message
 func (s *Service) mustRewriteFrom(ctx context.Context, m *message, staysAligned bool) bool {
 	author, ok := m.author()
 	switch {
-	case !ok:
+	case !ok || m.hasSplitName(): // clients and DMARC disagree about the author of such a field
 		return true
 	case s.state.IsLocalDomain(author.Host): // the gateway signs for a colleague's address unless the post came from outside
 		return m.env.Origin == transport.OriginOutside

@@ -98,8 +98,8 @@ func (s *Service) hold(ctx context.Context, t *rows.Tx, l List, m *message, reas
 	}
 	row := heldRow{Envelope: *m.env, Time: s.h.Company.Now().Unix(), Reason: reason, From: m.from, IsAuthorVerified: m.isProven,
 		Subject: oneLine(m.structure.Envelope.Subject), Size: m.body.Size(), Header: fingerprintOf(m.header, len(m.header))}
-	if m.from != "" {
-		row.FromName = oneLine(m.structure.Envelope.From[0].Name)
+	if author, ok := m.author(); ok {
+		row.FromName = oneLine(author.Name)
 	}
 	if row.IsAnnounced, err = s.announce(ctx, t, l, &row); err != nil {
 		return "", err

@@ -97,6 +97,32 @@ func TestPostingRules(t *testing.T) {
 	}
 }
 
+func TestSenderWithAnUnquotedComma(t *testing.T) {
+	const dmarcFails = "Authentication-Results: hq.company.test;\r\n dmarc=fail header.from=example.net\r\n"
+	o := newOffice(t, PolicyAnyone)
+	post := func(name string, m *incoming) string {
+		m.text = strings.Replace(m.text, "From: Joe", "From: "+name, 1)
+		return o.deliver(m)
+	}
+
+	folder := post("Horka, Jitka", o.fromOutside(reader, ""))
+	posts, _ := o.take()
+	if folder != archiveFolder || len(posts) != 1 || !strings.Contains(posts[0].text, "\r\nFrom: \"Horka, Jitka via ") {
+		t.Errorf("the post is in %q, and was sent as %+v", folder, posts)
+	}
+
+	post("Horka, Jitka", o.fromOutside(reader, "").unproven())
+	if held := o.held(); len(held) != 1 || held[0].From != reader || held[0].FromName != "Horka, Jitka" {
+		t.Errorf("an unproven post is held as %+v", held)
+	}
+	if post("Horka, Jitka", o.fromOutside(reader, dmarcFails)) != HeldFolder {
+		t.Error("a post that fails DMARC is not held")
+	}
+	if post(moderator+", Jitka", o.fromOutside(reader, "")) != HeldFolder {
+		t.Error("a post with two addresses is not held")
+	}
+}
+
 func TestAPostThatWasSentBeforeACrashIsNotHeld(t *testing.T) {
 	o := newOffice(t, PolicyMembers)
 	m := o.fromOutside(reader, "")
