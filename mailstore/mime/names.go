@@ -42,6 +42,25 @@ func SplitAddress(name, address string) Address {
 	return a
 }
 
+// QuoteName returns a stored sender as users read and enter it: a name without an address is in quotes. UnquoteName reverses it.
+func QuoteName(address string) string {
+	a := SplitAddress("", address)
+	if !a.lacksDomain() || strings.Contains(a.Mailbox, "@") {
+		return address
+	}
+	return `"` + a.Mailbox + `"`
+}
+
+// UnquoteName returns the stored form of a name in quotes, and any other text unchanged.
+func UnquoteName(text string) string {
+	name, hasStart := strings.CutPrefix(text, `"`)
+	name, hasEnd := strings.CutSuffix(name, `"`)
+	if !hasStart || !hasEnd || strings.Contains(name, "@") {
+		return text
+	}
+	return name + "@" + MissingDomain
+}
+
 func (a Address) isBareWords() bool { return a.Host == MissingDomain && a.Name == "" }
 
 func (a Address) lacksDomain() bool { return a.Host == MissingDomain }

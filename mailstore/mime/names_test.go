@@ -57,3 +57,16 @@ func TestARecordedSenderHasNoPlaceholder(t *testing.T) {
 		}
 	}
 }
+
+func TestQuoteName(t *testing.T) {
+	for stored, want := range map[string]string{
+		"IT Support@MISSING_DOMAIN": `"IT Support"`,
+		"it@example.net":            "it@example.net",
+		`"a@b"`:                     `"a@b"`,
+		"":                          "",
+	} {
+		if got := QuoteName(stored); got != want || UnquoteName(got) != stored {
+			t.Errorf("%q becomes %q, and then %q", stored, got, UnquoteName(got))
+		}
+	}
+}

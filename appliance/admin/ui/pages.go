@@ -28,6 +28,7 @@ var functions = template.FuncMap{
 	"mb":         func(bytes int64) int64 { return bytes >> 20 },
 	"join":       strings.Join,
 	"mailbox":    mime.SplitAddress,
+	"quoteName":  mime.QuoteName,
 	"withoutIDs": binding.DisplayText,
 	"bitRate":    apitypes.FormatBitRate,
 	// typed returns the command if a next step consists of one to run as root. Older offices use "sudo".

@@ -35,6 +35,11 @@ func newMailServer(t *testing.T) (*Server, *fakeOps, *atomic.Pointer[apitypes.Tr
 			if asked.Store(&r); r.Sender == "nobody" {
 				return apitypes.Trace{Since: at, Unreachable: []string{"plzen"}}, nil
 			}
+			if r.Sender == "support" {
+				m := message("Password", apitypes.TraceStep{Action: "delivered"})
+				m.Author, m.AuthorName = "IT Support@MISSING_DOMAIN", ""
+				return apitypes.Trace{Since: at, Messages: []apitypes.TracedMessage{m}}, nil
+			}
 			return apitypes.Trace{Since: at, IsLimited: true, Messages: []apitypes.TracedMessage{
 				message("Invoice 12", apitypes.TraceStep{Action: "delivered", By: "plzen", Folder: "Bills"}),
 				message("Invoice 13", apitypes.TraceStep{Action: "waits", Detail: reason}),
@@ -86,6 +91,7 @@ func TestMailPages(t *testing.T) {
 	}
 	check("/mail?q=bank&days=30", `href="/mail/trace" aria-current`, "data-still", "Example Bank", "envelope sender: bounce-123@",
 		"chose the folder “Bills”", "Only the newest matches", "posthouse trace &#39;bank&#39; --since 30d")
+	check(tracePath+"?sender=support", "<bdi>IT Support</bdi>", "/mail/remove?sender=%22IT%20Support%22&amp;")
 	check(tracePath+"?sender=nobody", "No messages found", "Sender: <b>nobody</b>", "did not respond: plzen", "?days=30&amp;sender=nobody")
 	check("/mail", "14 messages", "13 messages at the office hq", `href="/system/office?name=plzen"`, "Invoice 13", "Message 19", "11 more")
 	check("/mail/quarantine", "Spam 276", "Viruses 12", "Blocked attachments 24")

@@ -358,5 +358,5 @@ func within(name, folder string) bool {
 // about reports whether a message has text in its subject or sender.
 func about(e *mime.Envelope, text string) bool {
 	has := textsearch.Phrase(text, strings.ToLower).Matches
-	return has(e.Subject) || slices.ContainsFunc(e.From, func(a mime.Address) bool { return has(a.Name) || has(a.Mailbox+"@"+a.Host) })
+	return has(e.Subject) || slices.ContainsFunc(e.ForDisplay().From, func(a mime.Address) bool { return has(a.Label()) || has(a.Email()) })
 }

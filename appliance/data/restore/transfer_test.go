@@ -42,3 +42,13 @@ func TestWholeAddressSelectsOnlyItsMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestSenderIsSelectedByTheNameThatUsersSee(t *testing.T) {
+	e := &mime.Envelope{}
+	e.From, _ = mime.ParseAddresses([]byte("Horka, Jitka <jitka@x.test>, Support"), mime.MaxAddresses)
+	for text, want := range map[string]bool{"horka, jitka": true, "jitka@x.test": true, "support": true, "domain": false} {
+		if about(e, text) != want {
+			t.Errorf("%q: want %v", text, want)
+		}
+	}
+}

@@ -98,9 +98,11 @@ func FuzzSender(f *testing.F) {
 		contentOfText(t, text)
 		header, _ := mime.ReadEnvelope(strings.NewReader(text), int64(len(text)))
 		sender := senderOf(header.From)
-		q, err := completeSearch(apitypes.MessageSearch{Sender: sender}, time.Unix(1_800_000_000, 0))
-		if err != nil || q.Sender != sender {
-			t.Errorf("a search for %q looks for %q: %v", sender, q.Sender, err)
+		for _, entered := range []string{sender, mime.QuoteName(sender)} {
+			q, err := completeSearch(apitypes.MessageSearch{Sender: entered}, time.Unix(1_800_000_000, 0))
+			if err != nil || q.Sender != sender {
+				t.Errorf("a search for %q looks for %q: %v", entered, q.Sender, err)
+			}
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mailstore/mime"
 )
 
 const (
@@ -35,9 +36,9 @@ func (s *Service) preview(ctx context.Context, q apitypes.MessageSearch) (none a
 		return none, err
 	}
 
-	text := fmt.Sprintf("Searched all mailboxes for mail from %s", q.Sender)
+	text := fmt.Sprintf("Searched all mailboxes for mail from %s", mime.QuoteName(q.Sender))
 	if detail := strings.TrimSpace(q.Subject + " " + q.MessageID); detail != "" {
-		text = fmt.Sprintf("Searched all mailboxes for “%s” in mail from %s", clip(detail, maxSubjectRunes), q.Sender)
+		text = fmt.Sprintf("Searched all mailboxes for “%s” in mail from %s", clip(detail, maxSubjectRunes), mime.QuoteName(q.Sender))
 	}
 	if err := s.h.Company.RecordAudit(ctx, text); err != nil {
 		return none, err
@@ -86,7 +87,8 @@ func (s *Service) confirmRemoval(ctx context.Context, r apitypes.MessageRemovalR
 		return apitypes.Confirmation{}, nil
 	}
 
-	c := apitypes.Confirmf("The selected mail from %s is removed from all mailboxes. Copies found: %d.", found.Search.Sender, copies).
+	sender := mime.QuoteName(found.Search.Sender)
+	c := apitypes.Confirmf("The selected mail from %s is removed from all mailboxes. Copies found: %d.", sender, copies).
 		WithLine("Users are not notified, and cannot recover it. You can undo the removal for 14 days.").
 		WithLine("The archive and the backups keep their copies.")
 	if len(found.Unreachable) > 0 {
@@ -138,7 +140,7 @@ func (s *Service) remove(ctx context.Context, r apitypes.MessageRemovalRequest) 
 	}
 
 	if o.ID == blank.ID {
-		s.audit(ctx, fmt.Sprintf("Removed “%s” from %s from all mailboxes (removal %s)", o.Subject, o.Sender, o.ID))
+		s.audit(ctx, fmt.Sprintf("Removed “%s” from %s from all mailboxes (removal %s)", o.Subject, mime.QuoteName(o.Sender), o.ID))
 	}
 	return s.awaitOffices(ctx, &o), nil
 }
@@ -196,7 +198,8 @@ func (s *Service) confirmUndo(_ context.Context, ref apitypes.MessageRemovalRef)
 		return apitypes.Confirmation{}, err
 	}
 
-	c := apitypes.Confirmf("“%s” from %s returns to the mailboxes. Copies removed: %d.", o.Subject, o.Sender, s.describe(o).Removed)
+	sender := mime.QuoteName(o.Sender)
+	c := apitypes.Confirmf("“%s” from %s returns to the mailboxes. Copies removed: %d.", o.Subject, sender, s.describe(o).Removed)
 	overlaps := func(other order) bool {
 		return other.ID != o.ID && slices.ContainsFunc(other.Contents, func(content string) bool { return slices.Contains(o.Contents, content) })
 	}
@@ -223,7 +226,7 @@ func (s *Service) undo(ctx context.Context, ref apitypes.MessageRemovalRef) (non
 		return none, err
 	}
 
-	s.audit(ctx, fmt.Sprintf("Put “%s” from %s back into the mailboxes (removal %s)", o.Subject, o.Sender, o.ID))
+	s.audit(ctx, fmt.Sprintf("Put “%s” from %s back into the mailboxes (removal %s)", o.Subject, mime.QuoteName(o.Sender), o.ID))
 	return s.awaitOffices(ctx, o), nil
 }
 
@@ -248,7 +251,7 @@ func (s *Service) list(context.Context) (apitypes.MessageRemovals, error) {
 			result.Reports = append(result.Reports, apitypes.PhishingReport{
 				At:        r.At,
 				By:        s.addressOf(r.Mailbox),
-				Sender:    r.Sender,
+				Sender:    mime.QuoteName(r.Sender),
 				Subject:   r.Subject,
 				Received:  r.Received,
 				Content:   r.Content,

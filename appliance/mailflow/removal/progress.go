@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
+	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
@@ -122,7 +123,7 @@ func (s *Service) describe(o *order) apitypes.MessageRemoval {
 		ID:        o.ID,
 		At:        time.Unix(o.At, 0).UTC(),
 		By:        o.By,
-		Sender:    o.Sender,
+		Sender:    mime.QuoteName(o.Sender),
 		Subject:   o.Subject,
 		Contents:  o.Contents,
 		Since:     time.Unix(o.Since, 0).UTC(),
@@ -134,7 +135,7 @@ func (s *Service) describe(o *order) apitypes.MessageRemoval {
 	if end := r.At.Add(undoPeriod); !o.IsUndone && s.h.Now().Before(end) {
 		r.UndoUntil = end
 	}
-	address, err := mesh.ParseAddress(o.Sender)
+	address, err := mesh.ParseAddress(r.Sender) // a name alone cannot be blocked
 	r.CanBlock = err == nil && !s.h.Company.State().IsLocalDomain(address.Domain)
 
 	for _, office := range s.h.Company.State().Members() {

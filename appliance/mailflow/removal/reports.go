@@ -74,7 +74,7 @@ func (s *Service) Report(ctx context.Context, by mesh.MailboxID, received time.T
 	if err := s.publish(ctx, reportPieces.Name+"/"+by.String()+"/"+content, r); err != nil {
 		return err
 	}
-	sender := mime.SplitAddress("", r.Sender).Label()
+	sender := mime.QuoteName(r.Sender)
 	s.h.Alerts.Set(alerts.Warningf(alerts.PhishingReported, r.Sender, "A user has reported mail from %s as phishing.", sender).
 		WithNext("Review the report in the admin console. Then remove the message, or acknowledge this alert."))
 	return nil

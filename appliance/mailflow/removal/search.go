@@ -43,7 +43,7 @@ var searchCall = peer.Call[apitypes.MessageSearch, apitypes.RemovalPreview]{Path
 
 // completeSearch checks a search, and fills in its period.
 func completeSearch(q apitypes.MessageSearch, now time.Time) (apitypes.MessageSearch, error) {
-	q.Sender = normalSender(q.Sender)
+	q.Sender = normalSender(mime.UnquoteName(strings.TrimSpace(q.Sender)))
 	q.Subject = strings.TrimSpace(q.Subject)
 	q.MessageID = strings.Trim(q.MessageID, "<> ")
 	if end := now.Truncate(time.Second).Add(time.Second); q.Until.IsZero() || q.Until.After(end) {
