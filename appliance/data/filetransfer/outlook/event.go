@@ -146,6 +146,7 @@ func (c *converter) repeat(object *ical.Component, item *pst.Object, s *series) 
 		x.apply(changed, item)
 		if own := details[x.start]; own != nil {
 			c.applyDetails(changed, x, own, item)
+			delete(details, x.start) // an untrusted item could move thousands of dates to this time
 		}
 		object.Sub = append(object.Sub, changed)
 	}

@@ -44,6 +44,7 @@ func ConvertWinmail(data []byte, envelope *mime.Envelope) (*ical.Component, erro
 		return nil, nil
 	}
 	class := meetingClasses[i]
+	header := envelope.ForDisplay()
 
 	mailbox := &Mailbox{options: Options{Zone: time.UTC, Directory: &Directory{}}, zones: map[zoneKey]*time.Location{}}
 	c := &converter{Mailbox: mailbox, fileBytes: maxEntryFileBytes}
@@ -57,11 +58,11 @@ func ConvertWinmail(data []byte, envelope *mime.Envelope) (*ical.Component, erro
 		object.Sub = slices.DeleteFunc(object.Sub, func(e *ical.Component) bool { return e.Name == "VEVENT" && e != main })
 	}
 
-	if len(object.Sub)*(len(envelope.To)+len(envelope.Cc)) > maxWinmailGuests {
+	if len(object.Sub)*(len(header.To)+len(header.Cc)) > maxWinmailGuests {
 		return nil, fmt.Errorf("%w: %w", ical.ErrInvalid, pst.ErrTooLarge)
 	}
 	for _, e := range object.Events() {
-		c.addEnvelope(e, item, class, envelope)
+		c.addEnvelope(e, item, class, &header)
 	}
 	return object, nil
 }
@@ -90,15 +91,24 @@ func (c *converter) addEnvelope(e *ical.Component, item *pst.Object, class meeti
 			e.Del("DESCRIPTION")
 			e.SetText("COMMENT", note)
 		}
-		c.addFromHeader(e, "ORGANIZER", envelope.To[:min(1, len(envelope.To))], "", "")
-		c.addFromHeader(e, "ATTENDEE", envelope.From[:min(1, len(envelope.From))], "PARTSTAT", class.response)
+		c.addFromHeader(e, "ORGANIZER", firstAddress(envelope.To), "", "")
+		c.addFromHeader(e, "ATTENDEE", firstAddress(envelope.From), "PARTSTAT", class.response)
 	default:
 		if e.Get("ORGANIZER") == nil {
-			c.addFromHeader(e, "ORGANIZER", envelope.From[:min(1, len(envelope.From))], "", "")
+			c.addFromHeader(e, "ORGANIZER", firstAddress(envelope.From), "", "")
 		}
 		c.addFromHeader(e, "ATTENDEE", envelope.To, "RSVP", "TRUE")
 		c.addFromHeader(e, "ATTENDEE", envelope.Cc, "ROLE", "OPT-PARTICIPANT")
 	}
+}
+
+// firstAddress returns the first entry that has an address, as a list, or nil.
+func firstAddress(list []mime.Address) []mime.Address {
+	i := slices.IndexFunc(list, func(a mime.Address) bool { return a.Email() != "" })
+	if i < 0 {
+		return nil
+	}
+	return list[i : i+1]
 }
 
 func isParticipant(p *ical.Property) bool { return p.Name == "ORGANIZER" || p.Name == "ATTENDEE" }
@@ -111,8 +121,8 @@ func (c *converter) addFromHeader(e *ical.Component, name string, list []mime.Ad
 	}
 
 	for _, a := range list {
-		address := strings.ToLower(smtpAddress(a.Mailbox + "@" + a.Host))
-		if isListed[address] || a.Host == mime.MissingDomain {
+		address := strings.ToLower(smtpAddress(a.Email()))
+		if isListed[address] {
 			continue
 		}
 		isListed[address] = true

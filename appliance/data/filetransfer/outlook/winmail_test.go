@@ -1,6 +1,7 @@
 package outlook
 
 import (
+	"encoding/binary"
 	"errors"
 	"strings"
 	"testing"
@@ -28,12 +29,12 @@ func winmail(class string, more ...[]byte) []byte {
 }
 
 // winmailSeries has a changed date with a text of its own, and guests with and without an Internet address.
-func winmailSeries() []byte {
+func winmailSeries(pattern []byte) []byte {
 	changed := build.Stream(meetingProperties("IPM.OLE.CLASS", "2007-04-16 18:00", build.String(0x1000, "Other agenda")))
 	return build.Stream(
 		meetingProperties("IPM.Schedule.Meeting.Request", "2007-03-26 17:00", build.InAppointment(build.Int(0x8217, 3)),
 			build.InAppointment(build.Int(0x8201, 4)), build.String(0x5d02, "boss@example.net"),
-			build.InAppointment(build.Property(0x0102, 0x8216, unhex(changedExample))),
+			build.InAppointment(build.Property(0x0102, 0x8216, pattern)),
 			build.InAppointment(build.Property(0x0102, 0x8260, unhex(zoneExample)))),
 		build.Recipients([][]byte{build.String(0x3003, "/o=Firm/cn=left")}, [][]byte{build.String(0x39fe, "max@example.net")}),
 		build.File("", nil, build.Int(0x7ffd, 2), build.Embedded(changed)), build.File("a.txt", []byte("abc")))
@@ -52,7 +53,8 @@ func TestMeetingsInWinmail(t *testing.T) {
 		"a response": {winmail("IPM.Schedule.Meeting.Resp.Neg", build.String(0x1000, "Away")), []string{"METHOD:REPLY", "COMMENT:Away",
 			"ORGANIZER:mailto:anna@company.test", "PARTSTAT=DECLINED:mailto:jitka@example.net", "!ida@"}},
 		"an appointment": {winmail("IPM.Appointment"), []string{"METHOD:PUBLISH", "!ATTENDEE"}},
-		"a series": {winmailSeries(), []string{"RRULE:FREQ=WEEKLY", "RECURRENCE-ID", "DESCRIPTION:Other agenda", "SEQUENCE:4",
+		"a series": {winmailSeries(unhex(changedExample)), []string{
+			"RRULE:FREQ=WEEKLY", "RECURRENCE-ID", "DESCRIPTION:Other agenda", "SEQUENCE:4",
 			"ORGANIZER:mailto:boss@example.net", "mailto:max@example.net", "mailto:anna@", "!jitka@", "!invalid:", "!ATTACH"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,6 +65,38 @@ func TestMeetingsInWinmail(t *testing.T) {
 			expect(t, strings.ReplaceAll(string(object.Bytes()), "\r\n ", ""), test.want...)
 		})
 	}
+}
+
+// Otherwise, a small message could repeat one long list of guests thousands of times.
+func TestDetailsOfAChangedDateAreUsedOnce(t *testing.T) {
+	const count, firstOriginalStart = 20, 0x0cbc98f8
+	start, _, _ := strings.Cut(changedExample, "01003499BC0C")
+	pattern := binary.LittleEndian.AppendUint16(unhex(start), count)
+	for week := range uint32(count) {
+		pattern = append(pattern, unhex("3499BC0C5299BC0C")...) // all move to the same time
+		pattern = binary.LittleEndian.AppendUint32(pattern, firstOriginalStart+week*7*minutesPerDay)
+		pattern = append(pattern, 0, 0)
+	}
+
+	object, err := ConvertWinmail(winmailSeries(pattern), winmailEnvelope)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if copies := strings.Count(string(object.Bytes()), "Other agenda"); copies != 1 || len(object.Events()) != 1+count {
+		t.Errorf("%d of %d events have the details", copies, len(object.Events()))
+	}
+}
+
+func TestWinmailFromNamesWithUnquotedCommas(t *testing.T) {
+	var envelope mime.Envelope
+	envelope.From, _ = mime.ParseAddresses([]byte("Horka, Jitka <jitka@example.net>"), mime.MaxAddresses)
+	envelope.To, _ = mime.ParseAddresses([]byte("Nova, Anna <anna@company.test>"), mime.MaxAddresses)
+	object, err := ConvertWinmail(winmail("IPM.Schedule.Meeting.Resp.Neg"), &envelope)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, strings.ReplaceAll(string(object.Bytes()), "\r\n ", ""), `ORGANIZER;CN="Nova, Anna":mailto:anna@company.test`,
+		`CN="Horka, Jitka";PARTSTAT=DECLINED:mailto:jitka@example.net`)
 }
 
 func TestWinmailWithoutAUsableMeeting(t *testing.T) {
@@ -80,7 +114,7 @@ func TestWinmailWithoutAUsableMeeting(t *testing.T) {
 }
 
 func FuzzWinmail(f *testing.F) {
-	f.Add(winmailSeries())
+	f.Add(winmailSeries(unhex(changedExample)))
 	f.Add(winmail("IPM.Schedule.Meeting.Resp.Pos"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		object, _ := ConvertWinmail(data, winmailEnvelope)
