@@ -69,21 +69,15 @@ func senderOf(e *mime.Envelope) string {
 	if len(e.Sender) == 0 || slices.EqualFunc(e.Sender, e.From, isSame) {
 		return ""
 	}
-	if sender := e.Sender[0]; sender.Host != "" && sender.Host != mime.MissingDomain {
-		return sender.Mailbox + "@" + sender.Host
-	}
-	return ""
+	return e.Sender[0].Email()
 }
 
 func displayNames(list []mime.Address) string {
 	var all []string
 	for _, a := range list {
 		if a.Host != "" || a.Name != "" {
-			all = append(all, a.Label())
+			all = append(all, strings.ReplaceAll(a.Label(), ";", ",")) // a semicolon separates names (MS-ASEMAIL section 2.2.2.29)
 		}
-	}
-	for i, name := range all {
-		all[i] = strings.ReplaceAll(name, ";", ",") // a semicolon separates names (MS-ASEMAIL section 2.2.2.29)
 	}
 	return strings.Join(all, "; ")
 }

@@ -55,9 +55,10 @@ func TestRealLayouts(t *testing.T) {
 		{"Outlook's wrapper", "a/Top of Personal Folders/Inbox/Inbox.mbox;a/Top of Personal Folders/Inbox/A/A.mbox;a/Recovered/Recovered.mbox",
 			"mbox=Inbox(1), mbox=Inbox|A(1), mbox=Recovered(1)"},
 		{"an export from Microsoft 365", "a/Top-of-Information-Store/Inbox/mbox;a/Top-of-Information-Store/Sent-Items/A-B/mbox;" +
-			"a/Top-of-Information-Store/Inbox/Recoverable-Items/mbox;a/Recoverable-Items/Purges/1.eml=eml;a/Recoverable-Items/Versions/1.ics=ics;" +
-			"a/TeamsMessagesData/mbox;a/Other/mbox", "a/Recoverable-Items 2×: " + ErrPurged.Error() + ", a/TeamsMessagesData 1×: " +
-			ErrServiceData.Error() + ", mbox=Inbox(1), mbox=Inbox|Recoverable-Items(1), mbox=Other(1), mbox=Sent Items|A-B(1)"},
+			"a/Top-of-Information-Store/Inbox/Recoverable-Items/mbox;a/Recoverable-Items/Purges/1.eml=eml;" +
+			"a/Recoverable-Items/Versions/1.ics=ics;a/TeamsMessagesData/mbox;a/Other/mbox",
+			"a/Recoverable-Items 2×: " + ErrPurged.Error() + ", a/TeamsMessagesData 1×: " + ErrServiceData.Error() +
+				", mbox=Inbox(1), mbox=Inbox|Recoverable-Items(1), mbox=Other(1), mbox=Sent Items|A-B(1)"},
 		{"a subfolder with its parent's name", "A.mbox;A/A.mbox", "mbox=A(1), mbox=A|A(1)"},
 		{"a wrapper with a folder's name", "A/A.mbox;A/B.mbox;A/mbox", "mbox=A(1), mbox=B(1), mbox=mbox(1)"},
 		{"an inbox in a subfolder", "Old/Inbox.mbox;Work.mbox", "mbox=Old|Inbox(1), mbox=Work(1)"},
