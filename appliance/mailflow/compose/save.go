@@ -186,6 +186,17 @@ func hasSameFiles(a, b []File) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(f File) bool { return !slices.ContainsFunc(b, f.isSame) })
 }
 
+// SaveAfterSending stores an edit that Save has refused with ErrSent as a separate draft. It returns ErrSent too if the edit
+// has no changes of its own, or is what was sent. sentRevision is as in Edit.Repeats.
+func (s *Store) SaveAfterSending(ctx context.Context, a *Account, e Edit, sentRevision uint64) (*Result, error) {
+	_, baseDigest := parseVersion(e.Base)
+	next := e.merge(nil)
+	if e.Repeats(sentRevision) || e.Uploads == nil && next.digest() == baseDigest {
+		return nil, ErrSent
+	}
+	return s.saveCopy(ctx, a, e, nil)
+}
+
 // saveCopy stores the edit of a stale tab as a separate draft. The newer state may be nil.
 func (s *Store) saveCopy(ctx context.Context, a *Account, e Edit, newer *Saved) (*Result, error) {
 	if newer != nil {

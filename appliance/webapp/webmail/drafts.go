@@ -102,7 +102,10 @@ func (s *Webmail) saveForm(v *request, f *postedForm) error {
 	result, err := s.drafts.Save(v.Context(), account, e)
 	if errors.Is(err, compose.ErrSent) && e.Reason == compose.Send {
 		return s.confirmRepeatedSend(v, f)
-	} else if err != nil {
+	} else if errors.Is(err, compose.ErrSent) {
+		result, err = s.saveAfterSending(v, account, e)
+	}
+	if err != nil {
 		return err
 	}
 	isAutosave := do == "save" && f.Has("script")
@@ -123,6 +126,18 @@ func (s *Webmail) saveForm(v *request, f *postedForm) error {
 		return s.sendDraft(v, account, f, result, form)
 	}
 	return redirectToDraft(v, result.Saved, f.Get("back"), "yes")
+}
+
+// saveAfterSending keeps what the user has typed in one window after sending the draft from another.
+func (s *Webmail) saveAfterSending(v *request, account *compose.Account, e compose.Edit) (*compose.Result, error) {
+	status, err := s.d.Outbox.Status(v.User.Mailbox, e.Draft.ID)
+	if err != nil {
+		return nil, err
+	}
+	if status.IsScheduled {
+		return nil, compose.ErrSent
+	}
+	return s.drafts.SaveAfterSending(v.Context(), account, e, status.Revision)
 }
 
 func redirectToDraft(v *request, saved *compose.Saved, back, isSaved string) error {
@@ -150,6 +165,9 @@ func (s *Webmail) resultForm(v *request, f *postedForm, result *compose.Result) 
 	if result.IsCopy {
 		form.Conflict = v.Lang.T("This draft was changed in another window or mail client. Your version was saved as a separate draft.")
 		form.ConflictURL = draftURL(f.edit.Draft.ID, f.edit.Draft.From, url.Values{"back": {form.Back}})
+		if isSent, _ := s.isSent(v.User.Mailbox, f.edit.Draft.ID); isSent { // without the status, the other text serves
+			form.Conflict = v.Lang.T("This message has been sent meanwhile. Your later changes were saved as a separate draft.")
+		}
 	}
 	if result.Refusal != nil {
 		code, form.Error = http.StatusRequestEntityTooLarge, explainDraftError(v, result.Refusal).Error()

@@ -123,12 +123,28 @@ func TestSendHappensOnce(t *testing.T) {
 	}
 	for range 2 { // before and after the undo period
 		f.get(tab.write("One").press("send").want(t, http.StatusNoContent).Header().Get("Location")).want(t, http.StatusOK, "1 message sent")
-		tab.write("One, and more").press("save").want(t, http.StatusConflict, "can no longer be edited")
-		tab.press("send").want(t, http.StatusConflict, "can no longer be edited")
+		tab.press("save").want(t, http.StatusConflict, "can no longer be edited")
+		tab.write("One, and more").press("send").want(t, http.StatusConflict, "can no longer be edited")
 		f.get("/webmail/write?id="+tab.fields.Get("id")).want(t, http.StatusSeeOther)
 		if f.wantDrafts(); len(f.sent()) != 1 {
 			t.Fatalf("%d messages were sent", len(f.sent()))
 		}
+	}
+}
+
+func TestTextTypedInASecondTabSurvivesSending(t *testing.T) {
+	f := newFormFixture(t)
+	first := f.openTab(offerQuery).write("One")
+	first.press("save")
+	idle := f.openTab("id=" + first.fields.Get("id"))
+	second := f.openTab("id=" + first.fields.Get("id"))
+	first.write("Two").press("send").want(t, http.StatusNoContent)
+
+	idle.press("save").want(t, http.StatusConflict, "can no longer be edited")
+	f.wantDrafts()
+	second.write("One, and more").press("save").want(t, http.StatusOK, "has been sent meanwhile")
+	if f.wantDrafts("One, and more"); len(f.sent()) != 1 {
+		t.Errorf("%d messages were sent", len(f.sent()))
 	}
 }
 
