@@ -23,7 +23,7 @@ const (
 	// MaxSizeWithFiles limits the input of Fit, in bytes.
 	MaxSizeWithFiles = 32 * MaxSize
 
-	// omittedFileProperty takes the place of a file that Fit has left out.
+	// omittedFileProperty takes the place of a file that Fit has left out. Its value is the file's ContentID.
 	omittedFileProperty = "X-POSTHOUSE-OMITTED-FILE"
 )
 
@@ -217,22 +217,32 @@ func (c *Component) fit() {
 	for _, event := range c.Sub {
 		for i, p := range event.Props {
 			if p.IsFile() && isOmitted[p.ContentID()] {
-				event.Props[i] = &Property{Name: omittedFileProperty, Value: "TRUE"}
+				event.Props[i] = &Property{Name: omittedFileProperty, Value: p.ContentID()}
 				event.Props[i].SetParam("FILENAME", p.FileName())
 			}
 		}
 	}
 }
 
-// OmittedFiles returns the untrusted names of the files that Fit has left out of an event, which may be nil. A name may be "".
-func (c *Component) OmittedFiles() (names []string) {
+// OmittedFiles returns a property for each file that Fit has left out of an event, which may be nil. It has the file's
+// FileName, and its ContentID as the value.
+func (c *Component) OmittedFiles() []*Property {
 	if c == nil {
 		return nil
 	}
-	for _, p := range c.All(omittedFileProperty) {
-		names = append(names, p.FileName())
+	return c.All(omittedFileProperty)
+}
+
+// FindFile returns the file with a ContentID in data that has not passed Fit, or nil.
+func FindFile(data []byte, id string) *Property {
+	if len(data) > MaxSizeWithFiles {
+		return nil
 	}
-	return names
+	object, err := parseAnySize(data, "VCALENDAR", false)
+	if err != nil {
+		return nil
+	}
+	return object.Files()[id]
 }
 
 // HasOmittedFile reports whether Fit has left a file out of any event of the object c.

@@ -83,6 +83,12 @@ func (c *Calendar) corrections(oldObject, newObject *ical.Component, stamp strin
 // because the organizer's app decides whom to invite.
 func IsCorrection(msg *ical.Component) bool { return msg.Get(correctionProperty) != nil }
 
+// answersEarlierVersion reports whether a reply in msg predates a change of the organizer's event that needs a new response.
+func (c *Calendar) answersEarlierVersion(msg, reply, object, event *ical.Component, guest *ical.Property) bool {
+	isOlder := sequence(reply) < sequence(event)
+	return isOlder && !c.answersCurrentTime(msg, reply, object, event, guest) && !c.answersMigratedCopy(msg, reply, object, event)
+}
+
 // answersCurrentTime reports whether a reply in msg is about the time that the organizer's event has now, whatever its SEQUENCE.
 func (c *Calendar) answersCurrentTime(msg, reply, object, event *ical.Component, guest *ical.Property) bool {
 	if reply.Get("DTSTART") == nil || c.start(msg, reply) != c.start(object, event) {

@@ -48,6 +48,8 @@ type Meeting struct {
 	IsUnapplied bool
 	// CanApply is set if the owner's meeting lacks the response in a REPLY, and IsUninvited if applying it adds a guest.
 	CanApply, IsUninvited bool
+	// IsOutdated is set if a REPLY is about an earlier version of the owner's meeting.
+	IsOutdated bool
 	// Comment is the organizer's, in a DECLINECOUNTER.
 	Comment string
 	// CanRemove is set if the message cancels an event that the calendar still has.
@@ -110,6 +112,9 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 			meeting.Cancelled = date != seriesKey && storedDates.series() != nil
 		case method == "REPLY" || method == "DECLINECOUNTER" || c.Ours(organizer) || !newer(sent, own):
 			meeting.Changed = method == "REQUEST" && !c.sameDates(stored, own, msg, sent)
+			if guest := c.attendee(own, meeting.Sender.Address); method == "REPLY" && guest != nil {
+				meeting.IsOutdated = c.answersEarlierVersion(msg, sent, stored, own, guest)
+			}
 			object = stored
 			event = own
 		default: // the sender could not be verified

@@ -318,8 +318,7 @@ func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) 
 // isOutdatedReply reports whether a reply in msg is about an earlier time of the organizer's event, or is not later than
 // the guest's last reply.
 func (c *Calendar) isOutdatedReply(msg, reply, object, event *ical.Component, guest *ical.Property) bool {
-	isOlder := sequence(reply) < sequence(event)
-	if isOlder && !c.answersCurrentTime(msg, reply, object, event, guest) && !c.answersMigratedCopy(msg, reply, object, event) {
+	if c.answersEarlierVersion(msg, reply, object, event, guest) {
 		return true
 	}
 	if stamped(reply) <= guest.Param(replied) {

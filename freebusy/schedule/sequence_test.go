@@ -155,5 +155,8 @@ func TestOlderReplyCountsIfItStatesTheCurrentTime(t *testing.T) {
 		if got := newCompany(t).calendar("eva@x").Receive(stored, reply, is(address), true, false); (got.Object != nil) != test.counts {
 			t.Errorf("%s: %+v, want counted = %t", test.name, got, test.counts)
 		}
+		if got := newCompany(t).calendar("eva@x").Meeting(stored, AnswerOf(reply, is(address))); got.IsOutdated == test.counts {
+			t.Errorf("%s: the summary has IsOutdated = %t", test.name, got.IsOutdated)
+		}
 	}
 }

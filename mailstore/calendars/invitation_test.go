@@ -171,8 +171,8 @@ func TestEventIsStoredWithoutAFileThatDoesNotFit(t *testing.T) {
 		t.Fatal("the event is missing:", err)
 	}
 	object, _ := ical.Parse(stored.Data)
-	if names := object.Events()[0].OmittedFiles(); !slices.Equal(names, []string{"plan.pdf"}) || object.FileBytes() != 1000 {
-		t.Errorf("omitted %q, kept %d bytes", names, object.FileBytes())
+	if omitted := object.Events()[0].OmittedFiles(); len(omitted) != 1 || omitted[0].FileName() != "plan.pdf" || object.FileBytes() != 1000 {
+		t.Errorf("omitted %v, kept %d bytes", omitted, object.FileBytes())
 	}
 
 	if item, err := calendars.ParseMigrationItem(calendars.Calendar, []byte(large)); err != nil || !item.HasLostFile {

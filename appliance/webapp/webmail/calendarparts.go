@@ -78,6 +78,21 @@ func parsePublished(text []byte) *ical.Component {
 
 // readCalendarPart leaves out the files that do not fit in an event. If only the Content-Type has the method, it adds a METHOD.
 func readCalendarPart(v *request, m *access.Message, p *access.Part) ([]byte, error) {
+	data, err := readWithFiles(v, m, p)
+	data = ical.Fit(data)
+	for _, param := range p.Params {
+		if param.Name == "method" && !bytes.Contains(data, []byte("\nMETHOD:")) {
+			if c, err := ical.Parse(data); err == nil {
+				c.Set("METHOD", param.Value)
+				data = c.Bytes()
+			}
+		}
+	}
+	return data, err
+}
+
+// readWithFiles returns a calendar part in UTF-8. It reads at most one byte more than ical.Fit accepts.
+func readWithFiles(v *request, m *access.Message, p *access.Part) ([]byte, error) {
 	var r io.ReadCloser
 	var err error
 	if isCalendarText(p) {
@@ -90,15 +105,5 @@ func readCalendarPart(v *request, m *access.Message, p *access.Part) ([]byte, er
 	}
 	defer r.Close()
 	data, err := io.ReadAll(io.LimitReader(r, ical.MaxSizeWithFiles+1))
-	data = bytes.ToValidUTF8(ical.Clean([]byte(charset.Decode(data, p.Charset).Text)), []byte("\ufffd"))
-	data = ical.Fit(data)
-	for _, param := range p.Params {
-		if param.Name == "method" && !bytes.Contains(data, []byte("\nMETHOD:")) {
-			if c, err := ical.Parse(data); err == nil {
-				c.Set("METHOD", param.Value)
-				data = c.Bytes()
-			}
-		}
-	}
-	return data, err
+	return bytes.ToValidUTF8(ical.Clean([]byte(charset.Decode(data, p.Charset).Text)), []byte("\ufffd")), err
 }

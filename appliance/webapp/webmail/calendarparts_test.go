@@ -138,6 +138,10 @@ func TestCardsAddAndRemoveEventsOfRealMessages(t *testing.T) {
 		if text := card.text(); !strings.Contains(text, "The attachment plan.pdf is too large") {
 			t.Errorf("card: %s", text)
 		}
+		link := card.find("@download")
+		if got := c.get(link.attr("href")); link.text() != "Download plan.pdf" || got != strings.Repeat("ABC", 400_000) {
+			t.Errorf("%q leads to %d bytes", link.text(), len(got))
+		}
 	})
 	t.Run("the user's own booking", func(t *testing.T) {
 		c := newCardClient(t)

@@ -39,6 +39,9 @@ func (s *Webmail) download(v *request) error {
 	if err != nil {
 		return err
 	}
+	if id := v.URL.Query().Get(eventFileParam); id != "" {
+		return downloadEventFile(v, m, id)
+	}
 	c, err := content.LoadIndex(v.Context(), v.Mail, m)
 	if err != nil {
 		return err
@@ -50,8 +53,14 @@ func (s *Webmail) download(v *request) error {
 			return fileNotFound()
 		}
 	}
-	return servePart(v, p, "application/octet-stream", "attachment", "sandbox; default-src 'none'")
+	return servePart(v, p, downloadType, "attachment", downloadPolicy)
 }
+
+// A browser neither displays nor runs what is sent with these.
+const (
+	downloadType   = "application/octet-stream"
+	downloadPolicy = "sandbox; default-src 'none'"
+)
 
 // servePart sends the decoded body of a part with the given Content Security Policy.
 func servePart(v *request, p *content.Part, contentType, disposition, policy string) error {
@@ -60,12 +69,16 @@ func servePart(v *request, p *content.Part, contentType, disposition, policy str
 		return err
 	}
 	defer r.Close()
+	serveFile(v, p.Name, r, contentType, disposition, policy)
+	return nil
+}
+
+func serveFile(v *request, name string, r io.ReadSeeker, contentType, disposition, policy string) {
 	h := v.ResponseWriter.Header()
 	h.Set("Content-Type", contentType)
-	h.Set("Content-Disposition", mime.FormatMediaType(disposition, map[string]string{"filename": p.Name}))
+	h.Set("Content-Disposition", mime.FormatMediaType(disposition, map[string]string{"filename": name}))
 	h.Set("Content-Security-Policy", policy)
 	http.ServeContent(v.ResponseWriter, v.Request, "", time.Time{}, r)
-	return nil
 }
 
 // downloadAll sends the attachments that the message view lists as one zip archive.

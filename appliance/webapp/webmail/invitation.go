@@ -40,8 +40,9 @@ type invitation struct {
 	Day                           *day
 	Call                          *eventtext.Call
 	Description                   template.HTML
-	OmittedFiles                  []string // a sentence for each
-	IsUnreadable                  bool     // the card only says so
+	OmittedFiles                  []string         // a sentence for each
+	Downloads                     []attachmentLink // those of them that the message has
+	IsUnreadable                  bool             // the card only says so
 }
 
 // LinkedPlace returns the location as HTML in which URLs and email addresses are links.
@@ -122,6 +123,9 @@ func (s *Webmail) invitation(v *request, m *access.Message, x *message) (card *i
 	}
 	if card != nil {
 		card.Back = x.Link
+		if len(card.OmittedFiles) > 0 {
+			card.Downloads = omittedFileLinks(m, part.data)
+		}
 		card.LockReason = x.LockReason
 		card.ProposalURL = calendar.ProposalURL(&card.Meeting, v.Now.Location())
 	}
