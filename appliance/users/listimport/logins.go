@@ -98,7 +98,8 @@ func RateRow(cells []string) int {
 		return 0
 	}
 	rating := countHeadings(cells)
-	if isAccount(cells[0]) {
+	endsAtTab := strings.Contains(strings.TrimLeft(cells[0], " \t"), "\t")
+	if isAccount(cells[0]) && !endsAtTab {
 		rating++
 	}
 	return rating
@@ -107,7 +108,7 @@ func RateRow(cells []string) int {
 // ParseCredentials reads a list of users' credentials for another server, from a text file or a workbook. Without headings, a line
 // has an address and up to two more values. Errors never quote a line, because it may contain a password.
 func ParseCredentials(data []byte) ([]Credential, error) {
-	rows, isEncodingKnown, err := readCredentialRows(data)
+	rows, isEncodingKnown, err := readCredentialRows(requoteTabbed(data))
 	if err != nil {
 		return nil, err
 	}

@@ -55,6 +55,9 @@ func TestCredentialsThatVersion15Accepted(t *testing.T) {
 		"# it's \"new; really\nanna, old, secret \n":     "anna/old/secret ",
 		"anna,,\" a \"\"b\"\" \"\n":                      `anna// a "b" `,
 		"anna\t\t a\"b\n":                                `anna// a"b`,
+		"anna\told\t \"a\nboris\told\t \"b\"\n":          "anna/old/ \"a\nboris/old/ \"b\"",
+		"anna\told\t\"a\"b\"\r\nboris\told\t\"c":         "anna/old/a\"b\nboris/old/c",
+		"anna\t,a,b\n":                                   "anna/,a,b",
 		"anna;\nboris\neva\n":                            "anna\nboris\neva",
 		strings.Repeat("a\n", 60) + "b;c,d":              strings.Repeat("a\n", 60) + "b/c,d",
 		"anna\nboris\n":                                  "anna\nboris",
@@ -74,6 +77,7 @@ func TestARefusalNamesTheLineButNoPassword(t *testing.T) {
 	for text, want := range map[string]string{
 		"anna,old,a\nboris,old,\"secret\n":                   "line 2 lacks a closing",
 		"anna,old,\"secret\nboris,old,secret\"\n":            "line 1 lacks a closing",
+		"anna\t\"a\"\n\nboris\t\"secret\neva\tb\n":           "line 3 lacks a closing",
 		"password,email\nsecret,anna\nsec,ret,boris\n":       "line 3 has more fields",
 		"\nemail,password,Password\nanna,secret,secret\n":    "columns 2 and 3 in line 2",
 		"anna,old,a\nboris,old,secret\xe9\n":                 "line 2 is not encoded",
@@ -89,6 +93,7 @@ func TestARefusalNamesTheLineButNoPassword(t *testing.T) {
 func FuzzParseCredentials(f *testing.F) {
 	f.Add([]byte("sep=;\n# a\nPassword;No.;Login\n\"a;b\";1;anna\n"))
 	f.Add([]byte("note,login,password\n\u200b,,\n"))
+	f.Add([]byte("anna\t \"a\t\"b\"c\"\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		all, _ := ParseCredentials(data)
 		for _, c := range all {
