@@ -44,6 +44,7 @@ type download struct {
 	local       stamp // that it will have
 	header, sum digest
 	categories  []mailstore.Flag // see labels.Categories
+	isProtected bool             // see IsRightsProtected
 	entry       *entry           // set once it is being stored
 }
 
@@ -126,6 +127,7 @@ func (r *messageReceiver) fill(d *download, text io.Reader) error {
 	}
 	d.header, d.sum = digestOfBytes(header), newDigest(hash.Sum(nil))
 	d.categories = labels.Categories(header)
+	d.isProtected = IsRightsProtected(header)
 	return nil
 }
 

@@ -56,11 +56,12 @@ func (p *pass) summarize() {
 				firstFew(f.failedDates), f.failure)
 		}
 		if len(f.refusedFlags) > 0 {
-			text := fmt.Sprintf("folder %s: message flags that could not be preserved: %s", f.here,
+			p.noteLoss("folder %s: message flags that could not be preserved: %s", f.here,
 				firstFew(slices.Sorted(maps.Keys(f.refusedFlags))))
-			if p.note("%s", text); len(p.result.Notes) < MaxLeftOut {
-				p.result.Notes = append(p.result.Notes, text)
-			}
+		}
+		if protected := f.state.Protected; protected.Count > 0 {
+			p.noteLoss("folder %s: imported messages that only Microsoft's rights management can open: %d, namely %s. "+
+				"Decrypt them in the old system", f.here, protected.Count, protected.Names)
 		}
 	}
 	p.result.Existing = max(total-p.result.Copied, 0)
@@ -81,6 +82,14 @@ func firstFew(all []string) string {
 // note adds a sentence to Progress.Left.
 func (p *pass) note(format string, args ...any) {
 	p.progress.Left = append(p.progress.Left, fmt.Sprintf(format, args...))
+}
+
+// noteLoss adds a sentence to Progress.Left and Result.Notes.
+func (p *pass) noteLoss(format string, args ...any) {
+	p.note(format, args...)
+	if len(p.result.Notes) < MaxLeftOut {
+		p.result.Notes = append(p.result.Notes, fmt.Sprintf(format, args...))
+	}
 }
 
 // leaveOut records a message or a folder that was not imported.

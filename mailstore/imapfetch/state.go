@@ -96,6 +96,8 @@ type folderRow struct {
 	Settled folderStatus `cbor:"9,keyasint"`
 	// Covered is how far the memory row only repeats what the entries say.
 	Covered uidPosition `cbor:"10,keyasint"`
+
+	Protected protectedMail `cbor:"12,keyasint,omitzero"`
 }
 
 type uidPosition struct {

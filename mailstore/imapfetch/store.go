@@ -96,6 +96,9 @@ func (p *pass) finishStoring() error {
 		p.resolve(w.folder, &d.remoteMessage)
 		p.result.Copied++
 		p.result.Bytes += d.local.size
+		if d.isProtected {
+			w.folder.state.Protected.add(d)
+		}
 	}
 	w.folder.refuseFlags(w.refusedFlags)
 	p.progress.Copied = p.result.Copied

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/appliance/data/filetransfer/mailfile"
 	"posthouse/mailstore"
+	"posthouse/mailstore/imapfetch"
 	"posthouse/mailstore/labels"
 	"posthouse/mailstore/mime"
 )
@@ -170,22 +171,12 @@ func (m *mailImporter) readText(text io.Reader) (p plannedMessage, header *mime.
 	} else if end := bytes.Index(start, []byte("\r\n\r\n")); end >= 0 {
 		start = start[:end+4]
 	}
-	m.isProtected = isRightsProtected(start)
+	m.isProtected = imapfetch.IsRightsProtected(start)
 	if header, err = mime.Parse(bytes.NewReader(start), int64(len(start))); err == nil {
 		p.sum, err = mailfile.ReadFingerprint(m.in)
 	}
 	p.offset, p.size = m.spooledBytes, m.maxMessageBytes+1-limited.N
 	return p, header, err
-}
-
-// isRightsProtected reports whether a header is that of a message in the format of [MS-OXORMMS].
-func isRightsProtected(header []byte) bool {
-	for field := range mime.Fields(header) {
-		if bytes.EqualFold(field.Name, []byte("Content-Class")) {
-			return bytes.EqualFold(bytes.TrimSpace(field.Value), []byte("rpmsg.message"))
-		}
-	}
-	return false
 }
 
 // addCopy plans one copy of a message. Copies that the upload repeats in a folder become one, with the earliest date and the flags of
