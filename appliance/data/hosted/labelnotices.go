@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
@@ -20,6 +21,8 @@ import (
 const (
 	// noticeDelay lets one notice cover an action that takes several writes.
 	noticeDelay = 15 * time.Second
+	// stopGrace bounds how long the notices can delay a stop.
+	stopGrace = 5 * time.Second
 	// noticeInterval applies to one label in one folder. A rule may label every message, including the notice.
 	noticeInterval = 24 * time.Hour
 	// maxOmissions bounds what is remembered of a mailbox within noticeInterval.
@@ -93,12 +96,15 @@ func (n *labelNotices) due() map[mesh.MailboxID][]omission {
 func (n *labelNotices) sendDue(ctx context.Context) (next time.Duration, failure error) {
 	select {
 	case <-time.After(noticeDelay):
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	case <-ctx.Done(): // the office is stopping, and would forget the omissions
 	}
+	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	endGrace := lifecycle.AfterGrace(ctx, stopGrace, cancel)
+	defer endGrace()
 
 	for m, omissions := range n.due() {
-		if err := n.send(ctx, m, omissions); err != nil {
+		if err := n.send(sending, m, omissions); err != nil {
 			failure = errors.Join(failure, err)
 			continue
 		}

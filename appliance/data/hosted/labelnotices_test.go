@@ -68,5 +68,14 @@ func TestOneNoticeNamesTheLabelsThatDidNotFit(t *testing.T) {
 		copyEach(1)
 		time.Sleep(noticeInterval)
 		copyEach(2)
+
+		time.Sleep(noticeInterval)
+		_, err = inbox.Copy(t.Context(), []mailstore.UID{2}, "Trash")
+		check(err)
+		time.Sleep(time.Second)
+		o.Stop()
+		if len(o.Sent()) != 3 {
+			t.Errorf("a stop loses the notice that is due: %q", o.Sent())
+		}
 	})
 }
