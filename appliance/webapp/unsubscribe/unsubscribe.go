@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/core/safehttp"
 	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/webapp/internet"
@@ -159,10 +160,19 @@ func (r directRoute) lookupTXT(ctx context.Context, name string) ([]string, erro
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	records, err := r.h.Env.Resolver.LookupTXT(ctx, name)
-	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound && !internet.IsOffline(r.h.Offices.View()) {
+	if isNotFound(err) { // an internal zone lacks the keys with which a provider signs the company's newsletters
+		records, err = r.h.Env.PublicResolver.LookupTXT(ctx, name)
+	}
+	isMissing := isNotFound(err) || errors.Is(err, resolver.ErrHidden) // a later attempt would not see it either
+	if isMissing && !internet.IsOffline(r.h.Offices.View()) {
 		return nil, nil
 	}
 	return records, err
+}
+
+func isNotFound(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound
 }
 
 // post uses no http.Client, so it sends no cookies or credentials and follows no redirect. It reads

@@ -19,6 +19,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/core/safehttp"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/appliance/webapp/unsubscribe/unsubscribetest"
@@ -151,6 +152,31 @@ func TestSilentServersTimeOut(t *testing.T) {
 	})
 }
 
+func TestAKeyIsFoundOnEitherSideOfAnInternalZone(t *testing.T) {
+	failWith := func(err error) resolver.Resolver {
+		return unsubscribetest.Resolver{TXT: func(context.Context, string) ([]string, error) { return nil, err }}
+	}
+	list := unsubscribetest.New(t)
+	h := list.Connect(parttest.NewOffice(t))
+	hasKey := h.Env.Resolver
+	lacksKey := failWith(&net.DNSError{IsNotFound: true})
+	hidden := failWith(resolver.ErrHidden)
+	for name, c := range map[string]struct {
+		local, public resolver.Resolver
+		want          error
+	}{
+		"published":     {lacksKey, hasKey, nil},
+		"only internal": {hasKey, lacksKey, nil},
+		"hidden":        {lacksKey, hidden, unsubscribe.ErrNotVerified},
+	} {
+		h.Env.Resolver = c.local
+		h.Env.PublicResolver = c.public
+		if err := oneClick(t, h, list.Sign(newsletter)); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
 // withoutInternet reports that this office has no Internet connection.
 type withoutInternet struct{ part.Offices }
 
@@ -180,6 +206,7 @@ func branch(t *testing.T, isCandidate bool, others ...func(*parttest.Office) par
 	h.Env.Resolver = unsubscribetest.Resolver{TXT: func(context.Context, string) ([]string, error) {
 		return nil, &net.DNSError{IsNotFound: true}
 	}}
+	h.Env.PublicResolver = h.Env.Resolver
 	return h
 }
 

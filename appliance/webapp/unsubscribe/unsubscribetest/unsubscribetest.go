@@ -113,5 +113,6 @@ func (l *List) Connect(o *parttest.Office) part.Host {
 		}
 		return []string{"v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(l.key.Public().(ed25519.PublicKey))}, nil
 	}}
+	o.Env.PublicResolver = o.Env.Resolver
 	return o.Host()
 }
