@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"golang.org/x/net/dns/dnsmessage"
 
 	"posthouse/appliance/core/api/apitest"
 	"posthouse/appliance/demo/loopback"
@@ -57,17 +58,33 @@ func reserveNetwork(e *testscript.Env) error {
 	return nil
 }
 
+// internalZone is the one zone that the scripts' DNS server has. It names no public server, so the public records are hidden.
+const internalZone = "hidden.example.com."
+
 // serveEmptyDNS answers every query with NXDOMAIN until conn is closed.
 func serveEmptyDNS(conn net.PacketConn) {
-	message := make([]byte, 1500)
+	zone := dnsmessage.MustNewName(internalZone)
+	buffer := make([]byte, 1500)
 	for {
-		n, from, err := conn.ReadFrom(message)
+		n, from, err := conn.ReadFrom(buffer)
 		if err != nil {
 			return
 		}
-		message[2] |= 0x80    // QR: a response (RFC 1035 section 4.1.1)
-		message[3] = 0x80 | 3 // recursion available, name error
-		conn.WriteTo(message[:n], from)
+		var m dnsmessage.Message
+		if m.Unpack(buffer[:n]) != nil || len(m.Questions) == 0 {
+			continue
+		}
+
+		m.Response = true
+		m.RecursionAvailable = true
+		m.RCode = dnsmessage.RCodeNameError
+		if strings.HasSuffix(m.Questions[0].Name.String(), internalZone) {
+			header := dnsmessage.ResourceHeader{Name: zone, Class: dnsmessage.ClassINET}
+			m.Authorities = []dnsmessage.Resource{{Header: header, Body: &dnsmessage.SOAResource{NS: zone, MBox: zone}}}
+		}
+		if reply, err := m.Pack(); err == nil {
+			conn.WriteTo(reply, from)
+		}
 	}
 }
 
