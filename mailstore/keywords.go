@@ -95,19 +95,6 @@ func (f *Folder) CheckKeywords(words []string) error {
 	return nil
 }
 
-// KeywordsIfFull returns the keywords in use if the folder has no room for another. It returns nil otherwise, and after an error.
-func (f *Folder) KeywordsIfFull() []string {
-	if f.lockForKeywords([]string{""}) != nil { // no table has this keyword
-		return nil
-	}
-	defer f.mb.mu.Unlock()
-
-	if mathbits.OnesCount64(uint64(f.usedKeywords())) < MaxKeywords {
-		return nil
-	}
-	return slices.Clone(f.keywords)
-}
-
 // reserveKeywords checks that the words fit together with the keywords that are in use or that pending records may set.
 // If the folder is not loaded, Apply omits the words that do not fit. mb.mu is held.
 func (f *Folder) reserveKeywords(words []string) error {

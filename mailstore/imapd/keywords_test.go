@@ -17,28 +17,13 @@ func numberedKeywords(count int) string {
 	return "(" + strings.Join(keywords, " ") + ")"
 }
 
-func TestPermanentFlagsOfferNewKeywordsOnlyWhileOneFits(t *testing.T) {
-	eachKindOfFolder(t, func(t *testing.T, c, other *client, name string, _ uint32) {
-		const hasRoom, isFull = ` \*)] Permanent`, " k57 last)] Permanent"
-		other.ok("STORE 1 +FLAGS " + numberedKeywords(mailstore.MaxKeywords-1))
-		c.has("SELECT "+name, hasRoom)
-		c.has("STORE 2 +FLAGS.SILENT (last)", isFull)
-		c.has("SELECT "+name, isFull)
-		c.exactly("STORE 3 +FLAGS (k00)", "* 3 FETCH (UID 3 FLAGS (k00))", "OK")
-
-		other.ok("STORE 2 -FLAGS (last)")
-		c.has("NOOP", hasRoom)
-		other.ok("APPEND INBOX (next)" + literalOf(simple))
-		c.has("NOOP", " k57 next)] Permanent")
-	})
-}
-
 func TestAppendLeavesOutTheKeywordsThatDoNotFit(t *testing.T) {
 	eachKindOfFolder(t, func(t *testing.T, c, other *client, name string, _ uint32) {
 		other.ok("STORE 1 +FLAGS " + numberedKeywords(mailstore.MaxKeywords-1))
 		c.ok("APPEND " + name + ` (\Seen k00 last extra)` + literalOf(simple))
 		c.ok("APPEND " + name + " " + numberedKeywords(mailstore.MaxKeywords) + literalOf(simple) + " (more k01)" + literalOf(simple))
 		c.has("SELECT "+name, "* 7 EXISTS")
+		c.has("SELECT "+name, ` \*)] Permanent`) // Thunderbird needs it even to remove a tag
 		c.exactly("FETCH 5,7 FLAGS", `* 5 FETCH (FLAGS (\Seen k00 last))`, "* 7 FETCH (FLAGS (k01))", "OK")
 	})
 }

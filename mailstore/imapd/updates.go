@@ -46,9 +46,6 @@ func (s *session) reportEvents(wanted events, allowsExpunges bool) error {
 	if err := s.writeNewMessages(added); err != nil {
 		return err
 	}
-	if !slices.Equal(v.onlyKeywords, v.folder.KeywordsIfFull()) {
-		s.writeFolderFlags()
-	}
 	// Otherwise the client would remember the highest MODSEQ that it has seen, and miss the withheld
 	// expunges if the connection ended now (RFC 7162 section 3.2).
 	if len(v.gone) > 0 && s.enabled.qresync {
@@ -127,25 +124,11 @@ func (s *session) announceKeywords(flags []mailstore.Flag) {
 	}
 }
 
-// writeFolderFlags sends FLAGS and PERMANENTFLAGS. The latter lacks \* while no new keyword fits (RFC 9051 section 7.1).
 func (s *session) writeFolderFlags() error {
-	v := s.view
-	v.onlyKeywords = v.folder.KeywordsIfFull()
-	var inUse []mailstore.Flag
-	for _, keyword := range v.onlyKeywords {
-		inUse = append(inUse, mailstore.Flag(keyword))
-	}
-	v.addKeywords(inUse)
-
-	flags := slices.Concat(systemFlags[:], v.keywords)
+	flags := slices.Concat(systemFlags[:], s.view.keywords)
 	s.conn.endLine(appendFlags(append(s.conn.begin(), "* FLAGS "...), flags))
-	switch {
-	case v.readOnly:
+	if flags = append(flags, `\*`); s.view.readOnly {
 		flags = nil
-	case inUse != nil:
-		flags = slices.Concat(systemFlags[:], inUse)
-	default:
-		flags = append(flags, `\*`)
 	}
 	b := appendFlags(append(s.conn.begin(), "* OK [PERMANENTFLAGS "...), flags)
 	return s.conn.endLine(append(b, "] Permanent flags"...))

@@ -22,8 +22,6 @@ type view struct {
 	keywords []mailstore.Flag // those in the last FLAGS response, sorted
 	grown    bool             // new messages were reported since the last IDLE
 
-	onlyKeywords []string // those in the last PERMANENTFLAGS response, if the folder had no room for others
-
 	nextIndex int // the index after the last result of number
 
 	// Pending changes.
