@@ -387,7 +387,7 @@ func testRefreshLeavesListAlone(t *testing.T, b mailPageBrowser) {
 	b.visit("/webmail")
 	b.ClickText(".row > a", "Mail 10")
 	b.waitForConversation("Mail 10")
-	b.DoubleClick("article .author b")
+	b.DoubleClick("#read h1")
 	const view = `[document.querySelector(".row.open").getBoundingClientRect().top, getSelection(), document.activeElement.id].join()`
 	before := browsertest.Eval[string](b.Browser, view)
 	b.store(inbox, "Subject: First arrival\n\nHello\n", 0)
