@@ -21,7 +21,7 @@ var (
 	// deletedOfficesKey is written by KeepDeletedOffices. Each value is a list of entries, separated by spaces. An entry is a
 	// deletionTag, "=", and the ID of that user's office.
 	deletedOfficesKey = setting.Key[string]{Name: "failover.deleted.", Codec: setting.Text,
-		Owner: "100 deleted users in a failover without replicas", IsReserved: true,
+		Owner: "lost office, per 100 users who were deleted there while replicas were off", IsReserved: true,
 		Label: setting.Label{Name: "deleted users' offices", IsSecondary: true}}
 )
 
