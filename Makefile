@@ -33,7 +33,7 @@ NOT_QUICK = ^TestIntegration|$(EXTERNAL)
 # packages-with lists the packages that have a test whose name starts with $(1).
 packages-with = $$(grep -rl --include='*_test.go' '^func $(1)' -- */ | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
-.PHONY: all build demo quick quick-race test integration stress stories parts heavy-parts due check check-all images arm64 upgrade fresh prove \
+.PHONY: all build install uninstall demo quick quick-race test integration stress stories parts heavy-parts due check check-all images arm64 upgrade fresh prove \
 	freeze check-release proof sim sim-scenarios posthouse-sim release-gate race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
 
 all: build lint test ## build, lint and test
@@ -46,6 +46,16 @@ go: # check the Go version, and install Go if it is missing
 
 build: ## build the static binary bin/posthouse
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/posthouse ./cmd/posthouse
+
+PREFIX ?= /usr/local
+INSTALLED = $(DESTDIR)$(PREFIX)/bin/posthouse
+# After make build, sudo make install copies that user's program, instead of compiling everything again as root.
+# posthouse-extract and posthouse-screen are left out, because only the package's systemd units run them.
+install: $(shell [ -e bin/posthouse ] && [ ! -O bin/posthouse ] || echo build) ## install the program as PREFIX/bin/posthouse, below DESTDIR
+	install -D -m 755 bin/posthouse "$(INSTALLED)"
+
+uninstall: ## remove the program that make install installed
+	rm -f "$(INSTALLED)"
 
 demo: build ## run a demo company with three offices, and a guide for the browser; Ctrl-C stops it
 	@bin/posthouse demo up --guide

@@ -50,7 +50,7 @@ var readSource = sync.OnceValue(func() *source {
 			if d.Name() == "testdata" {
 				return fs.SkipDir
 			}
-			_, err = s.Import("posthouse" + dir[len(".."):])
+			_, err = s.Import("posthouse/" + dir[len("../"):])
 			return err
 		})
 		if err != nil {

@@ -30,7 +30,8 @@ func buildWithProbe(t *testing.T) string {
 	added, _ := filepath.Abs("../../cmd/posthouse/probe.go")
 	replacements, _ := json.Marshal(map[string]any{"Replace": map[string]string{added: source}})
 	os.WriteFile(overlay, replacements, 0o600)
-	os.WriteFile(source, []byte(`package main; import "posthouse/simtest/compare/probe"; func init() { probe.Start() }`), 0o600)
+	const probe = `package main; import "posthouse/simtest/compare/probe"; func init() { probe.Start() }`
+	os.WriteFile(source, []byte(probe), 0o600)
 	run(t, "go", "build", "-ldflags=-w", "-overlay", overlay, "-o", bin, "posthouse/cmd/posthouse")
 	return bin
 }

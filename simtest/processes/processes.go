@@ -76,7 +76,8 @@ var build = sync.OnceValues(func() (string, error) {
 		return nil // files of other tests come and go
 	})
 	bin := filepath.Join(dir, "posthouse")
-	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "posthouse/cmd/posthouse").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "posthouse/cmd/posthouse")
+	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build: %w\n%s", err, out)
 	}
 	return bin, nil
