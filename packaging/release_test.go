@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"posthouse/simtest/need"
@@ -33,8 +34,10 @@ func checkRelease(t *testing.T, dir string) {
 	}
 	commands := regexp.MustCompile(`gpg --import[^<]*`).Find(page)
 	out := run(t, "env", "-C", dir, "GNUPGHOME="+t.TempDir(), "LC_ALL=C", "sh", "-ec", "trap 'gpgconf --kill all' EXIT\n"+string(commands))
-	wantText(t, out, "Good signature", ".update: OK", "_arm64.cdx.json: OK")
-	for _, link := range regexp.MustCompile(`href="(posthouse[^"]*)"`).FindAllSubmatch(page, -1) {
-		wantText(t, out, string(link[1])+": OK")
+	wantText(t, out, "Good signature", ".update: OK", "_arm64.cdx.json: OK", "docs/updates.html: OK", "docs/concepts.svg: OK")
+	for _, link := range regexp.MustCompile(`href="([^":]*)"`).FindAllSubmatch(page, -1) {
+		if name := string(link[1]); !strings.HasPrefix(name, "SHA256SUMS") {
+			wantText(t, out, name+": OK")
+		}
 	}
 }

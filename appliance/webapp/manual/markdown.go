@@ -1,7 +1,6 @@
 package manual
 
 import (
-	"bytes"
 	"html/template"
 	"strconv"
 	"strings"
@@ -29,8 +28,25 @@ func newMarkdown() goldmark.Markdown {
 		extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
 }
 
-// convert renders Markdown with tables. Raw HTML is left out.
-func convert(source []byte) (doc document, err error) {
+// convert renders a page for /help/, where the source tree is not served.
+func convert(source []byte) (document, error) {
+	return convertWithLinks(source, func(destination string) string {
+		if strings.HasPrefix(destination, "../") {
+			return ""
+		}
+		return servedURL(destination)
+	})
+}
+
+// HTML renders a page for another place than /help/. urlOf translates the destination of each link. If it returns "",
+// only the link's text remains.
+func HTML(source []byte, urlOf func(destination string) string) (template.HTML, error) {
+	doc, err := convertWithLinks(source, urlOf)
+	return doc.Body, err
+}
+
+// convertWithLinks renders Markdown with tables. Raw HTML is left out.
+func convertWithLinks(source []byte, urlOf func(destination string) string) (doc document, err error) {
 	markdown := newMarkdown()
 	root := markdown.Parser().Parse(text.NewReader(source))
 	uses := map[string]int{}
@@ -48,14 +64,14 @@ func convert(source []byte) (doc document, err error) {
 				doc.Headings = append(doc.Headings, heading{id, title})
 			}
 		case *ast.Link:
-			if bytes.HasPrefix(n.Destination, []byte("../")) {
+			n.Destination = []byte(urlOf(string(n.Destination)))
+			if len(n.Destination) == 0 {
 				outside = append(outside, n)
 			}
-			n.Destination = []byte(servedURL(string(n.Destination)))
 		}
 		return ast.WalkContinue, nil
 	})
-	for _, link := range outside { // the source tree is not served, so only the link's text remains
+	for _, link := range outside {
 		for link.HasChildren() {
 			link.Parent().InsertBefore(link.Parent(), link, link.FirstChild())
 		}
