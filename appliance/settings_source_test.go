@@ -35,13 +35,14 @@ type source struct {
 	packages     map[string]*types.Package
 	declarations []sourceDeclaration
 	rawUses      []string
+	flow         *mapFlow
 	errors       []error
 }
 
 // readSource type-checks the packages that can reach the domain state. Other modules and the standard library are left
 // unresolved, which keeps it fast.
 var readSource = sync.OnceValue(func() *source {
-	s := &source{files: token.NewFileSet(), packages: map[string]*types.Package{}}
+	s := &source{files: token.NewFileSet(), packages: map[string]*types.Package{}, flow: newMapFlow()}
 	for _, root := range []string{"../appliance", "../cmd", "../simtest", "../transport", "../mailstore"} {
 		err := filepath.WalkDir(root, func(dir string, d fs.DirEntry, err error) error {
 			if err != nil || !d.IsDir() {
@@ -57,8 +58,19 @@ var readSource = sync.OnceValue(func() *source {
 			s.errors = append(s.errors, err)
 		}
 	}
+	for _, write := range s.flow.writesTo(s.commandValues()) {
+		s.rawUses = append(s.rawUses, s.files.Position(write).String())
+	}
 	return s
 })
+
+// commandValues returns the field Values of domain.SetSettings, or nil until its package has been read.
+func (s *source) commandValues() (field types.Object) {
+	if p := s.packages["posthouse/mesh/domain"]; p != nil {
+		field, _, _ = types.LookupFieldOrMethod(p.Scope().Lookup("SetSettings").Type(), true, p, "Values")
+	}
+	return field
+}
 
 // Import implements types.Importer.
 func (s *source) Import(path string) (*types.Package, error) {
@@ -80,18 +92,33 @@ func (s *source) Import(path string) (*types.Package, error) {
 		files = append(files, f)
 	}
 	isExempt := strings.HasPrefix(dir, "mesh") || dir == "appliance/core/setting"
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Selections: map[*ast.SelectorExpr]*types.Selection{}}
-	config := types.Config{Importer: s, IgnoreFuncBodies: isExempt, Error: func(error) {}}
-	s.packages[path], _ = config.Check(path, s.files, files, info) // the unresolved imports are errors
+	p, info := s.check(path, files, isExempt)
+	s.packages[path] = p
 	if !isExempt {
 		for _, f := range files {
 			s.inspect(f, info)
 		}
 	}
-	return s.packages[path], nil
+	return p, nil
+}
+
+func (s *source) check(path string, files []*ast.File, skipsBodies bool) (*types.Package, *types.Info) {
+	info := &types.Info{
+		Types:      map[ast.Expr]types.TypeAndValue{},
+		Selections: map[*ast.SelectorExpr]*types.Selection{},
+		Defs:       map[*ast.Ident]types.Object{},
+		Uses:       map[*ast.Ident]types.Object{},
+	}
+	config := types.Config{Importer: s, IgnoreFuncBodies: skipsBodies, Error: func(error) {}}
+	p, _ := config.Check(path, s.files, files, info) // the unresolved imports are errors
+	return p, info
 }
 
 func (s *source) inspect(f *ast.File, info *types.Info) {
+	for _, d := range f.Decls {
+		s.flow.inspect(d, info, s.commandValues())
+	}
+
 	comments := map[ast.Expr]string{}
 	isAssigned := map[ast.Expr]bool{}
 	ast.Inspect(f, func(n ast.Node) bool {

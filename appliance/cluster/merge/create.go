@@ -414,7 +414,11 @@ func (c *creator) putRouting() error {
 				return err
 			}
 		}
-		maps.Copy(change.Values, c.values(d))
+		for key, text := range c.values(d) {
+			if err := c.m.declared.Put(change.Values, key, text); err != nil {
+				return err
+			}
+		}
 		if err := c.putSettings(change); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ func (c Catalog) Values(state State) map[string]string {
 }
 
 // Put adds a text that an engine or another server has encoded to changes. It refuses a key that the catalog does not declare,
-// and a text that the key's Codec would not have written. The key must have no Pieces.
+// and a text that the key's Codec would not have written. Pieces are checked one by one, so their Codec must be Text.
 func (c Catalog) Put(changes map[string]string, key, text string) error {
 	d, _, isDeclared := c.Find(KindValue, key)
 	if !isDeclared {

@@ -99,7 +99,13 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (resul
 			return nil, apitypes.Errorf(apitypes.Conflict, "senders.full", "The sender lists are limited to %d KB in total, "+
 				"or about 2,000 entries. Remove entries, or replace individual addresses with their domain.", filter.MaxSenderBytes>>10)
 		}
-		return &domain.SetSettings{Values: values}, nil
+		command := &domain.SetSettings{Values: map[string]string{}}
+		for key, text := range values {
+			if err := Declared.Put(command.Values, key, text); err != nil {
+				return nil, err
+			}
+		}
+		return command, nil
 	}))
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = errNoMaster

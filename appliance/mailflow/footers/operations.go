@@ -78,10 +78,10 @@ func (s *Service) Set(ctx context.Context, c apitypes.FooterChange) (apitypes.Fo
 		return apitypes.Footer{}, err
 	}
 	changes := map[string]string{}
-	for key := range Declared.Values(s.state) { // an older office deletes a domain without its footer
-		isOwner := func(d *domain.Domain) bool { return strings.HasSuffix(key, "."+d.ID.String()) }
+	for id := range footerKey.All(s.state) { // an older office deletes a domain without its footer
+		isOwner := func(d *domain.Domain) bool { return d.ID.String() == id }
 		if !slices.ContainsFunc(s.state.LocalDomains(), isOwner) {
-			changes[key] = ""
+			footerKey.For(id).Remove(changes)
 		}
 	}
 	if err := cmp.Or(keyOf(d.ID).Put(changes, template), checkSpace(s.state, changes)); err != nil {

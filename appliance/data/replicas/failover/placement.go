@@ -212,11 +212,11 @@ func (s *Service) updateSettings(ctx context.Context, derive func() map[string]s
 }
 
 // placementKeys returns the keys of all placements and failover marks that are set.
-func placementKeys(state *domain.Machine) (keys []string) {
+func placementKeys(state *domain.Machine) (keys []setting.Key[string]) {
 	for _, x := range state.Nodes() {
 		for _, key := range []setting.Key[string]{replicas.PlacementKey(x.ID), replicas.LostKey(x.ID)} {
 			if key.Get(state) != "" {
-				keys = append(keys, key.Name)
+				keys = append(keys, key)
 			}
 		}
 	}
@@ -246,12 +246,9 @@ func (s *Service) responds(ctx context.Context, x *domain.Node) bool {
 // obsoleteSettings returns the changes that remove the placements that no longer apply, and the failover marks of
 // offices that have returned or were removed.
 func (s *Service) obsoleteSettings(returned map[mesh.NodeID]bool) map[string]string {
-	state, obsolete := s.Company.State(), map[string]string{}
-	for _, key := range placementKeys(state) {
-		obsolete[key] = ""
-	}
-	if len(obsolete) > 0 && replicas.IsEnabled(state) {
-		needed := map[string]bool{}
+	state := s.Company.State()
+	keys, needed := placementKeys(state), map[string]bool{}
+	if len(keys) > 0 && replicas.IsEnabled(state) {
 		for _, x := range homes(state) {
 			needed[replicas.PlacementKey(x.ID).Name] = replicas.PlacementOf(state, x.ID).Office != 0
 			needed[replicas.LostKey(x.ID).Name] = x.Member() && !returned[x.ID]
@@ -261,7 +258,13 @@ func (s *Service) obsoleteSettings(returned map[mesh.NodeID]bool) map[string]str
 				needed[replicas.PlacementKey(x.ID).Name] = true
 			}
 		}
-		maps.DeleteFunc(obsolete, func(key, _ string) bool { return needed[key] })
+	}
+
+	obsolete := map[string]string{}
+	for _, key := range keys {
+		if !needed[key.Name] {
+			key.Remove(obsolete)
+		}
 	}
 	return obsolete
 }

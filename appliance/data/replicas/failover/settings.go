@@ -76,7 +76,7 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 		replicas.EnabledKey.MustPut(values, "on")
 	} else {
 		for _, key := range placementKeys(state) {
-			values[key] = ""
+			key.Remove(values)
 		}
 	}
 	if _, err := s.Company.Propose(ctx, &domain.SetSettings{Values: values}); err != nil {
