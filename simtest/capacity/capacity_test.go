@@ -30,7 +30,7 @@ func TestDrainTimeMatchesFluidLimit(t *testing.T) {
 		service := seconds(Wire(m.Size) * 8 / m.Bandwidth)
 		m.Rate = load / service.Seconds()
 		// The line is FIFO, so the backlog is gone after λT/μ, although the queue is empty only after λT/(μ-λ).
-		got, want := m.Run().Drained, seconds(load*3*3600)
+		got, want := m.Run().Drained, seconds(load*3*3600/twoWayShare)
 		if !near(got, want, 0.05) {
 			t.Errorf("load %.1f: drained after %v, the fluid limit says %v", load, got, want)
 		}

@@ -21,7 +21,7 @@ const (
 	// recordBytes is what the log stores with each message, and with each delivery to a mailbox.
 	recordBytes = 512
 	// lineShare is the part of a saturated line that transfers use. They pause to measure its delay, and compete with each
-	// other and with acknowledgments. The figure is from the mail in TestTheModelHoldsWhereItWasNotFitted.
+	// other and with acknowledgments. TestTheEstimateAgreesWithCompleteNodes checks it for a backlog that is mostly one-way.
 	lineShare = 0.78
 	// archiveWait is the mean time until an office updates its copies of archives, which it does once a minute.
 	archiveWait = 30 * time.Second

@@ -29,6 +29,10 @@ const (
 	reconnect = 3500 * time.Millisecond
 )
 
+// twoWayShare is the part of a line that backlogs use while they cross it in both directions. Each one's queue delays the
+// other's acknowledgments, so both pacers slow down. The figure is from TestMailInBothDirectionsSharesTheLine in transport/link.
+const twoWayShare = 0.65
+
 // Wire returns the number of bytes that a message of the given size takes on the wire.
 func Wire(size float64) float64 { return size*compressed*perPacket + Overhead }
 
@@ -63,6 +67,7 @@ type event struct {
 	at       float64 // seconds
 	born     float64
 	from, to int32
+	isHeld   bool // it is part of the backlog
 	place    int8 // 0: submitted, 1: at the sender's uplink, 2: at the recipient's downlink
 }
 
@@ -81,7 +86,7 @@ func (e *events) Pop() any {
 
 // Run simulates the model. Messages arrive as a Poisson process, queue for the sender's uplink, cross the network, and
 // queue for the recipient's downlink. Each link is a FIFO queue with a constant service time. Messages to or from an
-// isolated office wait at the sender and are released in order after the heal.
+// isolated office wait at the sender and are released in order after the heal, when they use twoWayShare of the links.
 func (m Model) Run() Outcome {
 	dice := rand.New(rand.NewPCG(m.Seed, 1))
 	service := 0.0
@@ -106,7 +111,7 @@ func (m Model) Run() Outcome {
 	release := func() {
 		healed = true
 		for _, e := range held {
-			e.at = to + reconnect.Seconds()
+			e.at, e.isHeld = to+reconnect.Seconds(), true
 			heap.Push(&q, e)
 		}
 		out.Waiting, out.Bytes = len(held), float64(len(held))*(m.Size+recordBytes)
@@ -116,6 +121,10 @@ func (m Model) Run() Outcome {
 			release()
 		}
 		e := heap.Pop(&q).(event)
+		occupied := service
+		if e.isHeld {
+			occupied /= twoWayShare
+		}
 		switch e.place {
 		case 0:
 			if next := e.at + dice.ExpFloat64()/m.Rate; next < end {
@@ -134,13 +143,13 @@ func (m Model) Run() Outcome {
 		case 1:
 			k := [2]int32{e.from, e.to}
 			start := max(e.at, up[e.from], pair[k])
-			up[e.from], pair[k] = start+service, start+pace
+			up[e.from], pair[k] = start+occupied, start+pace
 			busy[e.from] += service
-			e.at, e.place = start+service+m.Latency.Seconds(), 2
+			e.at, e.place = start+occupied+m.Latency.Seconds(), 2
 			heap.Push(&q, e)
 		case 2:
 			// A message's packets flow through both links at once, so the downlink adds time only if it is busy.
-			done := max(e.at, down[e.to]+service)
+			done := max(e.at, down[e.to]+occupied)
 			down[e.to] = done
 			d := done - e.born
 			took = append(took, d)

@@ -97,8 +97,8 @@ func TestTheModelHoldsWhereItWasNotFitted(t *testing.T) {
 	want := o.Drained
 	t.Logf("%d messages of %d bytes each way of each pair were there %v after the heal; the model says %v (%.2f); %d waited in it, %.1f MB",
 		each, bytes, got.Round(time.Millisecond), want.Round(time.Millisecond), got.Seconds()/want.Seconds(), o.Waiting, o.Bytes/1e6)
-	// Nodes take about 36 s. The time for the first connection varies, and bulk traffic pauses to measure the line's
-	// delay. The model includes neither.
+	// Nodes take 46 to 52 s. The two directions share a line unevenly, and the slower one decides, whereas the model
+	// has their mean.
 	if off := got.Seconds() - want.Seconds(); off > 0.4*want.Seconds()+6 || -off > 0.3*want.Seconds() {
 		t.Errorf("%v and %v", got, want)
 	}

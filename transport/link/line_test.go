@@ -25,6 +25,7 @@ type line struct {
 	extra     time.Duration // its current value
 	arrival   time.Time     // of the last packet, less the round trip
 	isUplink  bool          // it carries the node's outgoing packets instead
+	back      *line         // the other direction, if that is limited too; it drops nothing
 	random    *rand.Rand
 	free      time.Time // when the last packet has been transmitted
 	bytes     int
@@ -49,6 +50,9 @@ func (l *line) carries(p simnet.Packet) bool {
 }
 
 func (l *line) delay(p simnet.Packet) time.Duration {
+	if !l.carries(p) && l.back != nil {
+		return l.back.delay(p)
+	}
 	if !l.carries(p) {
 		return time.Microsecond
 	}

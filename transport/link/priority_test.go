@@ -31,6 +31,26 @@ func TestMailKeepsItsShareOfABusyLine(t *testing.T) {
 	})
 }
 
+// Package simtest/capacity assumes the mean share that this test measures.
+func TestMailInBothDirectionsSharesTheLine(t *testing.T) {
+	rates, mean := []float64{0.256 * mbit, 0.7 * mbit, 4 * mbit}, 0.0
+	for _, rate := range rates {
+		up := &line{rate: rate, rtt: 35 * time.Millisecond, isUplink: true}
+		behindLine(t, &line{rate: rate, rtt: up.rtt, buffer: time.Minute, back: up}, 1, func(s *site) {
+			shares := s.shares(lasting(40*time.Second), s.flood(s.senders[0], Bulk), s.floodTo(s.sink, s.senders[0], Bulk))
+			t.Logf("%.0f kbit/s: shares %.2f", rate*8/1000, shares)
+			if slices.Min(shares) < starved {
+				t.Error("one direction starves")
+			}
+			mean += (shares[0] + shares[1]) / 2 / float64(len(rates))
+		})
+	}
+	t.Logf("the mean share is %.2f", mean)
+	if mean < 0.5 {
+		t.Error("more than half of the line is idle")
+	}
+}
+
 func TestTransfersFollowARisingRoundTrip(t *testing.T) {
 	for class, recovery := range map[Class]time.Duration{Bulk: 7 * time.Second, Copy: 36 * time.Second} {
 		behindLine(t, bloated(), 1, func(s *site) {
