@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/knownhosts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -60,10 +61,11 @@ func (ms *Members) DisplayName(name string) string { return ms.cl.state.OfficeDi
 // IsInMaintenance reports whether this office has been drained.
 func (ms *Members) IsInMaintenance() bool { return maintenance.IsOn(ms.cl.state, ms.cl.id()) }
 
-// CandidateURL returns the console URL of an online candidate, preferably the master, or "".
+// CandidateURL returns the console URL of an online candidate whose host name resolves, preferably the master, or "".
 func (ms *Members) CandidateURL() (at string) {
 	for _, x := range ms.cl.candidates() {
-		if ms.cl.Peers.IsOnline(x.ID) && (at == "" || x.ID == ms.cl.Peers.View.Load().Master) {
+		isUsable := ms.cl.Peers.IsOnline(x.ID) && knownhosts.Resolves(ms.cl.Host, x.Host)
+		if isUsable && (at == "" || x.ID == ms.cl.Peers.View.Load().Master) {
 			at = ms.ConsoleURL(x)
 		}
 	}

@@ -75,9 +75,14 @@ func Self(s apitypes.Status) (apitypes.Member, bool) {
 	return s.Members[i], true
 }
 
-// ConsoleHost returns the host name of an office that serves the admin console, preferably the master's, or "".
+// ConsoleHost returns the host name of an office that serves the admin console, or "".
+// It prefers a name that resolves, and then the master's.
 func ConsoleHost(s apitypes.Status) (host string) {
+	anyResolves := slices.ContainsFunc(s.Members, func(m apitypes.Member) bool { return m.Candidate && !m.IsHostUnresolved })
 	for _, m := range s.Members {
+		if anyResolves && m.IsHostUnresolved {
+			continue
+		}
 		if m.Candidate && (host == "" || m.Name == s.Master) {
 			host = m.Host
 		}

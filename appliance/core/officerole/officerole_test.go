@@ -38,3 +38,15 @@ func TestConsoleHostIsACandidatesAlsoWithoutAMaster(t *testing.T) {
 		}
 	}
 }
+
+func TestConsoleHostPrefersANameThatResolves(t *testing.T) {
+	for isUnresolved, want := range map[bool]string{false: "b.test", true: "a.test"} {
+		s := apitypes.Status{Master: "a", Members: []apitypes.Member{
+			{Name: "a", Host: "a.test", Candidate: true, IsHostUnresolved: true},
+			{Name: "b", Host: "b.test", Candidate: true, IsHostUnresolved: isUnresolved},
+		}}
+		if got := ConsoleHost(s); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
