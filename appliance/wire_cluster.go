@@ -191,7 +191,7 @@ func restartPlans(n *Node) updates.Plans { return updates.Plans{Host: n.host("up
 
 func updatesPart(n *Node, describeMachine func() apitypes.Machine) Part {
 	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status, Merges: n.merges.List,
-		IsDowngraded: n.cluster.Peers.IsDowngraded, Machine: describeMachine}).Part()
+		IsDowngraded: n.cluster.Peers.IsDowngraded, RestartOf: restartPlans(n).RestartOf, Machine: describeMachine}).Part()
 }
 
 // Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.

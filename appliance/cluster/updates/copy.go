@@ -43,6 +43,7 @@ type fileCopy struct {
 	lastProgress time.Time // monotonic
 	badCopies    int       // complete copies with a wrong checksum
 	storedAt     time.Time // when the update service was asked to examine it; zero while it is incomplete
+	droppedAt    time.Time // when this office gave up the file that it had stored before; zero if there was none
 }
 
 // offeredFile returns the zero value if there is no update file. Another office wrote the value, so its limits are checked.
@@ -107,7 +108,12 @@ func (u *Manager) beginCopy(offered apitypes.UpdateFile) error {
 			return u.store(offered, path)
 		}
 	}
-	u.changeCopy(func(c *fileCopy) { *c = fileCopy{of: offered, lastProgress: time.Now()} })
+
+	droppedAt := u.currentCopy().droppedAt
+	if _, err := u.h.Env.Disk.Stat(u.storedPath()); err == nil {
+		droppedAt = u.h.Now()
+	}
+	u.changeCopy(func(c *fileCopy) { *c = fileCopy{of: offered, lastProgress: time.Now(), droppedAt: droppedAt} })
 	return nil
 }
 

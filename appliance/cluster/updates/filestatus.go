@@ -26,7 +26,7 @@ func (u *Manager) describeFile(is *apitypes.OfficeUpdate, look, install run) {
 		c = fileCopy{of: offered, lastProgress: time.Now()}
 		isNew = true
 	}
-	isAwaited := c.storedAt.IsZero() && !u.hasFile(SourcePath) // without a repository, no other version can be installed
+	isAwaited := c.storedAt.IsZero() && !u.isFromRepository(c, look)
 	if !isNew && !isAwaited && !isOlder(is.Newest, offered.Version) {
 		return
 	}
@@ -52,6 +52,18 @@ func (u *Manager) describeFile(is *apitypes.OfficeUpdate, look, install run) {
 	if !isNew && c.storedAt.IsZero() {
 		is.Text = fmt.Sprintf("Copying the update file: %s of %s.", apitypes.FormatSize(c.bytes), apitypes.FormatSize(offered.Bytes))
 	}
+}
+
+// isFromRepository reports whether the version that a check has found can be installed while the copy is incomplete.
+// That of a file that has been dropped since cannot.
+func (u *Manager) isFromRepository(c fileCopy, look run) bool {
+	if !u.hasFile(SourcePath) {
+		return false
+	}
+	if c.droppedAt.IsZero() {
+		return true
+	}
+	return !look.began.Before(c.droppedAt.Truncate(time.Second)) && !u.hasFile(u.dir+"/update-look")
 }
 
 // isSeenBy reports whether the copy was complete when a run began.

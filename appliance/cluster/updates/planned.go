@@ -43,6 +43,21 @@ func (p Plans) RestartOf(office mesh.NodeID) *apitypes.PlannedRestart {
 	return nil
 }
 
+// listRestarting marks the unreachable offices that are restarting, and reports whether one does so for an update.
+func (u *Manager) listRestarting(all *apitypes.Updates) (isUpdating bool) {
+	for _, name := range all.Unreachable {
+		office, ok := u.h.Company.State().NodeByName(name)
+		if !ok {
+			continue
+		}
+		if restart := u.d.RestartOf(office.ID); restart != nil {
+			all.Restarting = append(all.Restarting, name)
+			isUpdating = isUpdating || restart.IsUpdate
+		}
+	}
+	return isUpdating
+}
+
 func (p Plans) isCurrent(planned time.Time) bool {
 	age := p.Host.Now().Sub(planned)
 	return age > -clockTolerance && age < restartLimit

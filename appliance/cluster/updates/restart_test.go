@@ -33,7 +33,7 @@ func newServer(o *parttest.Office) *server {
 }
 
 func (s *server) startNode() {
-	s.Manager = New(s.Host(), Deps{Version: "0.1", IsDowngraded: func(mesh.NodeID) bool { return false },
+	s.Manager = New(s.Host(), Deps{Version: "0.1", RestartOf: noRestart, IsDowngraded: func(mesh.NodeID) bool { return false },
 		Machine: func() apitypes.Machine { return s.machine },
 		Status:  func(context.Context) (apitypes.Status, error) { return apitypes.Status{State: s.state}, nil }})
 	s.Serve(s.Part())

@@ -183,17 +183,6 @@ func rolloutProblem(s apitypes.Status) string {
 	return ""
 }
 
-// releaseNotes returns the lines of the news file without Markdown formatting.
-func releaseNotes(text string) (out []string) {
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(line, "- "), "**", ""))
-		if line != "" && !strings.HasPrefix(line, "#") {
-			out = append(out, line)
-		}
-	}
-	return out
-}
-
 var errDiskFull = apitypes.Errorf(apitypes.Unavailable, "update.disk-full", "The server's disk is full.").
 	WithNext("Free up disk space at that office (%s), then try again.", "apt-get clean, journalctl --vacuum-size=100M")
 

@@ -52,6 +52,8 @@ type Deps struct {
 	Merges func(context.Context) ([]apitypes.Merge, error)
 	// IsDowngraded reports whether an office is running a version that cannot read the finalized company's data.
 	IsDowngraded func(mesh.NodeID) bool
+	// RestartOf implements Plans.RestartOf.
+	RestartOf func(mesh.NodeID) *apitypes.PlannedRestart
 	// Machine describes this office's server.
 	Machine func() apitypes.Machine
 }
@@ -134,6 +136,7 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 		return out, err
 	}
 	u.listDowngraded(&out)
+	isUpdating := u.listRestarting(&out)
 	view := u.h.Offices.View()
 	newest := ""
 	for i, o := range out.Offices {
@@ -158,7 +161,7 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 		}
 	}
 	_, isOpen := updateKeys.start(state, u.h.Company.Now())
-	out.IsRollingOut = isOpen && updateSurvey(out).hasWork()
+	out.IsRollingOut = isOpen && (isUpdating || updateSurvey(out).hasWork())
 	compare := u.rolloutOrder()
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeUpdate) int { return compare(a.Office, b.Office) })
 	return out, nil

@@ -28,10 +28,12 @@ func newOffice(t *testing.T, files map[string]string) (*office, *Manager) {
 	for name, text := range files {
 		o.write(t, name, text)
 	}
-	return o, New(o.Host(), Deps{Version: "0.1", IsDowngraded: func(mesh.NodeID) bool { return false },
+	return o, New(o.Host(), Deps{Version: "0.1", RestartOf: noRestart, IsDowngraded: func(mesh.NodeID) bool { return false },
 		Merges: func(context.Context) ([]apitypes.Merge, error) { return nil, nil },
 		Status: func(context.Context) (apitypes.Status, error) { return apitypes.Status{State: "serving"}, nil }})
 }
+
+func noRestart(mesh.NodeID) *apitypes.PlannedRestart { return nil }
 
 func (o *office) write(t *testing.T, name, text string) {
 	if err := o.Env.Files.Write(name, []byte(text), 0o600); err != nil {

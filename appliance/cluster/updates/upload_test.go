@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/mailstore/log"
 )
 
@@ -183,4 +185,42 @@ func TestStatusOfAStoredFile(t *testing.T) {
 			t.Errorf("%s: %+v, %v", c.name, is, err)
 		}
 	}
+}
+
+func TestTheVersionOfAReplacedFileIsNotTakenForTheRepositorys(t *testing.T) {
+	publisher := updatefiletest.NewPublisher(t)
+	o, u := newOfficeWithKey(t, publisher.Key)
+	o.write(t, SourcePath, "")
+	check := func() { // it finds version 0.3
+		must(t, o.Env.Files.Remove("/run/posthouse/update-look"))
+		o.write(t, "/run/posthouse-update/look", fmt.Sprintf("step done\nnewest 0.3\nbegan %d\nat %[1]d\n", o.now.Unix()))
+	}
+	expect := func(when, newest string, canStart bool) {
+		t.Helper()
+		_, err := u.copyFile(t.Context())
+		must(t, err)
+		if is, err := u.officeUpdate(t.Context()); err != nil || is.Newest != newest || is.CanStart() != canStart {
+			t.Errorf("%s: %+v, %v", when, is, err)
+		}
+	}
+	offerElsewhere := func(version, digit string) {
+		file := apitypes.UpdateFile{Version: version, Bytes: 1, SHA256: strings.Repeat(digit, 64)}
+		must(t, setting.Edit(t.Context(), u.h.Company, func(changes map[string]string) error { return fileKey.Put(changes, file) }))
+	}
+
+	_, err := u.upload(t.Context(), apitypes.UpdateChunk{Data: publisher.File("0.3", "amd64", nil), IsLast: true})
+	must(t, err)
+	check()
+	expect("with the first file", "0.3", true)
+	check()
+
+	offerElsewhere("0.2.1", "1")
+	expect("in the same second", "0.2.1", false)
+	offerElsewhere("0.2", "2")
+	o.now = night.Add(time.Hour)
+	expect("after a second replacement", "0.2", false)
+	wantRefusal(t, u.start(t.Context(), "hq"), "Copying the update file")
+
+	check()
+	expect("when the repository has that version too", "0.3", true)
 }

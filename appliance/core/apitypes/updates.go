@@ -1,12 +1,17 @@
 package apitypes
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Updates holds the update schedule and the installed and available versions at each office.
 type Updates struct {
 	// Offices lists the offices in the order in which they are updated, with the master last.
 	Offices     []OfficeUpdate `json:"offices"`
 	Unreachable []string       `json:"silent,omitempty"` // names of the offices that did not respond
+	// Restarting lists those offices that did not respond because Posthouse is restarting them, as for an update.
+	Restarting []string `json:"restarting,omitempty"`
 	// Hour is the hour, from 0 to 23, at which the offices are updated each night, one at a time.
 	// It is null if automatic updates are off.
 	Hour *int `json:"hour"`
@@ -23,6 +28,9 @@ type Updates struct {
 	// File is the uploaded update file. It is omitted if there is none.
 	File *UpdateFile `json:"file,omitempty"`
 }
+
+// IsRestarting reports whether a restart explains why an office did not respond.
+func (u Updates) IsRestarting(office string) bool { return slices.Contains(u.Restarting, office) }
 
 // UpdateFile describes an uploaded update file.
 type UpdateFile struct {
