@@ -5,9 +5,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"posthouse/appliance/cluster/updates/updatefile"
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
@@ -25,6 +27,8 @@ type updates struct {
 	Newest          *apitypes.OfficeUpdate // an office that has detected the newest version; nil if all offices already run that version
 	Updatable       int                    // number of offices that can be updated from the console
 	HasChecked      bool                   // at least one office has reached its repository
+	Postponed       string                 // the master, while it should wait for offices that are still copying the file
+	IsNearlyFull    bool                   // the company's settings need the room that finalizing makes
 	Schedule        schedule
 	Restarts        apitypes.Restarts
 	RestartSchedule schedule
@@ -42,6 +46,11 @@ func (u updates) CommonVersion() string {
 		}
 	}
 	return version
+}
+
+// ShowsObstacle reports whether it matters now why an office's server cannot be restarted.
+func (u updates) ShowsObstacle(o apitypes.OfficeRestart) bool {
+	return o.Machine.Restart != apitypes.RestartNotNeeded || u.Restarts.Hour != nil
 }
 
 // schedule is a nightly hour, with the choices of its form.
@@ -83,13 +92,17 @@ func (s *Server) updatesPage(ctx context.Context, x *frame, _ *http.Request) (er
 		if o.Newest == "" {
 			continue
 		}
-		if out.Newest == nil || len(out.Newest.ReleaseNotes) == 0 {
+		if out.Newest == nil || len(o.ReleaseNotes) > 0 { // branch-only offices come first, and their word counts least
 			out.Newest = &out.Offices[i]
+		}
+		if o.File == apitypes.UpdateFileArriving {
+			out.Postponed = x.Status.Master
 		}
 		if o.CanStart() || o.File == apitypes.UpdateFileArriving {
 			out.Updatable++
 		}
 	}
+	out.IsNearlyFull = slices.ContainsFunc(x.Status.Conditions, func(c alerts.Condition) bool { return c.Name == alerts.SettingsNearlyFull })
 	out.Restarts, err = api.Restarts.Call(ctx, s.node)
 	out.Schedule, out.RestartSchedule = newSchedule(out.Hour), newSchedule(out.Restarts.Hour)
 	x.Body = out
@@ -114,7 +127,7 @@ func (s *Server) uploadUpdate(pages http.Handler) http.HandlerFunc {
 			pages.ServeHTTP(w, asPageRequest(context.WithValue(r.Context(), undoneKey{}, err), r, &url.URL{Path: updatesPath}))
 			return
 		}
-		message := i18n.Text("The update file was uploaded, and the offices are copying it. Nothing is installed yet.")
+		message := i18n.Text("The update file's signature is valid, and the offices are copying it. Nothing is installed yet.")
 		http.Redirect(w, r, s.say(r, updatesPath, message, ""), http.StatusSeeOther)
 	}
 }

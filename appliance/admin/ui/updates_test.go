@@ -2,10 +2,12 @@ package ui
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 )
 
@@ -122,6 +124,61 @@ func TestUnknownMachineFactsAreNotGreen(t *testing.T) {
 		hasButton := strings.Contains(card, "/act/restart")
 		if strings.Count(card, `class="pill"`) != x.green || !strings.Contains(card, x.want) || hasButton != x.machine.IsRestartAllowed {
 			t.Errorf("%+v is shown as %s", x.machine, card)
+		}
+	}
+}
+
+func TestUpdatesPageOffersOnlyWhatFits(t *testing.T) {
+	const (
+		masterButton = "Update hq</button>"
+		obstacle     = "touch /etc/posthouse/allow-restart"
+		finalizing   = `id="finalize" open`
+	)
+	ready := func(office string, notes ...string) apitypes.OfficeUpdate {
+		return apitypes.OfficeUpdate{Office: office, Version: "0.1", Newest: "0.2", State: apitypes.UpdateIdle, ReleaseNotes: notes}
+	}
+	copying := ready("plzen")
+	copying.File = apitypes.UpdateFileArriving
+	forbidden := func(need string) []apitypes.OfficeRestart {
+		return []apitypes.OfficeRestart{{Office: "hq", Machine: apitypes.Machine{Restart: need}, NextStep: obstacle}}
+	}
+	absent := []string{"plzen"}
+
+	for _, c := range []struct {
+		name         string
+		updates      apitypes.Updates
+		restarts     apitypes.Restarts
+		alert        string
+		shown, never []string
+	}{
+		{name: "a new company", restarts: apitypes.Restarts{Offices: forbidden(apitypes.RestartNotNeeded)},
+			shown: []string{"need no restart of the server"}, never: []string{finalizing, obstacle}},
+		{name: "a new kernel", restarts: apitypes.Restarts{Offices: forbidden(apitypes.RestartNeeded)}, shown: []string{obstacle}},
+		{name: "nightly restarts", restarts: apitypes.Restarts{Hour: new(4), Offices: forbidden(apitypes.RestartNotNeeded)},
+			shown: []string{obstacle}},
+		{name: "many settings", alert: alerts.SettingsNearlyFull, shown: []string{finalizing}},
+		{name: "a branch copies the file",
+			updates: apitypes.Updates{Offices: []apitypes.OfficeUpdate{copying, ready("hq")}, File: &apitypes.UpdateFile{}},
+			shown:   []string{"Update all offices", "The master is updated last.", "Its signature is valid.", "notes appear when"},
+			never:   []string{masterButton}},
+		{name: "all have the file",
+			updates: apitypes.Updates{Offices: []apitypes.OfficeUpdate{ready("plzen", "Forged."), ready("hq", "Genuine.")}},
+			shown:   []string{masterButton, "Update plzen</button>", "Genuine."}, never: []string{"Forged."}},
+		{name: "the last office restarts", updates: apitypes.Updates{Unreachable: absent, Restarting: absent, IsRollingOut: true},
+			restarts: apitypes.Restarts{Unreachable: absent},
+			shown:    []string{"◔ restarting", "being updated"}, never: []string{"not responding", "it is unknown whether"}},
+		{name: "an outage", updates: apitypes.Updates{Unreachable: absent}, shown: []string{"not responding"}, never: []string{"◔ restarting"}},
+	} {
+		s, ops := newServer(t)
+		ops.updates = c.updates
+		ops.restarts = c.restarts
+		ops.status = &apitypes.Status{Node: "hq", Master: "hq", Conditions: []alerts.Condition{{Name: c.alert}}}
+		h := s.PublicHandler()
+		body, _ := io.ReadAll(browser(h, "GET", updatesPath, "", login(t, h)).Body)
+		for _, text := range slices.Concat(c.shown, c.never) {
+			if isShown := strings.Contains(string(body), text); isShown != slices.Contains(c.shown, text) {
+				t.Errorf("%s: %q is shown: %v", c.name, text, isShown)
+			}
 		}
 	}
 }
