@@ -93,11 +93,11 @@ func (a *app) printRestarts(all apitypes.Restarts) error {
 			}
 		}
 		for _, name := range all.Unreachable {
-			state := unknownFact
 			if name == all.Restarting {
-				state = "restarting"
+				add(name, "restarting", "-")
+			} else {
+				add(name, unknownFact, "not responding")
 			}
-			add(name, state, "not responding")
 		}
 	})
 }

@@ -53,7 +53,11 @@ office is offline for a few seconds while it restarts, and the other offices que
 				add(o.Office, o.Version, dash(o.Newest), state)
 			}
 			for _, name := range s.Unreachable {
-				add(name, "-", "-", "not responding")
+				state := "not responding"
+				if s.IsRestarting(name) {
+					state = "restarting"
+				}
+				add(name, "-", "-", state)
 			}
 		})
 	}

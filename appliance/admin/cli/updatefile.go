@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,9 +18,10 @@ import (
 
 func (a *app) updateUpload() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "upload FILE", Short: "Upload an update file for all offices", Args: usage(cobra.ExactArgs(1)),
-		Long: `Uploads a release's update file, which replaces an earlier one. The other offices copy it
-within their copy limits, and each verifies it with its own signing key. Nothing is
-installed until you run posthouse update now, or until the nightly update.`,
+		Long: `Uploads a release's update file, which replaces an earlier one, checks its signature and
+prints its release notes. The other offices copy it within their copy limits, and each
+verifies it with its own signing key. Nothing is installed until you run posthouse update
+now, or until the nightly update.`,
 		Example: `  posthouse update upload posthouse_1.6.update`,
 		RunE:    a.on(a.uploadUpdate)})
 }
@@ -41,10 +44,38 @@ func (a *app) uploadUpdate(c *cobra.Command, n *api.Client, args []string) error
 	uploaded, err := api.SendUpdateFile(c.Context(), n, file, info.Size(), func(sent int64) {
 		progress("Uploaded %s", apitypes.FormatSize(sent))
 	})
-	if err == nil && a.json {
+	if err != nil {
+		return err
+	}
+	if a.json {
 		return a.print(uploaded, "", nil)
 	}
-	return a.said(err, "Version "+uploaded.Version+" is uploaded, and the offices are copying it. To install it: posthouse update now --all")
+
+	if notes := awaitReleaseNotes(c.Context(), n, uploaded.Version); len(notes) > 0 {
+		fmt.Fprintln(a.Out, "Release notes:")
+		for _, note := range notes {
+			fmt.Fprintln(a.Out, "- "+printable(note))
+		}
+		fmt.Fprintln(a.Out)
+	}
+	fmt.Fprintf(a.Out, "Version %s is uploaded, and its signature is valid.\n", printable(uploaded.Version))
+	return a.said(nil, "The offices are copying it. To install it: posthouse update now --all")
+}
+
+// awaitReleaseNotes returns the notes of an uploaded version once this office's update service has verified the file. It
+// returns nil if there are none, or if the service is busy for long, because the upload has succeeded either way.
+func awaitReleaseNotes(ctx context.Context, n *api.Client, version string) []string {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for {
+		office, err := api.OfficeUpdate.Call(ctx, n)
+		if err != nil || office.Newest != version {
+			return nil
+		}
+		if office.File != apitypes.UpdateFileArriving || !sleep(ctx, time.Second) {
+			return office.ReleaseNotes
+		}
+	}
 }
 
 func (a *app) updateWithdraw() *cobra.Command {

@@ -21,8 +21,12 @@ posthouse office list.`,
 
 // buildVersion returns the version of a program that was built without packaging/version, such as 1.6~0.g1e2968b0.
 // Go records the commit but does not count the commits, so the count is 0. It records no commit if the source
-// was not a git checkout, or if git was not installed.
+// was not a git checkout, or if git was not installed. The release's tag, such as v1.6.0, gives the release's number.
 func buildVersion(build *debug.BuildInfo) string {
+	if build.Main.Version == "v"+nextRelease+".0" {
+		return nextRelease
+	}
+
 	commit := "unknown"
 	suffix := ""
 	for _, s := range build.Settings {

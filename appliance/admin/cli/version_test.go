@@ -21,3 +21,12 @@ func TestVersionNamesTheCommitWhereNoneWasLinkedIn(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionOfAProgramInstalledByItsTag(t *testing.T) {
+	tag := "v" + nextRelease + ".0"
+	for module, want := range map[string]string{tag: nextRelease, tag + "+dirty": nextRelease + "~0.unknown"} {
+		if got := buildVersion(&debug.BuildInfo{Main: debug.Module{Version: module}}); got != want {
+			t.Errorf("%s: %q, want %q", module, got, want)
+		}
+	}
+}
