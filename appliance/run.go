@@ -156,6 +156,9 @@ func (n *Node) run(ctx context.Context) (err error) {
 	select {
 	case <-ctx.Done():
 		err = context.Cause(ctx)
+		if errors.Is(err, context.Canceled) {
+			n.status.NoteStop()
+		}
 	case <-n.store.Journal.Done():
 		err = fmt.Errorf("the store stopped: %w", n.store.Journal.Err())
 	}

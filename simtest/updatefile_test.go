@@ -141,3 +141,38 @@ func TestUnusableUpdateFileStopsTheRolloutByName(t *testing.T) {
 		})
 	})
 }
+
+func TestAnOfficeThatRestartsForAnUpdateIsNoProblem(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		hq, plzen := w.Office("hq"), w.Office("plzen")
+		publisher := updatefiletest.NewPublisher(t)
+		hq.trustUpdateKey(publisher.Key)
+		plzen.trustUpdateKey(publisher.Key)
+		succeeds(t, hq.uploadUpdate(publisher, 100e3))
+		succeeds(t, api.ChangeUpdates.Do(Ctx(), hq.API(), apitypes.UpdatesChange{Now: true}))
+		w.Until("the rollout reaches plzen", 3*time.Minute, func() bool { return plzen.updateStatus().State == apitypes.UpdateRunning })
+		time.Sleep(10 * time.Second)
+
+		if health := plzen.stopAndReadHealth(); health.Level != "ok" || health.Summary != "plzen is restarting for an update." {
+			t.Errorf("plzen reports its restart as %+v", health)
+		}
+		all, err := api.Updates.Call(Ctx(), hq.API())
+		if err != nil || !all.IsRestarting("plzen") || !all.IsRollingOut {
+			t.Errorf("hq lists %+v, %v", all, err)
+		}
+		plzen.Start()
+
+		if health := hq.stopAndReadHealth(); health.Level != "problem" {
+			t.Errorf("hq reports an unplanned stop as %+v", health)
+		}
+		hq.Start()
+	})
+}
+
+// stopAndReadHealth stops the office, and returns what it has reported since the stop began.
+func (o *Office) stopAndReadHealth() apitypes.Health {
+	client := o.API() // in this process, so it outlasts the node
+	o.Stop()
+	status, _ := api.Status.Call(Ctx(), client) // the callers check the result
+	return status.Health
+}

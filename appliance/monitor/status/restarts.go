@@ -6,12 +6,28 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 // absenceLag is how much later than its effects an office's absence may be noticed.
 const absenceLag = time.Minute
 
 func isRestartNotice(c alerts.Condition) bool { return c.Name == alerts.OfficeRestarting }
+
+// NoteStop records whether a requested stop of this office is a planned restart. Call it while the store is still open.
+func (o *Monitor) NoteStop() {
+	if *o.d.Cluster.Peers.Phase.Load() == mesh.Serving {
+		o.ownRestart.Store(o.d.RestartOf(o.h.Offices.Self()))
+	}
+}
+
+// unreadyHealth returns the health of an office that accepts no mail. restart is nil unless the reason is a planned one.
+func unreadyHealth(office string, reason error, restart *apitypes.PlannedRestart) apitypes.Health {
+	if restart != nil {
+		return apitypes.Health{Level: "ok", Summary: restart.Describe(office).String()}
+	}
+	return apitypes.Health{Level: alerts.SeverityCritical.String(), Summary: apitypes.FormatSentence(reason.Error())}
+}
 
 // explainRestarts turns the alerts that follow from a planned restart into notices, and withdraws the offer of a failover.
 func explainRestarts(s *apitypes.Status, found []alerts.Condition) []alerts.Condition {

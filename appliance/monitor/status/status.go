@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/cluster/join"
@@ -125,6 +126,8 @@ type Monitor struct {
 	h      part.Host
 	d      Deps
 	onsets onsets
+	// ownRestart is the planned restart for which this office is stopping, or nil.
+	ownRestart atomic.Pointer[apitypes.PlannedRestart]
 
 	// Each of these belongs to one task.
 	reporter Reporter
@@ -160,7 +163,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	s.Node, s.Host, s.Domain = o.h.Config.Name, o.h.Config.Host, cmp.Or(o.h.Company.Name(), s.Domain)
 	s.AsOf, s.UptimeSeconds = o.h.Company.Now(), int64(time.Since(o.h.Lifecycle.Began).Seconds())
 	if err := o.h.Lifecycle.CheckReady(); err != nil {
-		s.Health = apitypes.Health{Level: alerts.SeverityCritical.String(), Summary: apitypes.FormatSentence(err.Error())}
+		s.Health = unreadyHealth(s.Node, err, o.ownRestart.Load())
 		s.Conditions, s.Members = o.h.Alerts.Conditions(), []apitypes.Member{}
 		return s, is, nil
 	}
