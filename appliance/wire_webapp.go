@@ -49,7 +49,8 @@ func newMailSettings(n *Node) (*mailsettings.Service, error) {
 
 func newWebSignIn(n *Node) (*websignin.Service, error) {
 	return websignin.New(n.host("portal"), websignin.Deps{Logins: n.logins, Directory: n.directories, Gate: n.security.gate,
-		Settings: n.mailSettings, Logo: n.logo, Sign: n.sign, OnAuthenticated: ui.MarkAuthenticated, ReferralURL: n.autoconfig.ReferralURL})
+		Settings: n.mailSettings, Logo: n.logo, Sign: n.sign, OnAuthenticated: ui.MarkAuthenticated, ReferralURL: n.autoconfig.ReferralURL,
+		OnSessionUse: n.localUse.RecordSessionUse})
 }
 
 func newCalendars(n *Node) (*calendarserver.Service, error) {

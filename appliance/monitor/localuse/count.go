@@ -77,7 +77,7 @@ func (s *Service) count(ctx context.Context, _ peer.Caller, r countRequest) (cou
 	here := s.newSite(r.Networks)
 	out := counts{Address: here.address}
 	users := map[mesh.ID]habits{}
-	err := s.d.SignIns(ctx, apitypes.LocalUseDays, func(a signin.Attempt, at time.Time) {
+	visit := func(a signin.Attempt, at time.Time) {
 		if a.Protocol == signin.LDAP || !s.isOwnUser(a.Account.ID) { // scanners search the address book by IP address
 			return
 		}
@@ -90,8 +90,11 @@ func (s *Service) count(ctx context.Context, _ peer.Caller, r countRequest) (cou
 			users[a.Account.ID][w] = at
 		}
 		out.MayHideDetours = out.MayHideDetours || here.isBlindTo(a)
-	})
-	if err != nil {
+	}
+	for _, use := range s.sessions.since(s.h.Now().AddDate(0, 0, -apitypes.LocalUseDays)) {
+		visit(use.Attempt, use.at)
+	}
+	if err := s.d.SignIns(ctx, apitypes.LocalUseDays, visit); err != nil {
 		s.h.Log.Warn("cannot read the sign-in history", "err", err)
 		return counts{}, errors.New("the sign-in history is unavailable")
 	}

@@ -1,6 +1,6 @@
 // Package localuse reports whether each office's users connect to it within their own network, and the entry that its local
 // DNS server needs for that. It stores nothing and does no work in the background: on request, each office reads the sign-in
-// history of its own users.
+// history of its own users, and the latest requests of their browsers.
 package localuse
 
 import (
@@ -55,6 +55,8 @@ type Service struct {
 	d     Deps
 	state *domain.Machine
 
+	sessions sessionUses
+
 	mu      sync.Mutex
 	answers map[mesh.NodeID]answer // the latest of each office
 }
@@ -68,7 +70,13 @@ type answer struct {
 
 // New returns a Service.
 func New(h part.Host, d Deps) *Service {
-	return &Service{h: h, d: d, state: h.Company.State(), answers: map[mesh.NodeID]answer{}}
+	return &Service{
+		h:        h,
+		d:        d,
+		state:    h.Company.State(),
+		sessions: sessionUses{latest: map[sessionKey]sessionUse{}},
+		answers:  map[mesh.NodeID]answer{},
+	}
 }
 
 // Part returns the operation, and the endpoint for other offices.

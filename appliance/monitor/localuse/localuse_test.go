@@ -80,6 +80,7 @@ type visit struct {
 	protocol signin.Protocol
 	from     string
 	isViaHQ  bool
+	isInUse  bool // a request of a browser that has signed in before
 	err      error
 	pause    time.Duration // before the next step
 }
@@ -89,7 +90,11 @@ func (c *company) signIn(v visit) {
 	if v.isViaHQ {
 		a.Via = c.hq.ID
 	}
-	c.history.Record(a, v.err)
+	if v.isInUse {
+		c.services[c.plzen].RecordSessionUse(a)
+	} else {
+		c.history.Record(a, v.err)
+	}
 	c.now = c.now.Add(time.Minute + v.pause)
 }
 
@@ -118,6 +123,10 @@ func TestSignInsDecideTheState(t *testing.T) {
 	phoneThroughHQ := visit{user: "eva", protocol: signin.ActiveSync, from: public, isViaHQ: true}
 	by := func(from string, isViaHQ bool) visit {
 		return visit{user: "petr", protocol: signin.DAV, from: from, isViaHQ: isViaHQ}
+	}
+	webThroughHQ := visit{user: "eva", protocol: signin.Web, from: public, isViaHQ: true}
+	browse := func(from string, isViaHQ bool) visit {
+		return visit{user: "eva", protocol: signin.Web, from: from, isViaHQ: isViaHQ, isInUse: true}
 	}
 	then := func(v visit, pause time.Duration) visit {
 		v.pause = pause
@@ -149,6 +158,11 @@ func TestSignInsDecideTheState(t *testing.T) {
 		{"the entry was lost", public, []visit{atDesk, throughHQ}, result{apitypes.UseNotLocal, 0, 1, 0}},
 		{"the phone still takes the detour", public, []visit{phoneThroughHQ, atDesk}, result{apitypes.UseNotLocal, 0, 1, 0}},
 		{"the phone has stopped", public, []visit{then(phoneThroughHQ, day), atDesk}, result{apitypes.UseLocal, 1, 0, 0}},
+		{"an open webmail finds the entry", public, []visit{webThroughHQ, browse(desk, false), browse(road, true)},
+			result{apitypes.UseLocal, 1, 0, 0}},
+		{"an open webmail keeps the detour", public, []visit{then(webThroughHQ, day), browse(public, true), atDesk},
+			result{apitypes.UseNotLocal, 0, 1, 0}},
+		{"the webmail was closed long ago", public, []visit{then(browse(desk, false), 8*day)}, result{apitypes.UseUnknown, 0, 0, 0}},
 		{"a week later", public, []visit{then(atDesk, 7*day)}, result{apitypes.UseLocal, 1, 0, 0}},
 		{"more than a week later", public, []visit{then(atDesk, 8*day)}, result{apitypes.UseUnknown, 0, 0, 0}},
 		{"no evidence", public, []visit{

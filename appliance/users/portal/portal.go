@@ -80,6 +80,8 @@ type Deps struct {
 	Gate Gate
 	// OnAuthenticated, if not nil, is called for each authenticated request.
 	OnAuthenticated func(*http.Request)
+	// OnSessionUse, if not nil, is called at the user's home for each request with a valid session.
+	OnSessionUse func(signin.Attempt)
 	// Language returns the code of the user's chosen language, or "". If the function is nil, the
 	// choice is stored only in the browser.
 	Language func(User) string
@@ -296,6 +298,9 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 			}
 			switch {
 			case s.known && s.home == p.d.Self():
+				if p.d.OnSessionUse != nil {
+					p.d.OnSessionUse(attemptOf(r, s.User, protocol))
+				}
 				h(w, r, s.User)
 				return
 			case s.known && here != nil:

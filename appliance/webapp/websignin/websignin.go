@@ -63,6 +63,8 @@ type Deps struct {
 	ReferralURL func(home mesh.NodeID) string
 	// OnAuthenticated is called for each authenticated request.
 	OnAuthenticated func(*http.Request)
+	// OnSessionUse is called at the user's home for each request with a valid session. It may be nil.
+	OnSessionUse func(signin.Attempt)
 }
 
 // Service is the web sign-in of an office. It is safe for concurrent use.
@@ -120,6 +122,7 @@ func (p *Service) newPortal() *portal.Portal {
 			return 0
 		},
 		OnAuthenticated: p.d.OnAuthenticated,
+		OnSessionUse:    p.d.OnSessionUse,
 		Gate:            p.d.Gate,
 		ProviderEpoch:   func() string { return signin.ProviderEpoch(p.state) },
 		CompanyName:     p.h.Company.Name,
