@@ -164,49 +164,58 @@ func composeMessage(from, to, subject string) io.Reader {
 // sendFromOutside has the user of example.net send a message. Postfix finds its way by the MX records.
 func (c *customer) sendFromOutside(to, subject string) {
 	c.t.Helper()
+	if err := submitOutside(to, subject); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func submitOutside(to, subject string) error {
 	session, err := smtp.Dial(testnet.PostfixAddress + ":25")
 	if err != nil {
-		c.t.Fatal(err)
+		return err
 	}
 	defer session.Close()
-	if err := session.SendMail(testnet.PostfixUser, []string{to}, composeMessage(testnet.PostfixUser, to, subject)); err != nil {
-		c.t.Fatal(err)
-	}
+	return session.SendMail(testnet.PostfixUser, []string{to}, composeMessage(testnet.PostfixUser, to, subject))
 }
 
 // waitForMail waits until a client finds a message in its Inbox.
 func (c *customer) waitForMail(cl client, subject string) {
 	c.t.Helper()
-	c.waitForSubject(cl.address, subject, cl.subjects)
+	c.waitForSubjects(cl.address, cl.subjects, subject)
 }
 
-// waitForMailOutside waits until Postfix has delivered a message, which must have a DKIM signature.
-func (c *customer) waitForMailOutside(subject string) {
+// waitForMailOutside waits until Postfix has delivered messages, which must have a DKIM signature.
+func (c *customer) waitForMailOutside(wanted ...string) {
 	c.t.Helper()
-	c.waitForSubject(testnet.PostfixUser, subject, func() (subjects []string, _ error) {
+	list := func() (subjects []string, _ error) {
 		for _, header := range c.network.PostfixMail() {
-			if header.Get("Subject") == subject && header.Get("DKIM-Signature") == "" {
+			subject := header.Get("Subject")
+			if slices.Contains(wanted, subject) && header.Get("DKIM-Signature") == "" {
 				c.t.Errorf("%q has left the company without a DKIM signature", subject)
 			}
-			subjects = append(subjects, header.Get("Subject"))
+			subjects = append(subjects, subject)
 		}
 		return subjects, nil
-	})
+	}
+	c.waitForSubjects(testnet.PostfixUser, list, wanted...)
 }
 
-func (c *customer) waitForSubject(recipient, subject string, list func() ([]string, error)) {
+// waitForSubjects waits until list returns each wanted subject, which it must do only once.
+func (c *customer) waitForSubjects(recipient string, list func() ([]string, error), wanted ...string) {
 	c.t.Helper()
-	c.waitUntil(fmt.Sprintf("%s has %q", recipient, subject), func() error {
+	c.waitUntil(fmt.Sprintf("%s has %q", recipient, wanted), func() error {
 		subjects, err := list()
 		if err != nil {
 			return err
 		}
-		first := slices.Index(subjects, subject)
-		if first < 0 {
-			return fmt.Errorf("%s has only %q", recipient, subjects)
-		}
-		if slices.Contains(subjects[first+1:], subject) {
-			c.t.Errorf("%s has %q twice", recipient, subject)
+		for _, subject := range wanted {
+			first := slices.Index(subjects, subject)
+			if first < 0 {
+				return fmt.Errorf("%s lacks %q, and has only %q", recipient, subject, subjects)
+			}
+			if slices.Contains(subjects[first+1:], subject) {
+				c.t.Errorf("%s has %q twice", recipient, subject)
+			}
 		}
 		return nil
 	})

@@ -26,7 +26,12 @@ func readSetup(t *testing.T) (prerequisites string, steps []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	section := find(t, string(readme), `(?s)\n## Set up the first office and a branch\n(.*?)\n## `)
+	return splitSetup(t, string(readme))
+}
+
+func splitSetup(t *testing.T, readme string) (prerequisites string, steps []string) {
+	t.Helper()
+	section := find(t, readme, `(?s)\n## Set up the first office and a branch\n(.*?)\n## `)
 	parts := stepStartPattern.Split(section, -1)
 	return parts[0], parts[1:]
 }
@@ -113,12 +118,9 @@ func (r *readmeReader) run(prompt, command string, o *office) {
 
 	switch {
 	case strings.HasPrefix(command, "posthouse join"):
-		r.code = find(r.t, out, "("+officeCodePattern.String()+")")
+		r.code = officeCodePattern.FindString(out) // release 1.5 prints none
 	case strings.HasPrefix(command, "posthouse office internet"):
-		to := find(r.t, out, `forward these ports to ([\d.]+):`)
-		r.forward(o, "tcp", find(r.t, out, `(?m)^\s*TCP ([\d, ]+) and UDP \d+$`), to)
-		r.forward(o, "udp", find(r.t, out, `(?m)^\s*TCP [\d, ]+ and UDP (\d+)$`), to)
-		r.publishPrinted(out)
+		r.connectAsPrinted(o, out)
 	case command == "posthouse domain dns":
 		r.publishPrinted(out)
 	case strings.HasPrefix(command, "posthouse local-dns"):
@@ -126,10 +128,19 @@ func (r *readmeReader) run(prompt, command string, o *office) {
 	}
 }
 
-func (r *readmeReader) publishPrinted(out string) {
-	r.t.Helper()
-	if r.publish(out) == 0 {
-		r.t.Fatal("the command has printed no DNS record")
+// connectAsPrinted forwards the ports and publishes the records in the output of posthouse office internet.
+func (c *customer) connectAsPrinted(o *office, out string) {
+	c.t.Helper()
+	to := find(c.t, out, `forward these ports to ([\d.]+):`)
+	c.forward(o, "tcp", find(c.t, out, `(?m)^\s*TCP ([\d, ]+) and UDP \d+$`), to)
+	c.forward(o, "udp", find(c.t, out, `(?m)^\s*TCP [\d, ]+ and UDP (\d+)$`), to)
+	c.publishPrinted(out)
+}
+
+func (c *customer) publishPrinted(out string) {
+	c.t.Helper()
+	if c.publish(out) == 0 {
+		c.t.Fatal("the command has printed no DNS record")
 	}
 }
 

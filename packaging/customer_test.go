@@ -33,6 +33,11 @@ type installMedia struct {
 
 // buildMedia builds the package. Subtests can share the result.
 func buildMedia(t *testing.T) installMedia {
+	return buildMediaWith(t, func(repo *repository) { repo.run([]string{"VERSION=0.1~1", "SIMULATOR=no"}, "./deb") })
+}
+
+// buildMediaWith has build fill the directory with the package. It is not called again in the closed network.
+func buildMediaWith(t *testing.T, build func(*repository)) installMedia {
 	if testnet.IsInside() {
 		return installMedia{dist: os.Getenv("CUSTOMER_DIST"), debian: os.Getenv("CUSTOMER_DEBIAN")}
 	}
@@ -40,7 +45,7 @@ func buildMedia(t *testing.T) installMedia {
 	need.Programs(t, "mmdebstrap", "systemd-nspawn", "dh", "apt-ftparchive", "ip", "nft", "unshare", "dnsmasq", "pebble")
 	testnet.NeedPostfix(t)
 	repo := newRepository(t, "none")
-	repo.run([]string{"VERSION=0.1~1", "SIMULATOR=no"}, "./deb")
+	build(repo)
 	return installMedia{dist: repo.dist, debian: debian(t, "trixie", packagesWithFilter)}
 }
 
@@ -69,6 +74,7 @@ type office struct {
 	localAddress  string
 	desk          testnet.Computer // a computer in the office, which also runs its DNS server
 	localName     string           // the name that the local DNS points to the machine, or ""
+	localEntries  []string         // the lines that addLocalDNS has given to the DNS server
 	dnsServer     *exec.Cmd
 }
 
@@ -206,7 +212,8 @@ var dnsmasqLinePattern = regexp.MustCompile(`\b(local=/|host-record=)\S+`)
 func (c *customer) addLocalDNS(o *office, instructions string) {
 	c.t.Helper()
 	o.localName = find(c.t, instructions, `\bhost-record=([^,]+),`)
-	c.restartLocalDNS(o, dnsmasqLinePattern.FindAllString(instructions, -1))
+	o.localEntries = append(o.localEntries, dnsmasqLinePattern.FindAllString(instructions, -1)...)
+	c.restartLocalDNS(o, o.localEntries)
 }
 
 // restartLocalDNS starts dnsmasq without a cache, as if each record had expired just when it is needed.

@@ -42,13 +42,39 @@ func (r *repository) publish(version string) {
 // publishReleased adds the package of a released commit, as that commit's scripts build it, and returns its version.
 func (r *repository) publishReleased(commit string) string {
 	r.t.Helper()
-	source := r.t.TempDir()
-	r.run(nil, "git", "clone", "--shared", "--no-checkout", "--no-tags", "..", source)
-	r.run(nil, "git", "-C", source, "checkout", "--detach", commit)
+	source := r.checkOut(commit)
 	version := versionOf(r.t, source)
 	r.run([]string{"VERSION=" + version, "SIMULATOR=no"}, filepath.Join(source, "packaging/deb"))
 	r.run(nil, "./apt")
 	return version
+}
+
+// checkOut returns a directory with the source of a commit.
+func (r *repository) checkOut(commit string) string {
+	r.t.Helper()
+	source := r.t.TempDir()
+	r.run(nil, "git", "clone", "--shared", "--no-checkout", "--no-tags", "..", source)
+	r.run(nil, "git", "-C", source, "checkout", "--detach", commit)
+	return source
+}
+
+// beginWithRelease gives an empty repository the package of a release, and the throwaway key that this package trusts.
+// Both are made once on a machine, and kept in the user's cache folder.
+func (r *repository) beginWithRelease(commit, number string) {
+	r.t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	cached := filepath.Join(cache, "posthouse", "released", commit, "package")
+	dir := filepath.Dir(r.dist)
+	if _, err := os.Stat(cached); err == nil {
+		r.run(nil, "cp", "-a", cached+"/.", dir)
+		return
+	}
+
+	r.run([]string{"VERSION=" + number, "SIMULATOR=no"}, filepath.Join(r.checkOut(commit), "packaging/deb"))
+	r.run(nil, "sh", "-ec", `mkdir -p "$1.new"; cp -a "$0/." "$1.new"; mv -T "$1.new" "$1"`, dir, cached)
 }
 
 // breakProgram is a command for modify that makes a version that does not start.
