@@ -175,7 +175,7 @@ func newSettings(n *Node) *companysettings.Service {
 	}, {Read: func(s view) {
 		m, _ := n.autoconfig.Servers("")
 		s.LocalDNS, s.MailServers = dnscheck.LocalRecord(n.host("sending")), apitypes.MailServers{Host: m.Host, IMAPPort: m.IMAPPort,
-			SubmissionPort: m.SubmissionPort, POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase}
+			SubmissionPort: m.SubmissionPort, POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase, HTTPSPort: m.HTTPSPort}
 		if n.state.IsRelay(n.record.NodeID) {
 			s.LocalDNS = nil // its network has no users
 		}
@@ -320,15 +320,16 @@ func newDiskMonitor(n *Node) *diskspace.Monitor {
 func newMeshHealth(n *Node) *meshhealth.Monitor {
 	return meshhealth.New(n.host("mesh"), meshhealth.Deps{Ports: &n.ports, UserCounts: n.accounts.UserCounts,
 		FullMailboxes: n.space.FullMailboxes, IsDiskFull: func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
-		RestartOf:   restartPlans(n).RestartOf,
-		IsDiskHung:  n.cluster.Peers.IsDiskHung,
-		Flows:       n.counters.Flows,
-		Rank:        n.cluster.Peers.Rank,
-		Links:       func() []link.PeerInfo { return n.cluster.Link.Peers() },
-		Traffic:     func() map[link.Class]link.Traffic { return n.cluster.Link.Traffic() },
-		Queue:       func() meshhealth.Queue { return n.queue },
-		Disk:        func() (total, free int64, err error) { return n.store.Journal.View().Capacity() },
-		Certificate: func() (*tls.Certificate, error) { return n.certs.Show(&tls.ClientHelloInfo{ServerName: n.cfg.Host}) },
+		RestartOf:    restartPlans(n).RestartOf,
+		IsDiskHung:   n.cluster.Peers.IsDiskHung,
+		IsRolledBack: n.cluster.Recovery.IsRolledBack,
+		Flows:        n.counters.Flows,
+		Rank:         n.cluster.Peers.Rank,
+		Links:        func() []link.PeerInfo { return n.cluster.Link.Peers() },
+		Traffic:      func() map[link.Class]link.Traffic { return n.cluster.Link.Traffic() },
+		Queue:        func() meshhealth.Queue { return n.queue },
+		Disk:         func() (total, free int64, err error) { return n.store.Journal.View().Capacity() },
+		Certificate:  func() (*tls.Certificate, error) { return n.certs.Show(&tls.ClientHelloInfo{ServerName: n.cfg.Host}) },
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
 			return n.cluster.Link.Dial(ctx, to, service, link.Control)
 		}})

@@ -188,6 +188,31 @@ func TestInstallerQuestions(t *testing.T) {
 	}
 }
 
+func TestInstallerAsksForTheFullNameOnlyWithTheUserName(t *testing.T) {
+	const released = `posthouse posthouse/mesh select found
+posthouse posthouse/domain string company.test
+posthouse posthouse/host string hq.company.test
+posthouse posthouse/admin string anna
+posthouse posthouse/password password correct horse
+`
+	for _, tc := range []struct{ preseed, typed, want string }{
+		{typed: "2\ncompany.test\n\nanna\ncorrect horse\n Anna Novak \n", want: "Anna Novak"},
+		{typed: "2\ncompany.test\n\nanna\ncorrect horse\n"},
+		{preseed: released, typed: "unexpected\n"},
+		{preseed: released + "posthouse posthouse/full-name string Anna Novak\n", want: "Anna Novak"},
+	} {
+		r := newScriptRoot(t, nil)
+		r.installQuestions()
+		if tc.preseed != "" {
+			r.run(tc.preseed, nil, "debconf-set-selections")
+		}
+		shown := r.run(tc.typed+endOfInput, []string{"DEBIAN_FRONTEND=teletype"}, inTerminal(`"$DPKG_ROOT"/posthouse.config configure`)...)
+		if got := r.answer("public", "full-name"); got != tc.want || r.answer("secret", "password") != "correct horse" {
+			t.Errorf("the full name is %q, want %q\n%s", got, tc.want, shown)
+		}
+	}
+}
+
 func TestFirstSettingsReplacesOnlyTheAnswers(t *testing.T) {
 	const (
 		own      = "data = \"/srv/mail\"\n[listen]\nhttps = \":8443\"\n"
@@ -197,6 +222,8 @@ func TestFirstSettingsReplacesOnlyTheAnswers(t *testing.T) {
 	for _, tc := range []struct{ name, before, env, want, wantWish, wantShown string }{
 		{name: "first office", env: "HOST=hq DOMAIN=company.test PASSWORD=secret", want: "host = \"hq.company.test\"\n",
 			wantWish: "company.test\nadmin\nsecret\n"},
+		{name: "full name", env: "DOMAIN=company.test PASSWORD=secret FULL_NAME=Nováková",
+			wantWish: "company.test\nadmin\nsecret\nNováková\n"},
 		{name: "addresses", env: "JOIN=PH1-A AT=[2001:db8::1]:44337,https://hq:8443",
 			want: "join = \"PH1-A\"\njoin_at = \"[2001:db8::1]:44337,https://hq:8443\"\n"},
 		{name: "no password", env: "DOMAIN=company.test", wantShown: "password is missing"},

@@ -2,12 +2,15 @@ package simtest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
 )
 
 // forEachRole runs f for the master, another candidate and a branch-only office, with and without replicas.
@@ -173,9 +176,22 @@ func TestRevertedOfficeWaitsForDiskSpace(t *testing.T) {
 		succeeds(t, w.Restore("plzen"))
 		first := plzen.process()
 		time.Sleep(time.Minute)
+		hq := w.Office("hq")
+		isListedAsReverted := func() bool {
+			isReverted := func(m apitypes.Member) bool { return m.Name == "plzen" && m.StateLabel() == "reverted" }
+			return slices.ContainsFunc(hq.Status().Members, isReverted)
+		}
+		health, err := api.OfficeHealth.Call(Ctx(), hq.API(), "plzen")
+		if !isListedAsReverted() || !strings.Contains(health.Diagnosis, "older copy") {
+			t.Errorf("the master shows %+v and %q, %v", hq.Status().Members, health.Diagnosis, err)
+		}
+
 		plzen.Fill(-1)
 		w.Until("it says so", time.Minute, func() bool { return plzen.has(alerts.RolledBack) })
 		w.works("after the revert")
+		if isListedAsReverted() {
+			t.Error("the master still lists the office as reverted")
+		}
 		if plzen.process() != first {
 			t.Error("the node has restarted")
 		}

@@ -65,8 +65,8 @@ func (a *app) printBucket(s *apitypes.BucketStatus) {
 		return
 	}
 	fmt.Fprintln(a.Out, printable(fmt.Sprintf("%s receives the backups and copies them to %s at %s.", s.Office, s.URL, s.Endpoint)))
-	if s.IsCompressed {
-		fmt.Fprintln(a.Out, "The backups are compressed. Restoring them requires Posthouse 1.5 or newer.")
+	for _, line := range s.DescribeCompression() {
+		fmt.Fprintln(a.Out, printable(line))
 	}
 	if len(s.Pending) > 0 {
 		fmt.Fprintf(a.Out, "Not yet in the bucket: the latest backup of %s.\n", printable(apitypes.FormatList(s.Pending)))
@@ -115,7 +115,8 @@ func (a *app) awaitBucket(ctx context.Context, n *api.Client) error {
 			}
 			return nil
 		case !s.Running && s.Error != "":
-			return &apitypes.Error{Kind: apitypes.Unavailable, Code: "backup.failed", Text: s.Error}
+			return apitypes.Errorf(apitypes.Unavailable, "backup.failed", "The latest backup of %s is not in %s. %s",
+				apitypes.FormatList(s.Pending), s.URL, s.Error)
 		}
 		if !sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()

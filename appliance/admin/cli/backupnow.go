@@ -37,17 +37,15 @@ not be backed up. If backups go to a bucket, it also waits until they have been 
 				}
 			}
 			if all {
-				err = a.backUpAll(c.Context(), n, append(self, others...))
-			} else {
-				err = a.backUpHere(c.Context(), n)
+				return a.backUpAll(c.Context(), n, append(self, others...))
 			}
-			if err == nil {
-				err = a.awaitBucket(c.Context(), n)
-			}
-			if err != nil {
+			if err := a.backUpHere(c.Context(), n); err != nil {
 				return err
 			}
-			if len(others) > 0 && !all {
+			if err := a.awaitBucket(c.Context(), n); err != nil {
+				return err
+			}
+			if len(others) > 0 {
 				fmt.Fprintf(a.Out, "Not backed up: %s. To back up all offices: posthouse backup now --all\n", apitypes.FormatList(others))
 			}
 			return nil
@@ -82,7 +80,7 @@ func (a *app) backUpHere(ctx context.Context, n *api.Client) error {
 	}
 }
 
-// backUpAll starts a backup at every office and waits until each has finished or failed.
+// backUpAll starts a backup at every office and waits until each has finished or failed, and then for the bucket.
 func (a *app) backUpAll(ctx context.Context, n *api.Client, offices []string) error {
 	const startLimit = 10 * time.Second // an office that is idle for this long has missed the request
 	statusOf := func(b apitypes.Backup, office string) (apitypes.OfficeBackup, bool) {
@@ -100,6 +98,7 @@ func (a *app) backUpAll(ctx context.Context, n *api.Client, offices []string) er
 		return err
 	}
 	var failed []string
+	total := len(offices)
 	for started := time.Now(); len(offices) > 0; {
 		if !sleep(ctx, 300*time.Millisecond) {
 			return ctx.Err()
@@ -127,6 +126,13 @@ func (a *app) backUpAll(ctx context.Context, n *api.Client, offices []string) er
 			failed = append(failed, office)
 			return true
 		})
+	}
+
+	// A bucket that is down fails only the storing office's own backup, but it lacks the others too.
+	if len(failed) == 0 || len(failed) < total {
+		if err := a.awaitBucket(ctx, n); err != nil {
+			return err
+		}
 	}
 	if len(failed) > 0 {
 		return apitypes.Errorf(apitypes.Unavailable, "backup.failed", "Could not back up %s.", apitypes.FormatList(failed))

@@ -87,6 +87,7 @@ To add more offices afterward, announce each with posthouse office expect.`,
 			return awaitHostName(c.Context(), n)
 		})}
 	c.Flags().StringVar(&r.AdminName, "admin", "admin", "name of the first administrator and of the first mailbox")
+	c.Flags().StringVar(&r.AdminFullName, "full-name", "", "the administrator's full name, such as \"Anna Nováková\" (optional)")
 	c.Flags().StringVar(&r.AdminPassword, "password", "", "administrator password (default: prompt for it)")
 	c.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
 	c.Flags().StringVar(&r.Postmaster, "postmaster", "", "recipient of mail to postmaster@ and abuse@ (default: the administrator)")

@@ -92,7 +92,8 @@ branch-only; see posthouse token add --help.`,
 		`Lists the offices as seen from this office:
 
   STATE     not set up, joining, serving, draining (finishing its work before it
-            stops), stopped or unreachable
+            stops), stopped, unreachable, or reverted (running on an older copy of
+            its disk, and not yet readmitted)
   ROLE      master, master candidate, relay server or branch-only
   MX        whether the office has an MX record and accepts mail from the Internet
   OUTBOUND  how the office sends mail to the Internet: master (through the master),

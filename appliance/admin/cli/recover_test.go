@@ -28,17 +28,8 @@ func TestRecoverOfAnOfficeThatFailsDuringThePlan(t *testing.T) {
 		return apitypes.Recovery{}, nil
 	}
 	status := func(context.Context) (apitypes.Recovery, error) { return apitypes.Recovery{Office: "plzen"}, nil }
-	handler := api.Handler([]api.Route{api.PlanRecovery.Handle(plan), api.Recover.HandleWithConfirmation(confirm, start),
-		api.RecoveryStatus.Handle(status)}, nil)
-	socket := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	asAdmin := apitypes.WithActor(t.Context(), apitypes.Actor{Role: apitypes.CompanyAdmin})
-	server := http.Server{Handler: handler, BaseContext: func(net.Listener) context.Context { return asAdmin }}
-	go server.Serve(l)
-	defer server.Close()
+	socket := serveRoutes(t, api.PlanRecovery.Handle(plan), api.Recover.HandleWithConfirmation(confirm, start),
+		api.RecoveryStatus.Handle(status))
 
 	var out bytes.Buffer
 	args := []string{"recover", "plzen", "--cause", "dead", "--yes", "--socket", socket}
@@ -46,4 +37,18 @@ func TestRecoverOfAnOfficeThatFailsDuringThePlan(t *testing.T) {
 	if code != 0 || key.Load() != "the key" || !strings.Contains(out.String(), "\n\nThere is nothing to do now.\n") {
 		t.Errorf("the command sent the key %q and exited with %d:\n%s", key.Load(), code, &out)
 	}
+}
+
+// serveRoutes returns a control socket with the given operations.
+func serveRoutes(t *testing.T, routes ...api.Route) (socket string) {
+	socket = filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	asAdmin := apitypes.WithActor(t.Context(), apitypes.Actor{Role: apitypes.CompanyAdmin})
+	server := &http.Server{Handler: api.Handler(routes, nil), BaseContext: func(net.Listener) context.Context { return asAdmin }}
+	go server.Serve(l)
+	t.Cleanup(func() { server.Close() })
+	return socket
 }

@@ -136,6 +136,7 @@ has received the change.`,
 			fmt.Fprintf(a.Out, "%s now has a mailbox at %s.\n", u.Address, u.Home)
 			told()
 			if s, err := api.Settings.Call(c.Context(), n); err == nil {
+				fmt.Fprintln(a.Out, "Webmail:", s.MailServers.WebmailURL(u))
 				fmt.Fprintf(a.Out, "Mail client settings: user name %s, server %s, IMAP port %d, SMTP port %d, both with SSL/TLS.\n",
 					u.Address, cmp.Or(u.Server, s.MailServers.Host), s.MailServers.IMAPPort, s.MailServers.SubmissionPort)
 			}

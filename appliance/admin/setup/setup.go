@@ -246,7 +246,7 @@ func (s *Wizard) host(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Wizard) foundForm(w http.ResponseWriter, r *http.Request, err error) {
-	f := form(r, "domain", "client", "admin", "zone", "shown")
+	f := form(r, "domain", "client", "admin", "full-name", "zone", "shown")
 	if r.Method == http.MethodGet {
 		if zone := layout.TimeZone(r, nil); zone != nil { // that of the browser
 			f["zone"] = zone.String()
@@ -259,7 +259,7 @@ func (s *Wizard) foundForm(w http.ResponseWriter, r *http.Request, err error) {
 
 // create founds the mesh.
 func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
-	f := form(r, "domain", "client", "admin", "zone", "shown")
+	f := form(r, "domain", "client", "admin", "full-name", "zone", "shown")
 	password := r.PostFormValue("password")
 	if password != r.PostFormValue("again") {
 		s.foundForm(w, r, said(i18n.Text("The passwords do not match.")))
@@ -279,7 +279,7 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 	mailbox = mailbox[:4] + "-" + mailbox[4:8] + "-" + mailbox[8:12] + "-" + mailbox[12:16]
 	got, err := s.d.Node.Init(r.Context(), apitypes.InitRequest{Domain: f["domain"], ClientName: f["client"], AdminName: f["admin"],
 		AdminPassword: password, MailPassword: mailbox, TimeZone: f["zone"], AdminsFrom: from,
-		Language: i18n.FromRequest(r).Code, DisplayName: f["shown"]})
+		Language: i18n.FromRequest(r).Code, DisplayName: f["shown"], AdminFullName: f["full-name"]})
 	if err != nil {
 		s.foundForm(w, r, err)
 		return

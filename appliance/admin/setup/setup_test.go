@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/webapp/browsertest"
 )
 
 // node is a node that does what it is asked, and notes it.
@@ -79,6 +80,8 @@ func openAt(t *testing.T, host string) *browser {
 	mux := http.NewServeMux()
 	mux.Handle(Path, s.Handler())
 	mux.Handle(Path+"/", s.Handler())
+	mux.Handle("/static/", http.FileServer(http.Dir("../ui")))
+	mux.Handle("/layout/", http.StripPrefix("/layout", http.FileServer(http.Dir("../../users/layout/static"))))
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("the node's pages")) })
 	b := &browser{t: t, node: n, code: s.Access.Code}
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -156,10 +159,14 @@ func TestTheFirstOffice(t *testing.T) {
 	if at, page := b.post("/setup/host", "way", "found"); at != "/setup/found" || !strings.Contains(page, `value="company.test"`) {
 		t.Errorf("%s:\n%s", at, page)
 	}
-	fill := []string{"domain", "company.test", "zone", "Europe/Prague", "admin", "anna", "password", "correct horse", "again", "correct horse"}
+	fill := []string{"domain", "company.test", "zone", "Europe/Prague", "admin", "anna", "password", "correct horse", "again", "correct horse",
+		"full-name", " Anna Nováková "}
 	b.node.fail = apitypes.Errorf(apitypes.Usage, "x", "Too short <b>.")
-	if _, page := b.post("/setup/found", fill...); !strings.Contains(page, "Too short &lt;b&gt;.") || !strings.Contains(page, `value="anna"`) {
-		t.Errorf("a refusal is shown so:\n%s", page)
+	_, refusal := b.post("/setup/found", fill...)
+	for _, want := range []string{"Too short &lt;b&gt;.", `value="anna"`, `value="Anna Nováková"`} {
+		if !strings.Contains(refusal, want) {
+			t.Errorf("the refusal lacks %s:\n%s", want, refusal)
+		}
 	}
 	b.node.fail = nil
 	at, page := b.post("/setup/found", fill...)
@@ -171,7 +178,7 @@ func TestTheFirstOffice(t *testing.T) {
 		t.Errorf("nobody can open the mailbox that gets the alarms: %q\n%s", r.MailPassword, page)
 	}
 	if diff := cmp.Diff([]any{apitypes.InitRequest{Domain: "company.test", AdminName: "anna", AdminPassword: "correct horse",
-		MailPassword: r.MailPassword, TimeZone: "Europe/Prague", Language: "en"}},
+		MailPassword: r.MailPassword, TimeZone: "Europe/Prague", Language: "en", AdminFullName: "Anna Nováková"}},
 		b.node.asked); diff != "" {
 		t.Error(diff)
 	}
@@ -183,6 +190,29 @@ func TestTheFirstOffice(t *testing.T) {
 	b.post("/setup/code", "code", b.code)
 	if at, page := b.get("/setup/done"); at != "/" {
 		t.Errorf("a stranger is led to %s:\n%s", at, page)
+	}
+}
+
+func TestPartFormTakesTheFullNameAndKeepsItsMargins(t *testing.T) {
+	site, b := open(t), browsertest.Start(t)
+	b.Open(site.at + Path)
+	b.Fill("[name=code]", site.code+"\n")
+	b.Click("[value=found]")
+	b.Fill("[name=admin]", "anna")
+	b.Fill("[name=full-name]", "Anna Nováková")
+	for _, width := range []int64{360, 1280} {
+		b.Viewport(width, 1100)
+		if left := browsertest.Eval[float64](b, `document.querySelector(".tongues a").getBoundingClientRect().left`); left < 12 {
+			t.Errorf("in a window of %d px, the language links begin at %v px", width, left)
+		}
+	}
+
+	b.Fill("[name=password]", "correct horse")
+	b.Fill("[name=again]", "correct horse")
+	b.Click("button.main")
+	b.WaitText("h1", "This office is ready")
+	if r, _ := site.node.asked[0].(apitypes.InitRequest); r.AdminFullName != "Anna Nováková" {
+		t.Errorf("the request is %+v", r)
 	}
 }
 

@@ -34,6 +34,13 @@ func TestPartRestorePointsAreProposedAndListed(t *testing.T) {
 	b.WaitText("#restore-points", "14 daily, 4 weekly and 12 monthly")
 }
 
+func TestBackupsPageNamesWhatIsStillCompressed(t *testing.T) {
+	s, ops := newServer(t)
+	bucket := &apitypes.BucketStatus{URL: "s3://offsite", Office: "hq", IsKnown: true, CompressedLatest: []string{"plzen"}}
+	ops.backup.Store(&apitypes.Backup{On: true, To: bucket.URL, Bucket: bucket})
+	checkPage(t, s, backupsPath, "Still compressed until the next backup: the latest backup of plzen.")
+}
+
 func TestBucketIsChosenInTheConsole(t *testing.T) {
 	s, ops := newServer(t)
 	ops.backup.Store(&apitypes.Backup{})

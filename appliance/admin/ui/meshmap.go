@@ -162,6 +162,8 @@ func (x speaker) describeNode(n *mapNode, o diagramOffice, hidesUsers, isBrief b
 	hidesUsers = hidesUsers || o.Health.Name == "" // the number is not available
 	state := users
 	switch {
+	case o.IsReverted:
+		n.Class, state = "down", "▲ "+x.T("reverted")
 	case o.IsInMaintenance:
 		n.Class, state = "planned", "◆ "+x.T("maintenance")
 	case o.Restart != nil:

@@ -227,6 +227,11 @@ func TestEachUntrustedCertificateNeedsItsOwnConfirmation(t *testing.T) {
 	}
 }
 
+func TestChoiceOfSystemSaysWhereExchangeCalendarsComeFrom(t *testing.T) {
+	s, _ := newMigration(t, 6)
+	checkPage(t, s, "/people/old-mail?step=server", "or for Exchange from PST files")
+}
+
 func TestProviderCredentialsReachTheOperation(t *testing.T) {
 	s, m := newMigration(t, 6)
 	h := s.PublicHandler()

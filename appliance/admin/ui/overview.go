@@ -41,7 +41,7 @@ func (o overviewOffice) rank() int {
 	switch {
 	case o.IsDown() && !o.IsInMaintenance && o.Restart == nil:
 		return 0
-	case o.State != "serving" || o.IsInMaintenance:
+	case o.State != "serving" || o.IsInMaintenance || o.IsReverted:
 		return 1
 	}
 	return 2

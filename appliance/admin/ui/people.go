@@ -33,6 +33,7 @@ func (s *Server) addPerson(ctx context.Context, r *http.Request) (done, error) {
 	lines := []string{"User name: " + u.Address, "Password: " + *c.Password}
 	if set, err := api.Settings.Call(ctx, s.node); err == nil {
 		m := set.MailServers
+		lines = append(lines, "Webmail: "+m.WebmailURL(u))
 		lines = append(lines, fmt.Sprintf("Server: %s, IMAP port %d, SMTP port %d, both with SSL/TLS; calendars use the same server",
 			cmp.Or(u.Server, m.Host), m.IMAPPort, m.SubmissionPort))
 	}

@@ -30,6 +30,13 @@ func TestADeletedPersonsAddressIsForTheSamePersonOrSomebodyNew(t *testing.T) {
 	}
 }
 
+func TestNewUsersConfirmationHasTheWebmailAddress(t *testing.T) {
+	s, _ := newServer(t)
+	h := s.PublicHandler()
+	page, _ := io.ReadAll(browser(h, "POST", "/act/user-add", "address=eva@x&home=hq", login(t, h)).Body)
+	checkTexts(t, string(page), "Webmail: https://"+evil+"/webmail")
+}
+
 func TestARefusedNewAddressLeadsBackToTheSamePerson(t *testing.T) {
 	s, _ := newServer(t)
 	h := s.PublicHandler()

@@ -104,6 +104,15 @@ func TestPagesOfferNoRecoveryDuringARestart(t *testing.T) {
 	}
 }
 
+func TestPagesMarkARevertedOffice(t *testing.T) {
+	s, ops := newServer(t)
+	ops.status = statusWithWarnings()
+	ops.status.Members[1].IsReverted = true
+	for _, path := range []string{"/", "/system", "/system/office?name=praha"} {
+		checkPage(t, s, path, `<span class="pill bad">▲ reverted`)
+	}
+}
+
 func TestPartWarningLeadsToItsRemedy(t *testing.T) {
 	s, ops := newServer(t)
 	ops.status = statusWithWarnings()

@@ -39,7 +39,7 @@ func (o listedOffice) IsDown() bool {
 }
 
 func (o listedOffice) urgency() int {
-	return slices.Index([]bool{o.IsDown(), len(o.Alerts) > 0, o.IsInMaintenance, true}, true)
+	return slices.Index([]bool{o.IsDown(), len(o.Alerts) > 0 || o.IsReverted, o.IsInMaintenance, true}, true)
 }
 
 // listOffices returns all offices, those with problems first.

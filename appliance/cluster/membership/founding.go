@@ -100,7 +100,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		Domain: domain.Domain{ID: identity.NewID(), Name: r.Domain},
 		Admin:  first,
 		User: domain.User{ID: user, Mailbox: mesh.MailboxID(identity.NewID()), Address: address, Home: cl.id(), Verifier: mailPassword,
-			Attributes: accounts.AdminLinkAttributes(first.ID, 0)},
+			Name: strings.TrimSpace(r.AdminFullName), Attributes: accounts.AdminLinkAttributes(first.ID, 0)},
 		MeshName: r.Domain, Client: cmp.Or(r.ClientName, "mail."+r.Domain), Key: *key, Authority: authority,
 	}
 	if err := ms.checkFounding(found); err != nil {

@@ -44,6 +44,10 @@ type BucketStatus struct {
 	IsKnown bool `json:"known,omitempty"`
 	// Pending lists the offices whose latest backup is not in the bucket yet.
 	Pending []string `json:"pending,omitempty"`
+	// CompressedLatest lists the offices whose latest backup in the bucket is compressed.
+	CompressedLatest []string `json:"compressed_latest,omitempty"`
+	// CompressedOlder lists the offices that have a compressed backup there which no new backup replaces, such as a restore point.
+	CompressedOlder []string `json:"compressed_older,omitempty"`
 	// Running is true while the bucket is being updated.
 	Running bool `json:"running,omitempty"`
 	// Error is the reason why the last update failed.
@@ -54,6 +58,23 @@ type BucketStatus struct {
 	LockError string `json:"lock_error,omitempty"`
 	// Health says how much of the bucket is known to be readable.
 	Health BucketHealth `json:"health,omitzero"`
+}
+
+// DescribeCompression returns which backups are compressed, as sentences for display.
+func (s BucketStatus) DescribeCompression() (lines []string) {
+	if s.IsCompressed {
+		return []string{"The backups are compressed. Restoring them requires Posthouse 1.5 or newer."}
+	}
+	if len(s.CompressedLatest) > 0 {
+		lines = append(lines, fmt.Sprintf("Still compressed until the next backup: the latest backup of %s.", FormatList(s.CompressedLatest)))
+	}
+	if len(s.CompressedOlder) > 0 {
+		lines = append(lines, fmt.Sprintf("Still compressed until they expire: older backups of %s.", FormatList(s.CompressedOlder)))
+	}
+	if len(lines) > 0 {
+		lines = append(lines, "Restoring a compressed backup requires Posthouse 1.5 or newer.")
+	}
+	return lines
 }
 
 // BucketHealth is what listing a bucket and reading it back have shown.

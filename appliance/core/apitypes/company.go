@@ -1,6 +1,10 @@
 package apitypes
 
-import "time"
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
 
 // Device is a printer, scanner or similar device that may send mail without signing in.
 type Device struct {
@@ -96,6 +100,17 @@ type MailServers struct {
 	LDAPBase string `json:"ldap_base,omitempty"`
 	// POP3Port is the TCP port for POP3. It is omitted while POP3 is off.
 	POP3Port int `json:"pop3_port,omitempty"`
+	// HTTPSPort is the TCP port of the webmail and the calendars. Versions before 1.6 omit it.
+	HTTPSPort int `json:"https_port,omitempty"`
+}
+
+// WebmailURL returns the address of the webmail for a user.
+func (m MailServers) WebmailURL(u User) string {
+	host := cmp.Or(u.Server, m.Host)
+	if m.HTTPSPort != 0 && m.HTTPSPort != 443 {
+		host = fmt.Sprintf("%s:%d", host, m.HTTPSPort)
+	}
+	return "https://" + host + "/webmail"
 }
 
 // SettingsChange updates the company-wide settings. Omitted (nil) fields are left unchanged.

@@ -7,6 +7,8 @@ type InitRequest struct {
 	// Domain is the company's mail domain, such as "company.com".
 	Domain    string `json:"domain"`
 	AdminName string `json:"admin_name"` // name of the first administrator and of the first mailbox; default "admin"
+	// AdminFullName is the name that recipients see for the first mailbox, such as "Jana Nováková". It is optional.
+	AdminFullName string `json:"admin_full_name,omitempty"`
 	// AdminPassword is the password of the first administrator.
 	AdminPassword string `json:"admin_password"`
 	// MailPassword is the password of the first mailbox. It never gives access to the admin

@@ -55,6 +55,8 @@ type OfficeHandover struct {
 // StateLabel returns the office's state as lists show it, such as "serving" or "maintenance (stopped)".
 func (m Member) StateLabel() string {
 	switch {
+	case m.IsReverted:
+		return "reverted"
 	case !m.IsInMaintenance && m.Restart != nil:
 		return "restarting"
 	case !m.IsInMaintenance:

@@ -22,6 +22,9 @@ type Member struct {
 	// IsInMaintenance is true while the office is in maintenance mode, regardless of State. The command
 	// "posthouse office drain" starts that mode, and "posthouse office resume" ends it.
 	IsInMaintenance bool `json:"maintenance,omitempty"`
+	// IsReverted is true while the office runs on an older copy of its disk and has not been readmitted. State is "serving",
+	// but the responding office exchanges no mail with it.
+	IsReverted bool `json:"reverted,omitempty"`
 	// Restart is set while the office is out of service for a restart that Posthouse has started, until that is overdue.
 	Restart *PlannedRestart `json:"restart,omitempty"`
 	// Candidate is true if the office is a master candidate: it can become master and stores all password

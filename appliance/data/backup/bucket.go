@@ -62,6 +62,8 @@ type bucketEntry struct {
 	Office   string    `json:"office"`
 	MadeAt   time.Time `json:"made_at"`  // Summary.At, by the sender's clock
 	Manifest string    `json:"manifest"` // its SHA-256
+	// IsCompressed is set by each inspection. Releases before 1.6 drop it.
+	IsCompressed bool `json:"compressed,omitempty"`
 	// Brief, if not nil, describes a backup with many files, so that finding it does not need the manifest.
 	Brief *bucketManifest `json:"brief,omitempty"`
 }

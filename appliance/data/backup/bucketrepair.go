@@ -70,7 +70,7 @@ func (u bucketUpdate) inspect(ctx context.Context, ix *bucketIndex) (*inspection
 	return in, nil
 }
 
-// readLists adds an entry's manifest and its intact parts to the inspection, and sets e.Brief. It returns errManifest after damage.
+// readLists adds an entry's manifest and its intact parts to the inspection, and describes them in e. It returns errManifest after damage.
 func (u bucketUpdate) readLists(ctx context.Context, in *inspection, e *bucketEntry) (damage error) {
 	e.Brief = nil
 	m, err := readBucketManifest(ctx, u.bucket, u.of, *e)
@@ -78,6 +78,7 @@ func (u bucketUpdate) readLists(ctx context.Context, in *inspection, e *bucketEn
 		return err
 	}
 	e.Brief = m.brief()
+	e.IsCompressed = m.Summary.isCompressed() || len(m.Parts) > 0 && m.Summary.LogBytes > 0 // a large one lists only a few files here
 	root := e.object(u.of)
 	uses := entryUses{lists: []string{root}, indexVersion: m.Summary.indexVersion()}
 	for _, f := range m.Files {

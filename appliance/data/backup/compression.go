@@ -10,8 +10,10 @@ import (
 
 	"filippo.io/age"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/backup/frames"
+	"posthouse/mesh/domain"
 )
 
 // compressionLevel is the domain.Level from which an office can restore compressed backups.
@@ -50,6 +52,20 @@ func parseCompressed(name string) (file string, sizeBytes int64, ok bool) {
 
 func (x *Summary) isCompressed() bool {
 	return slices.ContainsFunc(x.Files, compressedEnding.MatchString)
+}
+
+// describeCompression adds an office to the lists of those whose backups in the bucket are compressed.
+func (ix bucketIndex) describeCompression(office *domain.Node, status *apitypes.BucketStatus) {
+	older := ix.Entries
+	if office.Member() && len(older) > 0 { // a removed office cannot replace its latest backup
+		older = older[:len(older)-1]
+		if ix.latest().IsCompressed || ix.Version == compressedIndex {
+			status.CompressedLatest = append(status.CompressedLatest, office.Name)
+		}
+	}
+	if slices.ContainsFunc(older, func(e bucketEntry) bool { return e.IsCompressed }) {
+		status.CompressedOlder = append(status.CompressedOlder, office.Name)
+	}
 }
 
 // chooseCompressed selects the files to compress. One that the destination knows without compression stays as it is, so that it

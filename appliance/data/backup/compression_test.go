@@ -1,11 +1,16 @@
 package backup
 
 import (
+	"context"
 	"encoding/base64"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"testing"
+	"time"
 
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup/frames"
 	"posthouse/mesh"
 )
@@ -53,6 +58,33 @@ func TestChangingCompressionSendsOnlyWhatItMust(t *testing.T) {
 				t.Errorf("%s: %s differs", step.name, name)
 			}
 		}
+	}
+}
+
+func TestStatusNamesTheBackupsThatAreStillCompressed(t *testing.T) {
+	service, hq, source := newFakeS3(t), newOffsiteOffice(t, parttest.NewOffice(t)), newOffice(t)
+	hq.mustChange(apitypes.BackupChange{To: bucketURL, Bucket: &service.access, Keep: &Retention{Daily: 7}})
+	dial := func(context.Context) (net.Conn, error) { return hq.kept.Connect(hq.office.ID), nil }
+	for _, step := range []struct {
+		compresses bool
+		want       string
+	}{
+		{true, "Still compressed until the next backup: the latest backup of hq."},
+		{false, "Still compressed until they expire: older backups of hq."},
+	} {
+		s := Source{FS: source.log, Dir: "log", FileNames: source.names, Compresses: step.compresses}
+		s.Node, s.PublicKey = hq.office.ID, hq.PublicKey()
+		if _, err := Push(t.Context(), s, Summary{Office: "hq", At: hq.Company.Now()}, dial); err != nil {
+			t.Fatal(err)
+		}
+		hq.update()
+
+		var status apitypes.OfficeBackup
+		hq.describeBucket(&status)
+		if got := status.Bucket.DescribeCompression(); len(got) != 2 || got[0] != step.want {
+			t.Errorf("got %q, want %q", got, step.want)
+		}
+		hq.office.ClockOffset.Add(int64(24 * time.Hour))
 	}
 }
 

@@ -461,6 +461,7 @@ func (b *Backups) describeBucket(out *apitypes.OfficeBackup) {
 		if x.Member() && !b.state.IsRelay(x.ID) && ix.lacks(b.kept.readBrief(b.kept.of(x.ID)), b.Company.Now()) {
 			status.Pending = append(status.Pending, x.Name)
 		}
+		ix.describeCompression(x, status)
 		if e := ix.latest(); e.ID != 0 {
 			out.Stored = append(out.Stored, apitypes.StoredBackup{Office: x.Name, Node: x.ID, At: e.MadeAt, Folder: status.URL, Bytes: e.Bytes,
 				Expires: b.earliestExpiry(x.ID, e.MadeAt), Points: ix.points(), PrunableAt: ix.Policy.lowersAt()})

@@ -41,6 +41,8 @@ type Deps struct {
 	UserCounts func() map[mesh.NodeID]int
 	// RestartOf returns the planned restart that would explain an office's absence now, or nil.
 	RestartOf func(mesh.NodeID) *apitypes.PlannedRestart
+	// IsRolledBack reports whether an office runs on an older copy of its disk and has not been readmitted.
+	IsRolledBack func(mesh.NodeID) bool
 	// IsDiskHung reports whether an office's disk hangs.
 	IsDiskHung func(mesh.NodeID) bool
 	// IsDiskFull and FullMailboxes return what the offices have announced about their space.

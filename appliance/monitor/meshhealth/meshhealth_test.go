@@ -60,13 +60,14 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 		o.Monitor = New(o.Host(), Deps{
 			RestartOf: func(mesh.NodeID) *apitypes.PlannedRestart { return nil },
 			Ports:     new(Ports), Queue: func() Queue { return o },
-			Traffic:     func() map[link.Class]link.Traffic { return map[link.Class]link.Traffic{link.Bulk: {SentBytes: 7}} },
-			Flows:       func() metrics.Flows { return o.flows },
-			Disk:        func() (int64, int64, error) { return 1000, int64(100 + i), nil },
-			Certificate: func() (*tls.Certificate, error) { return nil, errors.New("no certificate") },
-			UserCounts:  func() map[mesh.NodeID]int { o.userCounts++; return map[mesh.NodeID]int{hq.ID: 1} },
-			IsDiskHung:  func(mesh.NodeID) bool { return false },
-			IsDiskFull:  func(mesh.NodeID) bool { return false },
+			Traffic:      func() map[link.Class]link.Traffic { return map[link.Class]link.Traffic{link.Bulk: {SentBytes: 7}} },
+			Flows:        func() metrics.Flows { return o.flows },
+			Disk:         func() (int64, int64, error) { return 1000, int64(100 + i), nil },
+			Certificate:  func() (*tls.Certificate, error) { return nil, errors.New("no certificate") },
+			UserCounts:   func() map[mesh.NodeID]int { o.userCounts++; return map[mesh.NodeID]int{hq.ID: 1} },
+			IsRolledBack: func(mesh.NodeID) bool { return false },
+			IsDiskHung:   func(mesh.NodeID) bool { return false },
+			IsDiskFull:   func(mesh.NodeID) bool { return false },
 			Links: func() (out []link.PeerInfo) {
 				for _, x := range all {
 					if x != o {

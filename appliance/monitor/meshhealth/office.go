@@ -153,6 +153,9 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 	case m.d.IsDiskFull(x.ID):
 		return phrase.New("The disk at the office %s is full: mail for its users is queued.", x.Name),
 			phrase.New("Free up disk space at that office; queued mail will then be delivered automatically.")
+	case m.d.IsRolledBack(x.ID):
+		return phrase.New("%s is running on an older copy of its disk. Mail to and from it is queued until it is readmitted.", x.Name),
+			phrase.New("That happens automatically. If it does not, check the alerts and the free disk space at that office.")
 	case x.Offline:
 		return phrase.New("%s is running, but cannot reach any mail server on the Internet.", x.Name),
 			phrase.New("Check that its firewall and its Internet provider allow outgoing connections to TCP port 25.")

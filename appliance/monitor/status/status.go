@@ -247,6 +247,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 			}
 		}
 		x.Twins = paths[m.ID].Twins
+		x.IsReverted = m.State == mesh.Serving && o.d.Cluster.Recovery.IsRolledBack(m.ID)
 		if m.State != mesh.Serving && len(x.Twins) == 0 {
 			x.Restart = o.d.RestartOf(m.ID)
 		}
