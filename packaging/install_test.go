@@ -47,9 +47,13 @@ func TestPartPackageInstallsAndUpgrades(t *testing.T) {
 posthouse posthouse/mesh select found
 posthouse posthouse/domain string company.test
 posthouse posthouse/admin string anna
+posthouse posthouse/full-name string Anna Hill
 posthouse posthouse/password password correct horse
 `, "Sign in at https://10.77.0.1/")
 	t.Logf("from a bare machine to a mesh: %s", took)
+	if users := hq.run("posthouse", "user", "list", "--json"); !strings.Contains(users, "Anna Hill") {
+		t.Errorf("the administrator's full name is missing:\n%s", users)
+	}
 	checkInternetPage(t, hq.shell(openInternetPage))
 	hq.write("/etc/cron.d/report", "* * * * * root echo the disk is fine\n")
 	token := parseToken(hq.run("posthouse", "token", "add"))
