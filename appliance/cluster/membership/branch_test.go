@@ -13,7 +13,8 @@ func TestBranchLinksOnlyToACandidateWhoseNameResolves(t *testing.T) {
 	hq := parttest.NewOffice(t)
 	brno, plzen := hq.AddOffice("brno", true), hq.AddOffice("plzen", false)
 	cl := New(plzen.Host(), &record.File{}, "1")
-	cl.Peers.View.Store(&mesh.View{Master: hq.ID, Members: []mesh.Member{{ID: hq.ID, State: mesh.Serving}, {ID: brno.ID, State: mesh.Serving}}})
+	members := []mesh.Member{{ID: hq.ID, State: mesh.Serving}, {ID: brno.ID, State: mesh.Serving}}
+	cl.Peers.View.Store(&mesh.View{Master: hq.ID, Members: members})
 
 	for want, resolves := range map[string]map[string]bool{
 		"https://hq.company.test/":   {"hq.company.test": true, "brno.company.test": true},
