@@ -65,7 +65,8 @@ func IsDocument(name, mediaType string) bool {
 
 // needsExtraction reports whether a file is a document, or a text file whose encoding the extractor has to detect, as the preview does.
 func needsExtraction(name, mediaType, charset string) bool {
-	return IsDocument(name, mediaType) || IsTextFile(name) && charset == ""
+	isPartOfReport := strings.HasPrefix(mediaType, "message/") || mediaType == "text/rfc822-headers" // package display names them .txt
+	return IsDocument(name, mediaType) || IsTextFile(name) && charset == "" && !isPartOfReport
 }
 
 // mayHaveDocuments reports whether p has a document, or a container that package display unpacks.

@@ -149,8 +149,13 @@ func TestATextFileWithoutACharsetIsSearchedAsTheExtractorDecodesIt(t *testing.T)
 		receive("A", "text/csv; name=1.csv")
 		receive("B", "text/plain\r\nContent-Disposition: attachment")
 		receive("C", "text/csv; name=1.csv; charset=windows-1252")
+		receive("D", "message/delivery-status")
+		receive("E", "text/rfc822-headers")
 		time.Sleep(time.Minute)
 		o.expect(textQuery("Dvořák"), "B attachment.txt A 1.csv")
+		if got := o.extractions.Load(); got > 2 {
+			t.Errorf("%d files were extracted, but a bounce must not need the extractor", got)
+		}
 	})
 }
 
