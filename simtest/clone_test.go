@@ -182,7 +182,7 @@ func TestRevertedOfficeWaitsForDiskSpace(t *testing.T) {
 			return slices.ContainsFunc(hq.Status().Members, isReverted)
 		}
 		health, err := api.OfficeHealth.Call(Ctx(), hq.API(), "plzen")
-		if !isListedAsReverted() || !strings.Contains(health.Diagnosis, "older copy") {
+		if !isListedAsReverted() || !strings.Contains(health.Diagnosis, "is full") { // the cause comes before the revert
 			t.Errorf("the master shows %+v and %q, %v", hq.Status().Members, health.Diagnosis, err)
 		}
 
