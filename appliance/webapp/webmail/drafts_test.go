@@ -143,7 +143,8 @@ func TestTextTypedInASecondTabSurvivesSending(t *testing.T) {
 	idle.press("save").want(t, http.StatusConflict, "can no longer be edited")
 	f.wantDrafts()
 	second.write("One, and more").press("save").want(t, http.StatusOK, "has been sent meanwhile")
-	if f.wantDrafts("One, and more"); len(f.sent()) != 1 {
+	f.wantDrafts("One, and more")
+	if len(f.sent()) != 1 {
 		t.Errorf("%d messages were sent", len(f.sent()))
 	}
 }
