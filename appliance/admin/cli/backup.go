@@ -103,7 +103,8 @@ backed up again.
 
 With --keep, the first backup of each day, week and month is kept as a restore point: by
 default 7 daily, 4 weekly and 12 monthly ones. They share unchanged files. The setting stays
-until you pass --keep again. Lower numbers and --keep=off take effect after 7 days.`,
+until you pass --keep again. Lower numbers and --keep=off take effect after 7 days.
+The numbers count points, not days, so none expires while an office makes no backups.`,
 		Example: `  posthouse backup on praha
   posthouse backup on /mnt/backup
   posthouse backup on s3://company-backup/mail --endpoint https://s3.example.com --keep
@@ -218,8 +219,9 @@ If no master candidate is left, run this command on an empty machine, with --fro
 backup folder. The machine becomes that office, with its users, passwords, settings,
 mail, calendars and contacts. If the restore is interrupted, run the same command again
 to resume. For an S3 bucket, set --from to its URL and add --endpoint; the command prompts
-for the access key and the secret key before the backup key. If another office stores the
-backup, use --from-office, and run the command that it prints at that office.
+for the access key and the secret key before the backup key. A script passes them as three
+lines on standard input. If another office stores the backup, use --from-office, and run
+the command that it prints at that office.
 
 An office that stores a backup could forge it. With the fingerprint from the key sheet, an
 empty machine refuses a backup that lacks the company's private key. Without it, the
@@ -256,7 +258,8 @@ and contacts that they have deleted come back only with --user.
 
 With --before, reads a versioned bucket as it was before that time, even if its objects have
 since been deleted or overwritten. Choose a time before an intruder got the access key.
-Without --from, it reads the company's bucket.
+--as-of then selects among the restore points of that time. Without --from, it reads the
+company's bucket with the credentials that were last given to posthouse backup on.
 
 The command prompts for the backup key, which decrypts the mail of all offices. Enter the
 key at a master candidate. That office decrypts the backup and sends the mail to each

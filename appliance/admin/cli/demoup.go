@@ -33,7 +33,8 @@ With --sample, also loads the mail, calendars and contacts of a fictional compan
 needs at least 9 users in all. The data is loaded only once per directory.
 
 With --guide, loads that data, turns on replicas, backups and the archive, and prints one
-link. It opens a page on which you cut lines and switch offices off while mail flows.`,
+link. It opens a page on which you cut lines and switch offices off while mail flows.
+It needs at least three offices.`,
 		Example: "  posthouse demo up --guide\n  posthouse demo up --sample\n  posthouse demo up --dir /tmp/d --detach",
 		Args:    usage(cobra.NoArgs),
 		RunE:    func(c *cobra.Command, _ []string) error { return a.runDemo(c.Context(), o) },

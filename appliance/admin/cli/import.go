@@ -105,7 +105,7 @@ the fingerprint to pass to --fingerprint.
 
 For Kerio Connect, enable master authentication, use --master with any name, and enter the
 master password. Microsoft 365 and Google need an application credential; the admin console
-lists the steps under Migration.
+lists the steps under Migration. Saving the same server again keeps its excluded folders.
 
 With --from and no step, the command imports once, only adds, and stores no password. It
 prompts for each user's password, or once for that of --master. Each line of a --csv file
@@ -116,6 +116,8 @@ ADDRESS --file imports files instead: mbox, .eml, Maildir, .ics and .vcf, singly
 directory or ZIP archive, such as a Thunderbird profile's mail, a Google Takeout archive or the
 result of posthouse export. It lists the resulting folders and each item that is left out, with
 the reason. With --dry-run, it shows that list and imports nothing.
+First unpack a ZIP archive that has a password or uses Deflate64, as Windows Explorer does
+for large files.
 
 --file also imports a PST file from Outlook or Exchange. --pst-folder imports a directory of
 files named USER.pst or ADDRESS.pst, and prints one report. Repeat it to continue.`,

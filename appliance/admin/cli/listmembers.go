@@ -104,6 +104,7 @@ func (a *app) importListMembers() *cobra.Command {
 without asking them to confirm. If a column has the heading Email, only that column is read.
 Addresses that have unsubscribed are skipped. If the file has a status column, only active
 addresses are added, and unsubscribed ones are remembered and removed from the list.
+Members who have confirmed their subscription in Posthouse stay.
 Skipped lines and ignored columns are reported.
 If the list refuses an address, none is added. Use - to read standard input.`,
 		Example: "  posthouse mailing-list member import news customers.xlsx",

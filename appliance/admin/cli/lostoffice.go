@@ -58,7 +58,8 @@ offices, for example if you back up their machines in another way. The acceptanc
 when the office gets a replica or such a backup.
 
 With --topic, it accepts a risk that posthouse whatif lists under that topic instead. The
-risk stays in that list, and leaves the Overview page.`,
+risk stays in that list, and leaves the Overview page. The topic queued cannot be accepted,
+and is never on that page.`,
 		Example: `  posthouse office accept-risk plzen
   posthouse office accept-risk plzen --undo
   posthouse office accept-risk hq --topic incoming`,

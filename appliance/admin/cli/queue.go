@@ -70,6 +70,7 @@ commands show and manage the queue.`,
 	list := a.listing(&cobra.Command{Use: "list", Short: "List queued messages", Args: usage(cobra.NoArgs),
 		Long: `Lists the queued messages at all reachable offices. For each message, shows the
 recipients, when it was accepted, when the next attempt is due, and why it is delayed.
+At a branch-only office, the list has only that office's messages.
 
 DESTINATION is an office, an external domain, local (mailboxes at the same office) or
 gateway (the office that sends mail to the Internet).`,

@@ -26,8 +26,9 @@ machine. It finds the best copy of each mailbox, shows the plan, and carries it 
 you confirm. It asks for the backup key if it needs one. If it is interrupted, or when the
 office has its line back or gets a new machine, run it again.
 
-In a script, pass --cause and --yes, and the backup key on standard input. With --dry-run,
-the command only shows the plan, also for an office that is running.
+In a script, pass --cause and --yes, and the backup key on standard input. At a branch
+that recovers from a bucket, add the access key and the secret key as two more lines.
+With --dry-run, the command only shows the plan, also for an office that is running.
 
 The exit code is 75 if the recovery is incomplete or some mail could not be restored.
 

@@ -51,7 +51,12 @@ func (a *app) acknowledge() *cobra.Command {
 		Args: usage(cobra.MaximumNArgs(1)),
 		Long: `Ends the alerts that report a past event at an office: a restore, a start from an older
 disk image, a repaired file, or a read error in the archive. The report of a restore or
-revert is deleted. Alerts about ongoing problems are not affected. The default is this office.`,
+revert is deleted. Alerts about ongoing problems are not affected. The default is this
+office.
+
+The command ends all such alerts at once, including mail.lost, so restore damaged mail
+first. Former replicas are then no longer kept for that mail. If the alert is about an old
+mailbox at a returning office, that mailbox is deleted.`,
 		Example: `  posthouse office acknowledge plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			count, err := api.AcknowledgeAlerts.Call(c.Context(), n, apitypes.AlertAcknowledgment{Office: strings.Join(args, "")})
