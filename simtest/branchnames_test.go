@@ -63,7 +63,7 @@ func TestBranchNameWorksAtBothSidesUntilATheft(t *testing.T) {
 		pinned := w.shows(t, "praha", "praha."+Domain)
 		synctest.Wait()
 		w.otherHosts = map[string]netip.Addr{shared: w.Office("hq").Addr, name: w.Office("hq").Addr}
-		w.Until("the branch's users are given its name", time.Minute, func() bool { return isGiven(name, "praha") })
+		w.Until("the branch's users are given its name", time.Minute, func() bool { return isGiven(name, "praha") && w.Equal() })
 		if !isGiven(shared, "hq") || w.shows(t, "praha", "praha."+Domain) != pinned {
 			t.Error("the name has changed something for other clients")
 		}
