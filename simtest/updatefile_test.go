@@ -160,6 +160,10 @@ func TestAnOfficeThatRestartsForAnUpdateIsNoProblem(t *testing.T) {
 		if err != nil || !all.IsRestarting("plzen") || !all.IsRollingOut {
 			t.Errorf("hq lists %+v, %v", all, err)
 		}
+		restarts, err := api.Restarts.Call(Ctx(), hq.API())
+		if err != nil || !restarts.IsRestarting("plzen") {
+			t.Errorf("hq lists the restarts %+v, %v", restarts, err)
+		}
 		plzen.Start()
 
 		if health := hq.stopAndReadHealth(); health.Level != "problem" {

@@ -15,7 +15,7 @@ func (a *app) appPassword() *cobra.Command {
 	c := &cobra.Command{Use: "app-password", Short: "Manage a user's passwords for mail and calendar clients",
 		Long: `An app password opens IMAP, POP3, SMTP, CalDAV, CardDAV, ActiveSync and LDAP for one
 device or program, but never the web pages. A user can have 20, and manages them under
-Settings > Devices.`,
+Settings > Security.`,
 		Example: "  posthouse user app-password list eva"}
 	c.AddCommand(a.addAppPassword(), a.listAppPasswords(), a.revokeAppPassword())
 	return c

@@ -122,7 +122,7 @@ func (a *app) replicaReset() *cobra.Command {
 		Args: usage(cobra.ExactArgs(1)),
 		Long: `Replication stops when a mailbox no longer continues its replica, for example after the
 office was restored from a backup, because the replica may have newer mail. This command
-deletes such replicas and that mail. To keep the mail, use posthouse office failover.`,
+deletes such replicas and that mail. To keep the mail, use posthouse recover.`,
 		Example: `  posthouse replica reset plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			count, err := api.ResetReplicas.Call(c.Context(), n, args[0])

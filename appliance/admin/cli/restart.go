@@ -93,7 +93,7 @@ func (a *app) printRestarts(all apitypes.Restarts) error {
 			}
 		}
 		for _, name := range all.Unreachable {
-			if name == all.Restarting {
+			if all.IsRestarting(name) {
 				add(name, "restarting", "-")
 			} else {
 				add(name, unknownFact, "not responding")

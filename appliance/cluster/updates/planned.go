@@ -43,19 +43,19 @@ func (p Plans) RestartOf(office mesh.NodeID) *apitypes.PlannedRestart {
 	return nil
 }
 
-// listRestarting marks the unreachable offices that are restarting, and reports whether one does so for an update.
-func (u *Manager) listRestarting(all *apitypes.Updates) (isUpdating bool) {
-	for _, name := range all.Unreachable {
+// listRestarting returns the unreachable offices that are restarting, and whether one does so for an update.
+func (u *Manager) listRestarting(unreachable []string) (names []string, isUpdating bool) {
+	for _, name := range unreachable {
 		office, ok := u.h.Company.State().NodeByName(name)
 		if !ok {
 			continue
 		}
 		if restart := u.d.RestartOf(office.ID); restart != nil {
-			all.Restarting = append(all.Restarting, name)
+			names = append(names, name)
 			isUpdating = isUpdating || restart.IsUpdate
 		}
 	}
-	return isUpdating
+	return names, isUpdating
 }
 
 func (p Plans) isCurrent(planned time.Time) bool {

@@ -89,6 +89,7 @@ func (u *Manager) listRestarts(ctx context.Context) (out apitypes.Restarts, err 
 			o.IsRestarting = o.IsRestarting || office == out.Restarting
 			out.Offices = append(out.Offices, o)
 		})
+	out.Expected, _ = u.listRestarting(out.Unreachable)
 	compare := u.rolloutOrder()
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeRestart) int { return compare(a.Office, b.Office) })
 	return out, err

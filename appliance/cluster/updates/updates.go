@@ -136,7 +136,8 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 		return out, err
 	}
 	u.listDowngraded(&out)
-	isUpdating := u.listRestarting(&out)
+	restarting, isUpdating := u.listRestarting(out.Unreachable)
+	out.Restarting = restarting
 	view := u.h.Offices.View()
 	newest := ""
 	for i, o := range out.Offices {

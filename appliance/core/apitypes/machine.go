@@ -1,6 +1,9 @@
 package apitypes
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Machine describes the operating system of an office's server. An omitted fact is unknown.
 type Machine struct {
@@ -65,11 +68,18 @@ type Restarts struct {
 	Unreachable []string `json:"unreachable,omitempty"`
 	// Restarting names the office that has not returned from its restart yet.
 	Restarting string `json:"restarting,omitempty"`
+	// Expected lists those offices that did not respond because Posthouse is restarting them, as for an update.
+	Expected []string `json:"expected,omitempty"`
 	// Hour is the hour, from 0 to 23, from which the servers that need it are restarted each night.
 	// It is null if automatic restarts are off.
 	Hour *int `json:"hour"`
 	// Stopped explains why the last restart, of one office or of all, failed.
 	Stopped *RolloutFailure `json:"stopped,omitempty"`
+}
+
+// IsRestarting reports whether a restart explains why an office did not respond.
+func (r Restarts) IsRestarting(office string) bool {
+	return office == r.Restarting || slices.Contains(r.Expected, office)
 }
 
 // Due returns the names of the offices that a restart of all offices would include.
