@@ -35,6 +35,7 @@ type testOffice struct {
 	queued     []queue.DestRow
 	flows      metrics.Flows
 	isOlder    bool
+	isReverted bool
 	isHanging  atomic.Bool // it accepts streams, but never responds
 	requests   atomic.Int64
 	userCounts int
@@ -65,7 +66,7 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 			Disk:         func() (int64, int64, error) { return 1000, int64(100 + i), nil },
 			Certificate:  func() (*tls.Certificate, error) { return nil, errors.New("no certificate") },
 			UserCounts:   func() map[mesh.NodeID]int { o.userCounts++; return map[mesh.NodeID]int{hq.ID: 1} },
-			IsRolledBack: func(mesh.NodeID) bool { return false },
+			IsRolledBack: func(id mesh.NodeID) bool { return all[id-1].isReverted },
 			IsDiskHung:   func(mesh.NodeID) bool { return false },
 			IsDiskFull:   func(mesh.NodeID) bool { return false },
 			Links: func() (out []link.PeerInfo) {
@@ -225,6 +226,16 @@ func TestBranchOnlyOfficeGetsNoReports(t *testing.T) {
 		}
 		if r, err := all[1].download(t.Context(), all[0].ID); !errors.Is(err, io.EOF) {
 			t.Errorf("hq answered the branch: %+v, %v", r, err)
+		}
+	})
+}
+
+func TestRevertedOfficeIsDiagnosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newMesh(t, 2)
+		all[1].isReverted = true
+		if h := all[0].health(t, "o01"); !strings.Contains(h.Diagnosis, "older copy of its disk") || h.NextStep == "" {
+			t.Errorf("%+v", h)
 		}
 	})
 }
