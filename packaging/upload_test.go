@@ -17,6 +17,10 @@ const listFiles = `
 const interruptInstallation = `
 	sed -i '2i if rm /interrupt 2>/dev/null; then systemctl kill --signal=KILL posthouse-update; fi' DEBIAN/postinst`
 
+// addReleaseNote continues a command for modify.
+const addReleaseNote = `
+	echo '- **Mail** is faster.' | gzip >>usr/share/doc/posthouse/CHANGELOG.md.gz`
+
 // TestPartOfficesAreUpdatedFromAFile updates three offices that have no repository, while users send mail.
 func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	t.Parallel()
@@ -31,7 +35,8 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	otherKeys := "KEYS=" + filepath.Join(t.TempDir(), "keys")
 	repo.run([]string{otherKeys}, "sh", "-ec", `mkdir -p "$DIST"; ./key public >"$DIST/other.asc"`)
 	repo.publish(first)
-	repo.modify(first, next, "sed -i s/"+first+"/"+next+`/g usr/bin/posthouse; cp "$DIST/other.asc" usr/share/posthouse/posthouse.asc`)
+	const replaceKey = `; cp "$DIST/other.asc" usr/share/posthouse/posthouse.asc`
+	repo.modify(first, next, "sed -i s/"+first+"/"+next+"/g usr/bin/posthouse"+replaceKey+addReleaseNote)
 	for _, version := range []string{older, broken, foreign} {
 		repo.modify(first, version, breakProgram+interruptInstallation)
 	}
@@ -83,7 +88,7 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	wantEqual(t, "installed version", praha.run("dpkg-query", "-W", "-f", "${Version}", "posthouse"), first)
 	step("a package with another version's program is rolled back")
 
-	step("%s", hq.run("posthouse", "update", "upload", fileOf(next)))
+	wantText(t, hq.run("posthouse", "update", "upload", fileOf(next)), "Release notes:\n- Mail is faster.\n")
 	praha.shell("printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d") // packages must not restart services
 	hq.run("posthouse", "update", "now", "--all")
 	for _, m := range []*machine{plzen, praha, hq} {
