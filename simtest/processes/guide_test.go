@@ -206,7 +206,7 @@ func (v *guideVisitor) checkNothingIsLost() {
 	v.picture(v.Browser, "end")
 }
 
-// PICTURES=directory saves screenshots and the README's animation; see docs/testing.md.
+// PICTURES=directory saves screenshots and the README's animation; see DESIGN.md.
 func TestPartGuide(t *testing.T) {
 	t.Parallel()
 	v := visitGuide(t, "1280")

@@ -69,7 +69,7 @@ func TestIntegrationSampleDataIsLoadedOnce(t *testing.T) {
 	})
 }
 
-// PICTURES=directory saves the screenshots of the documentation; see docs/testing.md.
+// PICTURES=directory saves the screenshots of the documentation; see DESIGN.md.
 func TestPartSampleDemo(t *testing.T) {
 	t.Parallel()
 	m := up(t, []string{"hq", "plzen", "praha"}, "--sample")
