@@ -18,6 +18,8 @@ const (
 	maxHandshakeCost = time.Second
 	// The pacer treats a path as narrow from narrowPathCost. That is lower, because only one direction may be slow.
 	narrowPathCost = 50 * time.Millisecond
+	// wideRate, in bytes per second, is twice the rate of such a path.
+	wideRate = 250_000
 	// handshakePackets converts the cost of a handshake to that of one full-size packet.
 	handshakePackets = 5
 	// roundCosts is the pause per unreachable peer, in handshakes. It leaves most of the line for other traffic.

@@ -60,6 +60,7 @@ type pacer struct {
 	heldAt   time.Time // when a writer last had to wait, for the pacer or for QUIC
 	sentAt   time.Time // of the last chunk
 	isNarrow bool      // the path's buffer probably holds only a few packets
+	wasFast  bool      // the rate has exceeded wideRate
 
 	polledAt   time.Time
 	received   uint64    // packets at that time
@@ -201,9 +202,17 @@ func (p *pacer) admit(now time.Time, n int) (admitted int, _ time.Duration) {
 }
 
 // detectNarrowPath compares the handshake with the shortest round trip so far. The first ones may have waited in a queue.
+// So may the handshake itself, on a busy line, so a high rate overrules it.
 func (p *pacer) detectNarrowPath(st quic.ConnectionStats) {
+	p.wasFast = p.wasFast || p.rate() > wideRate
+	if p.wasFast {
+		p.isNarrow = false
+		return
+	}
+
+	// A TCP transfer's queue varies by less than half. A path with a lower cost also carries ten packets per round trip.
 	rtt := min(st.MinRTT, p.base)
-	isHandshakeSlow := p.times.handshake()-rtt >= narrowPathCost
+	isHandshakeSlow := p.times.handshake()-rtt >= max(narrowPathCost, rtt/2)
 	if p.isNarrow || !isHandshakeSlow || p.times.isWide(rtt, narrowPathCost) {
 		return
 	}

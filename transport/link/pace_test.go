@@ -113,6 +113,31 @@ func TestOnlyAnOverflowOfANarrowPathShrinksTheWindow(t *testing.T) {
 	}
 }
 
+func TestAQueueDuringTheHandshakeDoesNotMakeAPathNarrow(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		handshake, rtt time.Duration
+		window         float64
+		isNarrow       bool
+	}{
+		"a narrow line":             {210 * ms, 20 * ms, initialWindow, true},
+		"a narrow and busy line":    {1050 * ms, 300 * ms, initialWindow, true},
+		"a queue that has shrunk":   {420 * ms, 300 * ms, initialWindow, false},
+		"a queue that has vanished": {420 * ms, 20 * ms, 80_000, false},
+	} {
+		st := quic.ConnectionStats{LatestRTT: c.rtt, MinRTT: c.rtt}
+		p := newPacer(Bulk.priority(), func() quic.ConnectionStats { return st }, new(uplink), c.rtt, 0)
+		p.times = pathTimes{dialed: c.handshake, fullRTT: c.handshake}
+		p.detectNarrowPath(st)
+
+		p.window = c.window
+		p.detectNarrowPath(st)
+		if p.isNarrow != c.isNarrow {
+			t.Errorf("%s: narrow is %v", name, p.isNarrow)
+		}
+	}
+}
+
 func bulkBeside(t *testing.T, rate float64, size int, share, later float64, most time.Duration) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
