@@ -15,12 +15,17 @@ import (
 	"posthouse/mesh"
 )
 
-// runMesh runs f in a synctest bubble, with a mesh of the given offices.
+// runMesh runs f in a synctest bubble, with a mesh of the given offices. A test that causes a violation must clear it.
 func runMesh(t *testing.T, offices []string, f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, offices...)
-		defer w.Close()
+		defer func() {
+			w.Close()
+			for _, violation := range w.violations {
+				t.Error(violation)
+			}
+		}()
 		w.Found()
 		f(t, w)
 	})
