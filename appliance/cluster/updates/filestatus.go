@@ -20,8 +20,9 @@ func (u *Manager) describeFile(is *apitypes.OfficeUpdate, look, install run) {
 		return
 	}
 	c := u.currentCopy()
-	// Until the next check, is.Newest may be the version of a file that has been replaced.
-	isNew := !c.isSeenBy(look) && u.h.Now().Sub(c.storedAt).Abs() < requestLimit
+	// Until the next check has ended, is.Newest and the release notes may be those of a file that has been replaced.
+	isChecked := c.isSeenBy(look) && look.ended()
+	isNew := !isChecked && u.h.Now().Sub(c.storedAt).Abs() < requestLimit
 	if c.of != offered {
 		c = fileCopy{of: offered, lastProgress: time.Now()}
 		isNew = true

@@ -160,6 +160,7 @@ func TestStatusOfAStoredFile(t *testing.T) {
 		canStart               bool
 	}{
 		{"the replaced file was newer", 0, report("done", "0.3", -time.Hour), "", "", "idle", "Verifying", false},
+		{"the release notes are not written yet", 0, report("fetching", "0.2", 0), "", "", "idle", "Verifying", false},
 		{"a later check runs", time.Hour, report("looking", "0.1", time.Hour), "", "", "idle", "Verifying", false},
 		{"a check follows a rollback", 0, report("looking", "0.1", 0), report("failed-starting", "0.2", 0), "", "failed", "to start", true},
 		{"another version had failed", time.Hour, report("done", "0.2", time.Hour), report("failed-starting", "0.3", 0), "", "idle", "", true},
