@@ -125,7 +125,7 @@ func (s *State) Outcome(ctx context.Context, id string) []string {
 		case x.Status() == apitypes.TraceDelivered:
 			sentences = append(sentences, fmt.Sprintf("Delivered to %s.", to))
 		case isInTransit(x):
-			sentences = append(sentences, fmt.Sprintf("Queued for %s (%s).", to, x.Detail))
+			sentences = append(sentences, fmt.Sprintf("Queued for %s. To follow it: posthouse trace %s", to, id))
 		default:
 			sentences = append(sentences, fmt.Sprintf("Not in the inbox of %s (%s).", to, strings.TrimSuffix(x.Action+": "+x.Detail, ": ")))
 		}
