@@ -126,6 +126,9 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 	plzen.shell("test -d /var/lib/posthouse/log && test ! -e /etc/posthouse")
 	plzen.shell("apt-get install -y --no-install-recommends posthouse")
 	inbox(plzen, "petr", "the second report")
+
+	plzen.shell(`mkdir /srv/mail; sed -i '1i data = "/srv/mail"' /etc/posthouse/posthouse.toml`)
+	wantText(t, plzen.shell("apt-get purge -y posthouse"), "mail is still stored in /srv/mail.")
 }
 
 // parseToken returns the join token in the output of posthouse token add, or "" if there is none.

@@ -81,6 +81,7 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	plzen.shell("! systemctl start posthouse-update")
 	plzen.waitForVersion(first)
 	wantEqual(t, "dpkg's complaints", plzen.run("dpkg", "--audit"), "")
+	hq.waitForOutput("The installation was interrupted", "posthouse", "update", "status")
 	step("an interrupted update is rolled back; longest outage: %s", longestOutage(t, plzen))
 
 	hq.run("posthouse", "update", "upload", fileOf(mislabeled))
@@ -97,6 +98,12 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 		wantEqual(t, "key after a package with another one", m.run("posthouse", "update", "key"), key)
 		step("%s is updated; longest outage: %s", m.name, longestOutage(t, m))
 	}
+
+	// Its policy-rc.d leaves the former program running after root's own installation.
+	const isCurrent = `[ /proc/$(systemctl show --property MainPID --value posthouse)/exe -ef /usr/bin/posthouse ]`
+	praha.shell("dpkg --install /srv/dist/posthouse_" + next + "_amd64.deb; ! " + isCurrent)
+	hq.run("posthouse", "update", "now", "praha")
+	praha.shell(isCurrent)
 
 	// A package without a URL also leaves a source and its key alone.
 	const source = "/etc/apt/sources.list.d/posthouse.sources"
