@@ -39,6 +39,7 @@ office is offline for a few seconds while it restarts, and the other offices que
 			}
 			if s.IsRollingOut {
 				fmt.Fprintln(a.Out, "All offices are being updated, one at a time in this order. Each can wait a minute for its turn.")
+				a.printRolloutObstacles(s)
 			}
 			if s.Hour != nil {
 				fmt.Fprintf(a.Out, "Offices are updated one at a time every night, starting at %d:00.\n", *s.Hour)
@@ -77,8 +78,11 @@ its daily check. Nothing is installed.`,
 				"The offices are checking for updates. In a few seconds, run posthouse update status.")
 		})}
 	updateAll := func(c *cobra.Command, n *api.Client, _ []string) error {
-		return a.said(api.ChangeUpdates.Do(c.Context(), n, apitypes.UpdatesChange{Now: true}),
-			"The first office will start updating within a minute. To see the progress: posthouse update status")
+		s, err := api.ChangeUpdates.Call(c.Context(), n, apitypes.UpdatesChange{Now: true})
+		if err == nil && a.printRolloutObstacles(s) {
+			return a.said(nil, "It stops if that lasts 10 minutes. To see the progress: posthouse update status")
+		}
+		return a.said(err, "The first office will start updating within a minute. To see the progress: posthouse update status")
 	}
 	var isAll bool
 	now := &cobra.Command{Use: "now [OFFICE]", Short: "Update one office, or all offices, now",
@@ -127,6 +131,26 @@ Specify off to turn off nightly updates.`,
 		})}
 	c.AddCommand(status, check, a.updateUpload(), a.updateWithdraw(), now, all, schedule, a.updateFinalize(), a.updateKey(), a.updateSource())
 	return c
+}
+
+// printRolloutObstacles prints what keeps the next office from being updated, and reports whether anything does.
+func (a *app) printRolloutObstacles(s apitypes.Updates) bool {
+	var lines []string
+	for _, name := range s.Unreachable {
+		if !s.IsRestarting(name) {
+			lines = append(lines, name+": The office is not responding.")
+		}
+	}
+	for _, o := range s.Offices {
+		if o.Problem != "" && o.State != apitypes.UpdateRunning {
+			lines = append(lines, o.Office+": "+o.Problem)
+		}
+	}
+
+	for _, line := range lines {
+		fmt.Fprintln(a.Out, printable("The update is waiting for "+line))
+	}
+	return len(lines) > 0
 }
 
 // parseNightlyHour parses the argument HOUR|off. It returns -1 for off.

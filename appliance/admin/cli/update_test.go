@@ -37,6 +37,18 @@ func TestUpdateStatusTellsARestartFromAnOutage(t *testing.T) {
 		"status", 0, "brno - - not responding plzen - - restarting")
 }
 
+func TestUpdateOfAllOfficesSaysWhatItWaitsFor(t *testing.T) {
+	all := apitypes.Updates{IsRollingOut: true, Unreachable: []string{"plzen"},
+		Offices: []apitypes.OfficeUpdate{{Office: "hq", Problem: "The disk is full."}}}
+	routes := []api.Route{
+		api.Updates.Handle(func(context.Context) (apitypes.Updates, error) { return all, nil }),
+		api.ChangeUpdates.Handle(func(context.Context, apitypes.UpdatesChange) (apitypes.Updates, error) { return all, nil }),
+	}
+	for _, args := range []string{"status", "now --all"} {
+		wantUpdateOutput(t, routes, args, 0, "waiting for plzen: The office is not responding. The update is waiting for hq: The disk is full.")
+	}
+}
+
 func TestUploadPrintsTheNotesOfTheVerifiedFile(t *testing.T) {
 	var isVerified atomic.Bool
 	wantUpdateOutput(t, []api.Route{

@@ -46,8 +46,8 @@ type rollout struct {
 	survey func(context.Context) (survey, error)
 	// begin starts the work at one office.
 	begin func(ctx context.Context, office string) error
-	// isEndedWhenDone ends a manual start once no office is due, instead of after rolloutWindow.
-	isEndedWhenDone bool
+	// isDone reports whether a rollout without work is over. A manual start that is not stays open for rolloutWindow.
+	isDone func(all survey, start time.Time) bool
 
 	// started identifies the rollout that this office is running, and lastProgress is when it last advanced.
 	started, lastProgress time.Time
@@ -65,6 +65,20 @@ func (s survey) hasWork() bool {
 	return slices.ContainsFunc(s.offices, func(o progress) bool { return o.isRunning || o.isDue })
 }
 
+// isUpdatedSince reports whether an update has brought all offices to one version. Until then, an office that is not due may
+// still find that version in the repository. Afterward, an open rollout would undo an administrator's rollback.
+func (s survey) isUpdatedSince(start time.Time) bool {
+	versions := map[string]bool{}
+	hasInstalled := false
+	for _, o := range s.offices {
+		if o.version != "" {
+			versions[o.version] = true
+		}
+		hasInstalled = hasInstalled || o.installedAt.After(start)
+	}
+	return hasInstalled && len(versions) == 1
+}
+
 // progress is the status of one office.
 type progress struct {
 	office           string
@@ -73,6 +87,8 @@ type progress struct {
 	isUnknown        bool                     // the office responds, but cannot tell whether it is due
 	failure          *apitypes.RolloutFailure // of the last attempt, or nil
 	problem          string                   // see rolloutProblem
+	version          string                   // empty if the office cannot be updated
+	installedAt      time.Time                // when its last installation ended
 }
 
 // nightlyHour returns nil if there is no schedule.
@@ -253,7 +269,7 @@ func (u *Manager) advance(ctx context.Context, r *rollout) (isUnfinished bool) {
 		return true
 	}
 	r.unfinished = time.Time{}
-	if r.isEndedWhenDone && len(all.unreachable) == 0 {
+	if len(all.unreachable) == 0 && r.isDone(all, start) {
 		u.end(ctx, r, all)
 	}
 	return false

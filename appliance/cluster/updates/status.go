@@ -193,6 +193,8 @@ var reasons = []struct {
 }{
 	{[]string{"No space left on device", "no space left on device", "You don't have enough free space"},
 		errDiskFull.Text, errDiskFull.NextStep},
+	{[]string{"The installation was interrupted."}, // by packaging/debian/update, after dpkg's complaints about that
+		"The installation was interrupted, for example by a power failure. The previous version is running again.", "Start the update again."},
 	{[]string{"NO_PUBKEY", "is not signed", "signatures were invalid", "signature couldn't be verified", "BADSIG", "EXPKEYSIG",
 		"does not have a Release file"},
 		"The repository is not signed with the key that this office trusts.",
@@ -253,6 +255,9 @@ func (u *Manager) recordResult(ctx context.Context) error {
 	if w.failed() {
 		why, _ := explain(w)
 		text = "Update to " + w.newest + " failed: " + why
+		if w.from == w.newest { // it failed before it had found the new version
+			text = "Not updated: " + why
+		}
 	} else if w.from == w.newest {
 		text = "No newer version was available"
 	}

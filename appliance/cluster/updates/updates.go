@@ -87,9 +87,9 @@ type Manager struct {
 func New(h part.Host, d Deps) *Manager {
 	u := &Manager{h: h, d: d, dir: filepath.Dir(h.Config.ControlSocket), lastRecorded: h.Now(), lastUpload: time.Now()}
 	u.updates = &rollout{rolloutKeys: updateKeys, actor: "update of all offices", survey: u.surveyUpdates, begin: u.start,
-		resume: "After fixing the problem, update the remaining offices: posthouse update all"}
+		resume: "After fixing the problem, update the remaining offices: posthouse update all", isDone: survey.isUpdatedSince}
 	u.restarts = &rollout{rolloutKeys: restartKeys, actor: "restart of all offices", survey: u.surveyRestarts, begin: u.restart,
-		resume: resumeRestarts, isEndedWhenDone: true}
+		resume: resumeRestarts, isDone: func(survey, time.Time) bool { return true }}
 	return u
 }
 
@@ -179,6 +179,9 @@ func updateSurvey(all apitypes.Updates) survey {
 	for _, o := range all.Offices {
 		p := progress{office: o.Office, problem: o.Problem, isRunning: o.State == apitypes.UpdateRunning,
 			isDue: o.Newest != "" && o.State != apitypes.UpdateManual, isWaiting: o.File == apitypes.UpdateFileArriving}
+		if o.State != apitypes.UpdateManual {
+			p.version, p.installedAt = o.Version, o.At
+		}
 		if o.State == apitypes.UpdateFailed {
 			p.failure = &apitypes.RolloutFailure{At: o.At, Office: o.Office, Text: o.Text, NextStep: o.NextStep}
 		}

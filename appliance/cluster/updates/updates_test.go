@@ -143,6 +143,33 @@ func TestListShowsARolloutWhileOfficesAreLeft(t *testing.T) {
 	want(false)
 }
 
+func TestAFinishedRolloutDoesNotUndoARollback(t *testing.T) {
+	const look = "/run/posthouse-update/look"
+	o, u := newOffice(t, map[string]string{look: "step done\nnewest 0.1\n"})
+	isOpenAfterAStep := func() bool {
+		o.now = o.now.Add(time.Minute)
+		u.advance(t.Context(), u.updates)
+		_, isOpen := updateKeys.start(setting.Snapshot(u.h.Company.State()), o.now)
+		return isOpen
+	}
+	if _, err := u.change(t.Context(), apitypes.UpdatesChange{Now: true}); err != nil {
+		t.Fatal(err)
+	}
+	if !isOpenAfterAStep() {
+		t.Error("the rollout has ended before a check could find a version")
+	}
+
+	o.write(t, "/run/posthouse-update/install", strings.Replace(statusFile("done", o.now), "newest 0.2", "newest 0.1", 1))
+	if isOpenAfterAStep() {
+		t.Error("the rollout is still open after the installation")
+	}
+
+	mixed := apitypes.Updates{Offices: []apitypes.OfficeUpdate{{Version: "0.2", At: o.now}, {Version: "0.1"}}}
+	if updateSurvey(mixed).isUpdatedSince(night) {
+		t.Error("an office that has not found the version yet is left out")
+	}
+}
+
 func TestAptErrorsAreExplained(t *testing.T) {
 	for says, want := range map[string]string{
 		"E: Could not get lock /var/lib/dpkg/lock-frontend. It is held by process 733":                "Another program",
@@ -152,6 +179,7 @@ func TestAptErrorsAreExplained(t *testing.T) {
 		"E: Failed to fetch http://p/pool/posthouse.deb  404  Not Found":                              "Files are missing from the repository",
 		"E: Failed to fetch http://p/pool/posthouse.deb  Hash Sum mismatch":                           "being updated",
 		"E: dpkg was interrupted, you must manually run 'dpkg --configure -a'":                        "broken or held packages",
+		"E: dpkg was interrupted\nThe installation was interrupted.":                                  "power failure",
 		"something\nE: nobody knows this":                                                             "nobody knows this",
 	} {
 		if text, next := explain(run{step: "failed-installing", output: says}); !strings.Contains(text, want) || next == "" {

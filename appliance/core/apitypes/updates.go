@@ -16,7 +16,7 @@ type Updates struct {
 	// It is null if automatic updates are off.
 	Hour *int `json:"hour"`
 	// Since is when an administrator last requested an immediate update of all offices. It is
-	// omitted if that has never happened.
+	// omitted if that has never happened, or if that update has ended.
 	Since time.Time `json:"since,omitzero"`
 	// IsRollingOut reports that an update of all offices has been started, and that offices are left.
 	IsRollingOut bool `json:"rolling_out,omitempty"`
