@@ -165,7 +165,7 @@ func TestUpdatesPageOffersOnlyWhatFits(t *testing.T) {
 			updates: apitypes.Updates{Offices: []apitypes.OfficeUpdate{ready("plzen", "Forged."), ready("hq", "Genuine.")}},
 			shown:   []string{masterButton, "Update plzen</button>", "Genuine."}, never: []string{"Forged."}},
 		{name: "the last office restarts", updates: apitypes.Updates{Unreachable: absent, Restarting: absent, IsRollingOut: true},
-			restarts: apitypes.Restarts{Unreachable: absent},
+			restarts: apitypes.Restarts{Unreachable: absent, Expected: absent},
 			shown:    []string{"◔ restarting", "being updated"}, never: []string{"not responding", "it is unknown whether"}},
 		{name: "an outage", updates: apitypes.Updates{Unreachable: absent}, shown: []string{"not responding"}, never: []string{"◔ restarting"}},
 	} {
