@@ -46,7 +46,7 @@ type rollout struct {
 	survey func(context.Context) (survey, error)
 	// begin starts the work at one office.
 	begin func(ctx context.Context, office string) error
-	// isDone reports whether a rollout without work is over. A manual start that is not stays open for rolloutWindow.
+	// isDone reports whether a rollout that has no work left may end. If not, a manual start stays open for rolloutWindow.
 	isDone func(all survey, start time.Time) bool
 
 	// started identifies the rollout that this office is running, and lastProgress is when it last advanced.
