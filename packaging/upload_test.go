@@ -13,9 +13,13 @@ const listFiles = `
 	files="$(dpkg-query --listfiles posthouse | sort) $(dpkg-query --control-path posthouse | sort)"
 	find $files -maxdepth 0 -printf '%p %m %u %l\n' -type f -exec md5sum {} +`
 
-// interruptInstallation continues a command for modify. The package kills the update service once if /interrupt exists.
+// interruptInstallation continues a command for modify. The package's script kills the update service once if /interrupt-SCRIPT exists.
 const interruptInstallation = `
-	sed -i '2i if rm /interrupt 2>/dev/null; then systemctl kill --signal=KILL posthouse-update; fi' DEBIAN/postinst`
+	printf '#!/bin/sh\n:\n' >>DEBIAN/preinst
+	chmod 755 DEBIAN/preinst
+	for script in preinst postinst; do
+		sed -i "2i if rm /interrupt-$script 2>/dev/null; then systemctl kill --signal=KILL posthouse-update; fi" DEBIAN/$script
+	done`
 
 // addReleaseNote continues a command for modify.
 const addReleaseNote = `
@@ -74,15 +78,20 @@ func TestPartOfficesAreUpdatedFromAFile(t *testing.T) {
 	}
 
 	// The updater and dpkg die halfway, as in a power failure. The next run, normally the one after the boot, undoes it.
-	plzen.run("touch", "/interrupt")
-	plzen.run("touch", "/run/posthouse/update-install")
-	plzen.shell("while [ -e /interrupt ] || ! systemctl --quiet is-failed posthouse-update; do sleep 0.2; done")
-	wantText(t, plzen.run("dpkg", "--status", "posthouse"), "half-configured")
-	plzen.shell("! systemctl start posthouse-update")
-	plzen.waitForVersion(first)
-	wantEqual(t, "dpkg's complaints", plzen.run("dpkg", "--audit"), "")
-	hq.waitForOutput("The installation was interrupted", "posthouse", "update", "status")
-	step("an interrupted update is rolled back; longest outage: %s", longestOutage(t, plzen))
+	for _, c := range []struct{ script, state, report string }{
+		{"preinst", "half-installed", "The installation was interrupted"},
+		{"postinst", "half-configured", "failed to start"}, // the next run completes the installation, and then tries the version
+	} {
+		plzen.run("touch", "/interrupt-"+c.script)
+		plzen.run("touch", "/run/posthouse/update-install")
+		plzen.shell("while [ -e /interrupt-" + c.script + " ] || ! systemctl --quiet is-failed posthouse-update; do sleep 0.2; done")
+		wantText(t, plzen.run("dpkg", "--status", "posthouse"), c.state)
+		plzen.shell("! systemctl start posthouse-update")
+		plzen.waitForVersion(first)
+		wantEqual(t, "dpkg's complaints", plzen.run("dpkg", "--audit"), "")
+		hq.waitForOutput(c.report, "sh", "-c", "posthouse update status | grep ^plzen")
+		step("an update that was interrupted in %s is rolled back; longest outage: %s", c.script, longestOutage(t, plzen))
+	}
 
 	hq.run("posthouse", "update", "upload", fileOf(mislabeled))
 	wantText(t, hq.shell("! posthouse update now praha"), "Version "+mislabeled+" failed to start.")
