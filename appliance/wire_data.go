@@ -38,6 +38,7 @@ import (
 	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/monitor/machine"
 	"posthouse/appliance/security/theft"
+	"posthouse/appliance/webapp/calendarserver"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/replica"
 	"posthouse/mailstore/rows"
@@ -196,6 +197,7 @@ func reclaimPart(n *Node) Part {
 		CleanIndexes: n.mailAccess.CleanIndexes, EraseIndexes: n.store.EraseIndexes,
 		IsHeld: n.holds.IsHeld, CopyHeld: n.holds.CopyNow,
 		OutgoingReplicas: func() []replicas.Outgoing { return n.replicas.Outgoing() },
+		PublishedKinds:   []string{calendarserver.BusyKind, calendarserver.ShareKind},
 	})
 	n.disk.LastReclaim = s.Last
 	return s.Part()

@@ -3,6 +3,7 @@
 package reclaim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -26,8 +27,8 @@ const (
 	bytesPerSecond = 64 << 20
 	// backupPoll is how often a reclaim that has yielded to a backup tries again.
 	backupPoll = 10 * time.Second
-	// replicaWait is how long a request waits for a replica to get the last deletions. It is within api.OfficeTimeout.
-	replicaWait = 4 * time.Second
+	// copyWait is how long a request waits for the last deletions to reach the copies. It is within api.OfficeTimeout.
+	copyWait = 4 * time.Second
 	// logPercent is the share of the work that the message log usually takes.
 	logPercent = 80
 )
@@ -48,6 +49,8 @@ type Deps struct {
 	NoteGivenUp func(context.Context, time.Time) error
 	// OutgoingReplicas describes the replicas of this office's mailboxes.
 	OutgoingReplicas func() []replicas.Outgoing
+	// PublishedKinds are the kinds of pieces, named KIND/MAILBOX, that a home withdraws when the mailbox's user is deleted.
+	PublishedKinds []string
 	// CleanIndexes removes permanently deleted messages from the search indexes and caches.
 	CleanIndexes func(context.Context) error
 	// EraseIndexes is localstore.Store.EraseIndexes.
@@ -92,28 +95,57 @@ func (s *Service) startLocally(ctx context.Context, r apitypes.OfficeReclaimRequ
 		return err
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, copyWait)
+	defer cancel()
+	stillPublished := await(ctx, func() error { return s.checkWithdrawn(r) }) // the rest is erased even so
+
 	s.mu.Lock()
 	lastReclaim.Set(s.h.LastStatus, &apitypes.DiskReclaim{StartedAt: s.h.Now()})
 	s.mu.Unlock()
 	s.meter.expire()
 	s.wake.Notify()
-	return s.awaitReplica(ctx, r.Mailbox)
+
+	replicaBehind := await(ctx, func() error { return s.checkReplica(r.Mailbox) })
+	return cmp.Or(stillPublished, replicaBehind)
 }
 
-// awaitReplica returns when a mailbox's replica has all deletions, so that its office can erase them next. The caller learns of
+// await repeats check until it passes or ctx ends, and returns its last result.
+func await(ctx context.Context, check func() error) error {
+	for {
+		err := check()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		time.Sleep(copyWait / 40)
+	}
+}
+
+// checkWithdrawn fails while this office stores what any office has published for the mailbox that r erases. The erasure
+// would keep those rows, because they are not deleted yet.
+func (s *Service) checkWithdrawn(r apitypes.OfficeReclaimRequest) error {
+	if r.Mailbox == "" || r.DeletedMail {
+		return nil
+	}
+
+	for _, office := range s.h.Company.State().Members() {
+		for _, kind := range s.d.PublishedKinds {
+			if _, isStored := s.h.Store.Publisher().Get(office.ID, kind+"/"+r.Mailbox); isStored {
+				return apitypes.Errorf(apitypes.Conflict, "reclaim.published",
+					"The office %s has not withdrawn that user's calendar data yet. Repeat this when it is online and updated.", office.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkReplica fails until a mailbox's replica has all deletions, so that its office can erase them next. The caller learns of
 // an office that is offline by itself.
-func (s *Service) awaitReplica(ctx context.Context, mailbox string) error {
+func (s *Service) checkReplica(mailbox string) error {
 	isBehind := func(r replicas.Outgoing) bool {
 		return r.Mailbox.String() == mailbox && r.Lag > 0 && s.h.Offices.IsOnline(r.Office)
 	}
-	ctx, cancel := context.WithTimeout(ctx, replicaWait)
-	defer cancel()
-	for slices.ContainsFunc(s.d.OutgoingReplicas(), isBehind) {
-		select {
-		case <-time.After(replicaWait / 40):
-		case <-ctx.Done():
-			return apitypes.Errorf(apitypes.Conflict, "reclaim.replica", "The mailbox's replica is not up to date yet. Repeat this later.")
-		}
+	if slices.ContainsFunc(s.d.OutgoingReplicas(), isBehind) {
+		return apitypes.Errorf(apitypes.Conflict, "reclaim.replica", "The mailbox's replica is not up to date yet. Repeat this later.")
 	}
 	return nil
 }
