@@ -31,5 +31,7 @@ export default [
       "prefer-const": "error",
     },
   },
+  // Users' browsers set the language level above. These files run only in Node.js.
+  { files: [".ci/**/*.{js,mjs}", "**/*.cjs"], languageOptions: { ecmaVersion: "latest" } },
   { files: ["**/*.cjs"], languageOptions: { globals: globals.node } },
 ];
