@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bytes"
-	"compress/flate"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/mailstore/deflate"
 	"posthouse/mailstore/log"
 )
 
@@ -33,14 +33,13 @@ func (x *Record) writtenAt() time.Time {
 	return time.Unix(x.At, 0).UTC()
 }
 
-// Packer compresses the content of records. It reuses its compressor, because allocating one costs more than compressing a message.
-// The reader's faster library would not shrink base64 as well. The zero value is ready for use by one goroutine.
-type Packer struct{ w *flate.Writer }
+// Packer compresses the content of records. It reuses its compressor. The zero value is ready for use by one goroutine.
+type Packer struct{ w *deflate.Writer }
 
 // Pack returns the Record.Text for the content that r has.
 func (p *Packer) Pack(r io.Reader) ([]byte, error) {
 	if p.w == nil {
-		p.w, _ = flate.NewWriter(nil, flate.BestSpeed) // fails only for an unknown level
+		p.w = deflate.NewWriter()
 	}
 
 	var packed bytes.Buffer

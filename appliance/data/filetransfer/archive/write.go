@@ -2,7 +2,6 @@ package archive
 
 import (
 	"archive/zip"
-	"compress/flate"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,8 @@ import (
 	"path"
 	"path/filepath"
 	"time"
+
+	"posthouse/mailstore/deflate"
 )
 
 // checkPath guards the writers, whose paths may come from another office.
@@ -30,7 +31,7 @@ type ZipWriter struct {
 // NewZipWriter returns a ZipWriter that writes to w. Directories get now as their modification time.
 func NewZipWriter(w io.Writer, now time.Time) *ZipWriter {
 	z := zip.NewWriter(w)
-	compressor, _ := flate.NewWriter(nil, flate.BestSpeed)
+	compressor := deflate.NewWriter()
 	z.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
 		compressor.Reset(w)
 		return compressor, nil
