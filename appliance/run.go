@@ -42,7 +42,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context) (err error) {
-	// The end of ctx is a requested stop, whatever its cause. The cause of a signal is not context.Canceled in Go 1.26.3.
+	// The end of ctx is a requested stop, whatever its cause. The cause of a signal is not context.Canceled.
 	parent := ctx
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
 	defer cancel(nil)

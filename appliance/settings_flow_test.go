@@ -143,15 +143,15 @@ func raw() map[string]string { m := map[string]string{}; m["k"] = ""; return m }
 func drop(m map[string]string) { m["k"] = "" }
 func f(m map[string]string, c *domain.SetSettings) {`
 	for body, want := range map[string]int{
-		`key.Remove(m); c.Values = m`:                                                     0,
-		`m["k"] = ""; drop(raw())`:                                                        0,
-		`m["k"] = ""; c = &domain.SetSettings{Values: m}`:                                 1,
-		`m["k"] = ""; key.Remove(m)`:                                                      1,
-		`m = map[string]string{"k": ""}; c.Values = m`:                                    1,
-		`c.Values = maps.Clone(raw())`:                                                    1,
-		`maps.Copy(c.Values, raw())`:                                                      1,
-		`g := func() map[string]string { return raw() }; c.Values = g()`:                  1,
-		`drop(c.Values)`:                                                                  1,
+		`key.Remove(m); c.Values = m`:                                    0,
+		`m["k"] = ""; drop(raw())`:                                       0,
+		`m["k"] = ""; c = &domain.SetSettings{Values: m}`:                1,
+		`m["k"] = ""; key.Remove(m)`:                                     1,
+		`m = map[string]string{"k": ""}; c.Values = m`:                   1,
+		`c.Values = maps.Clone(raw())`:                                   1,
+		`maps.Copy(c.Values, raw())`:                                     1,
+		`g := func() map[string]string { return raw() }; c.Values = g()`: 1,
+		`drop(c.Values)`:                                                 1,
 		`setting.Edit(nil, nil, func(e map[string]string) error { drop(e); return nil })`: 1,
 	} {
 		s := readSource()

@@ -6,10 +6,11 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/renderer/html"
+	"github.com/yuin/goldmark/v2/text"
 
 	"posthouse/appliance/core/api"
 )
@@ -22,10 +23,14 @@ type document struct {
 
 type heading struct{ ID, Text string }
 
-func newMarkdown() goldmark.Markdown {
+func parse(source []byte) ast.Node {
+	return parser.New(parser.WithExtensions(extension.TableParser)).Parse(source)
+}
+
+func newRenderer() html.Renderer {
 	// The Content-Security-Policy forbids style attributes.
-	return goldmark.New(goldmark.WithExtensions(
-		extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
+	tables := extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))
+	return html.New(html.WithExtensions(tables))
 }
 
 // convert renders a page for /help/, where the source tree is not served.
@@ -47,8 +52,7 @@ func HTML(source []byte, urlOf func(destination string) string) (template.HTML, 
 
 // convertWithLinks renders Markdown with tables. Raw HTML is left out.
 func convertWithLinks(source []byte, urlOf func(destination string) string) (doc document, err error) {
-	markdown := newMarkdown()
-	root := markdown.Parser().Parse(text.NewReader(source))
+	root := parse(source)
 	uses := map[string]int{}
 	var outside []*ast.Link
 	err = ast.Walk(root, func(node ast.Node, isEntering bool) (ast.WalkStatus, error) {
@@ -59,13 +63,14 @@ func convertWithLinks(source []byte, urlOf func(destination string) string) (doc
 		case *ast.Heading:
 			title := plainText(n, source)
 			id := anchor(title, uses)
-			n.SetAttributeString("id", []byte(id))
+			n.SetAttribute("id", text.NewMultiLineValueFromString(id, text.IdentityDecoder))
 			if n.Level == 2 {
 				doc.Headings = append(doc.Headings, heading{id, title})
 			}
 		case *ast.Link:
-			n.Destination = []byte(urlOf(string(n.Destination)))
-			if len(n.Destination) == 0 {
+			url := urlOf(n.Destination.Value(source))
+			n.Destination = text.NewSingleLineValueFromString(url, text.IdentityDecoder)
+			if url == "" {
 				outside = append(outside, n)
 			}
 		}
@@ -73,13 +78,13 @@ func convertWithLinks(source []byte, urlOf func(destination string) string) (doc
 	})
 	for _, link := range outside {
 		for link.HasChildren() {
-			link.Parent().InsertBefore(link.Parent(), link, link.FirstChild())
+			link.Parent().InsertBefore(link, link.FirstChild())
 		}
-		link.Parent().RemoveChild(link.Parent(), link)
+		link.Parent().RemoveChild(link)
 	}
 	var out strings.Builder
 	if err == nil {
-		err = markdown.Renderer().Render(&out, source, root)
+		err = newRenderer().Render(&out, source, root)
 	}
 	// Wide tables scroll, also with the keyboard. Text is escaped, so only real tags match.
 	scrolling := strings.NewReplacer("<table>", `<div class="scroll" tabindex="0"><table>`, "</table>", "</table></div>")
@@ -102,14 +107,17 @@ func servedURL(destination string) string {
 	return prefix + name
 }
 
-func plainText(parent ast.Node, source []byte) string {
+func plainText(node ast.Node, source []byte) string {
+	switch n := node.(type) {
+	case *ast.Text:
+		return n.Value.Value(source)
+	case *ast.CodeSpan:
+		return n.Value.Value(source)
+	}
+
 	var b strings.Builder
-	for child := parent.FirstChild(); child != nil; child = child.NextSibling() {
-		if t, ok := child.(*ast.Text); ok {
-			b.Write(t.Value(source))
-		} else {
-			b.WriteString(plainText(child, source))
-		}
+	for child := node.FirstChild(); child != nil; child = child.NextSibling() {
+		b.WriteString(plainText(child, source))
 	}
 	return b.String()
 }

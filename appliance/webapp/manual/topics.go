@@ -4,9 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yuin/goldmark/ast"
-	tableast "github.com/yuin/goldmark/extension/ast"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	tableast "github.com/yuin/goldmark/v2/extension/ast"
 
 	"posthouse/appliance/core/apitypes"
 )
@@ -43,7 +42,7 @@ func Topics() (topics []Topic) {
 
 func topicsOf(page apitypes.ManualPage) (topics []Topic) {
 	source, _ := Source(page.Name)
-	root := newMarkdown().Parser().Parse(text.NewReader(source))
+	root := parse(source)
 	isAdminTask := slices.Contains([]string{"Set up", "Move in", "Operate"}, page.Section)
 	uses := map[string]int{}
 
@@ -68,7 +67,7 @@ func (t *Topic) addBlock(block ast.Node, source []byte) {
 	case tableast.KindTableRow:
 		p.read(block, source)
 		t.Sentences = append(t.Sentences, Sentence{Text: p.text.String(), RowLink: p.lastLink})
-	case ast.KindParagraph, ast.KindTextBlock:
+	case ast.KindParagraph:
 		p.read(block, source)
 		for sentence := range strings.SplitSeq(p.text.String(), ". ") {
 			t.Sentences = append(t.Sentences, Sentence{Text: sentence})
@@ -92,15 +91,15 @@ func (p *prose) read(node ast.Node, source []byte) {
 	start := p.text.Len()
 	switch n := node.(type) {
 	case *ast.CodeSpan:
-		if strings.HasPrefix(plainText(n, source), "posthouse ") {
-			return
+		if code := plainText(n, source); !strings.HasPrefix(code, "posthouse ") {
+			p.text.WriteString(code)
 		}
 	case *ast.Link:
-		p.lastLink = servedURL(string(n.Destination))
+		p.lastLink = servedURL(n.Destination.Value(source))
 	case *tableast.TableCell:
 		p.text.WriteByte(' ')
 	case *ast.Text:
-		p.text.Write(n.Value(source))
+		p.text.WriteString(plainText(n, source))
 		if n.SoftLineBreak() {
 			p.text.WriteByte(' ')
 		}
@@ -109,7 +108,7 @@ func (p *prose) read(node ast.Node, source []byte) {
 	for child := node.FirstChild(); child != nil; child = child.NextSibling() {
 		p.read(child, source)
 	}
-	if emphasis, ok := node.(*ast.Emphasis); ok && emphasis.Level == 2 {
+	if node.Kind() == ast.KindStrong {
 		p.bold = append(p.bold, p.text.String()[start:])
 	}
 }
