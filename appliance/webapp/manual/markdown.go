@@ -24,7 +24,7 @@ type document struct {
 type heading struct{ ID, Text string }
 
 func parse(source []byte) ast.Node {
-	return parser.New(parser.WithExtensions(extension.TableParser)).Parse(source)
+	return parser.New(parser.WithExtensions(extension.NewTableParser())).Parse(source)
 }
 
 func newRenderer() html.Renderer {
