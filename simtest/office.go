@@ -273,8 +273,7 @@ func (o *Office) ended(p *process) {
 	o.recordState(record.Off)
 	o.noteLostMemory(time.Now())
 	p.thaw()
-	var again *appliance.RestartError
-	if errors.As(p.err, &again) {
+	if again, ok := errors.AsType[*appliance.RestartError](p.err); ok {
 		o.mu.Lock()
 		o.again = again
 		o.mu.Unlock()

@@ -34,8 +34,7 @@ func AsFault(err error) *Fault {
 	if err == nil {
 		return nil
 	}
-	var f *Fault
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*Fault](err); ok {
 		return f
 	}
 	return &Fault{451, "4.3.0", "Local error, try again later", err}

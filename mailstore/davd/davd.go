@@ -380,8 +380,7 @@ func refuse(code int, condition string) error { return &refusal{code, condition}
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var x *refusal
 	var conflict *calendars.ConflictError
-	var name *calendars.NameError
-	if errors.As(err, &name) {
+	if name, ok := errors.AsType[*calendars.NameError](err); ok {
 		err = cannotInvite(name.Reason)
 	}
 	switch err = explainPrivate(err); {

@@ -238,8 +238,7 @@ func (l *Log) compact(ctx context.Context, olds []*segment, next *segment, to, m
 		err = e
 	}
 	if err != nil {
-		var fail failure
-		if errors.As(err, &fail) { // the directory sync failed, so it is unknown which segment survives a crash
+		if _, ok := errors.AsType[failure](err); ok { // the directory sync failed, so it is unknown which segment survives a crash
 			return nil, l.die(err)
 		}
 		l.fs.Remove(tmp)

@@ -268,8 +268,7 @@ func (d *Draft) failed(err error) error {
 	if !isDiskFull(err) {
 		return d.l.die(err)
 	}
-	var f failure
-	if errors.As(err, &f) {
+	if _, ok := errors.AsType[failure](err); ok {
 		return d.l.die(err)
 	}
 	return d.l.noRoom(err)

@@ -99,8 +99,7 @@ func (m *sealedMesh) from(n mesh.NodeID, b Body) Result {
 	m.next++
 	c := Command{ID: id(1<<20 + m.next), Actor: "admin", Body: b}
 	raw, err := m.machines[m.master].Prepare(c.Encode(), n, time.UnixMilli(1_800_000_000_000))
-	var refusal *Refusal
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return refusal.Result
 	}
 	if err != nil {

@@ -20,8 +20,7 @@ import (
 
 // code returns the SMTP code of an error, 0 if it has none.
 func code(err error) int {
-	var answer *textproto.Error
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*textproto.Error](err); ok {
 		return answer.Code
 	}
 	return 0

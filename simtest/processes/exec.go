@@ -102,8 +102,7 @@ func (p *Proc) Ended(limit time.Duration) int {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var exit *exec.ExitError
-	if errors.As(p.err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
 		return exit.ExitCode()
 	}
 	return 0

@@ -113,8 +113,7 @@ func (q *datagramQueue) run(conn *quic.Conn) {
 			continue
 		}
 		err := conn.SendDatagram(b)
-		var large *quic.DatagramTooLargeError
-		if errors.As(err, &large) {
+		if _, ok := errors.AsType[*quic.DatagramTooLargeError](err); ok {
 			sendLarge(conn, b)
 		} else if err != nil {
 			return // the connection has ended

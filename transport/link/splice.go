@@ -346,8 +346,7 @@ func pump(to, from *Conn) {
 }
 
 func resetCode(err error) quic.StreamErrorCode {
-	var reset *quic.StreamError
-	if errors.As(err, &reset) {
+	if reset, ok := errors.AsType[*quic.StreamError](err); ok {
 		return reset.ErrorCode
 	}
 	return streamNoRoute // a connection has ended

@@ -219,9 +219,8 @@ func lookUpFailed(err error) bool {
 
 // markNoDNS wraps err in ErrNoDNS if no DNS server responded. A SERVFAIL ("server misbehaving") counts as a response.
 func markNoDNS(err error) error {
-	var de *net.DNSError
 	silent := errors.Is(err, context.DeadlineExceeded)
-	if errors.As(err, &de) { // package net keeps only the text of a socket error
+	if de, ok := errors.AsType[*net.DNSError](err); ok { // package net keeps only the text of a socket error
 		silent = silent || de.IsTimeout ||
 			slices.ContainsFunc([]string{"dial ", "read ", "write "}, func(s string) bool { return strings.HasPrefix(de.Err, s) })
 	}

@@ -509,8 +509,7 @@ func (r *run) refusal(err error) transport.Result {
 
 // connectionFault returns the fault that describes a broken connection.
 func connectionFault(err error) *transport.Fault {
-	var f *transport.Fault
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*transport.Fault](err); ok {
 		return f
 	}
 	var ne net.Error

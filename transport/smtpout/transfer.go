@@ -246,8 +246,7 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 		return cn.write(min(cn.cfg.BlockTimeout, left), b)
 	}
 	if err := writeText(write, t.top, t.body, func() { cn.dotSent.Store(true) }); err != nil && !cn.dotSent.Load() {
-		var re readError
-		if errors.As(err, &re) { // no final dot was sent, so closing discards the message
+		if _, ok := errors.AsType[readError](err); ok { // no final dot was sent, so closing discards the message
 			t.setPending(unreadable)
 			cn.closing = true
 			return nil

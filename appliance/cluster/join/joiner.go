@@ -501,8 +501,7 @@ func (j *Joiner) dial(ctx context.Context, addr string, expect func(mesh.KeyHash
 	if err == nil {
 		return s, nil
 	}
-	var f *Failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*Failure](err); ok {
 		return nil, f
 	}
 	if addr == Incoming {

@@ -120,8 +120,7 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte) (*htt
 
 // noAnswer says why no node answers, and what to do.
 func (c *Client) noAnswer(err error) error {
-	var cause *net.OpError
-	if errors.As(err, &cause) {
+	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		err = cause.Err
 	}
 	switch {

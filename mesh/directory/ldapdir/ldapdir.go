@@ -234,8 +234,7 @@ func dialFault(address string, err error) *Fault {
 		return &Fault{Code: Timeout, Text: fmt.Sprintf("The directory server %s is not responding.", address),
 			Next: "Check that the server is running and that no firewall blocks this machine.", Cause: err}
 	}
-	var dns *net.DNSError
-	if errors.As(err, &dns) {
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		return &Fault{Code: Unreachable, Text: fmt.Sprintf("The host %s was not found.", dns.Name), Next: "Check the server address.", Cause: err}
 	}
 	return &Fault{Code: Unreachable, Text: fmt.Sprintf("The directory server %s is unreachable: %v.", address, cause(err)),
