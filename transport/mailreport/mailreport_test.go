@@ -189,7 +189,7 @@ func TestLabel(t *testing.T) {
 func gigabyte(head, filler string) map[string]string {
 	block := func(s string) []byte {
 		var b bytes.Buffer
-		w, _ := flate.NewWriter(&b, flate.DefaultCompression)
+		w, _ := flate.NewWriter(&b, flate.BestCompression) // so that the ZIP file itself is within maxBufferedBytes
 		w.Write([]byte(s))
 		w.Flush()
 		return b.Bytes()
