@@ -55,6 +55,8 @@ func program(t testing.TB, number string) string {
 		t.Fatal(err)
 	}
 	bin := filepath.Join(cache, "posthouse", "released", commit, "posthouse")
+	lock := lockFolder(t, filepath.Dir(bin)) // parallel tests wait for one build
+	defer lock.Close()
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
@@ -72,14 +74,28 @@ func program(t testing.TB, number string) string {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", commit, err, out)
 	}
-	if err := os.MkdirAll(filepath.Dir(bin), 0o755); err != nil {
-		t.Fatal(err)
-	}
 	run(t, "cp", built, bin+".new") // the cache may be on another disk
 	if err := os.Rename(bin+".new", bin); err != nil {
 		t.Fatal(err)
 	}
 	return bin
+}
+
+// lockFolder creates a folder and waits for its exclusive lock. Closing the file releases the lock.
+func lockFolder(t testing.TB, dir string) *os.File {
+	t.Helper()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	folder, err := os.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Flock(int(folder.Fd()), syscall.LOCK_EX); err != nil {
+		folder.Close()
+		t.Fatalf("lock %s: %v", dir, err)
+	}
+	return folder
 }
 
 // upRelease starts a released program's demo of three offices. That demo would use this machine's rspamd
