@@ -10,6 +10,7 @@ func FuzzPackFiles(f *testing.F) {
 	f.Add(file.String(), file.String())
 	f.Add(file.String()+"\nRECURRENCE-ID:20270111", file.asReference().String())
 	f.Add("ATTACH;ENCODING=base64:cid:!@posthouse.invalid", "ATTACH:cid:@posthouse.invalid\nATTACH:https://x.test/")
+	f.Add("ATTACH;ENCODING=BASE64;ENCODING=BASE64:"+file.Value+"\nRECURRENCE-ID:20270111", file.asReference().String())
 
 	f.Fuzz(func(t *testing.T, first, second string) {
 		text := "BEGIN:VCALENDAR\nBEGIN:VEVENT\n" + first + "\nEND:VEVENT\nBEGIN:VEVENT\n" + second + "\nEND:VEVENT\nEND:VCALENDAR\n"

@@ -275,19 +275,21 @@ func (p *Property) Param(name string) string {
 	return ""
 }
 
-// SetParam sets a parameter to one value; "" removes it.
+// SetParam sets a parameter to one value; "" removes it. Either way, any repetitions of the parameter are removed.
 func (p *Property) SetParam(name, value string) {
-	i := slices.IndexFunc(p.Params, func(x Param) bool { return x.Name == name })
+	hasName := func(x Param) bool { return x.Name == name }
+	i := slices.IndexFunc(p.Params, hasName)
+	isRepeated := slices.ContainsFunc(p.Params[i+1:], hasName)
 	switch {
-	case value == "" && i < 0, i >= 0 && len(p.Params[i].Values) == 1 && p.Params[i].Values[0] == value:
+	case value == "" && i < 0, i >= 0 && !isRepeated && slices.Equal(p.Params[i].Values, []string{value}):
 		return
-	case value == "":
-		p.Params = slices.Delete(slices.Clone(p.Params), i, i+1)
 	case i < 0:
-		p.Params = append(slices.Clip(p.Params), Param{name, []string{value}})
-	default:
-		p.Params = slices.Clone(p.Params)
-		p.Params[i].Values = []string{value}
+		i = len(p.Params)
+	}
+
+	p.Params = slices.DeleteFunc(slices.Clone(p.Params), hasName)
+	if value != "" {
+		p.Params = slices.Insert(p.Params, i, Param{name, []string{value}})
 	}
 	p.line = ""
 }

@@ -152,3 +152,18 @@ func FuzzParse(f *testing.F) {
 		c.Occurrences(window.Start, window.End, nil)
 	})
 }
+
+func TestSetParamRemovesRepetitions(t *testing.T) {
+	for value, want := range map[string]string{
+		"":         "ATTENDEE;CN=Anna:mailto:anna@x.test",
+		"DECLINED": "ATTENDEE;PARTSTAT=DECLINED;CN=Anna:mailto:anna@x.test",
+		"ACCEPTED": "ATTENDEE;PARTSTAT=ACCEPTED;CN=Anna:mailto:anna@x.test",
+	} {
+		params := []Param{{"PARTSTAT", []string{"DECLINED"}}, {"CN", []string{"Anna"}}, {"PARTSTAT", []string{"TENTATIVE"}}}
+		p := &Property{Name: "ATTENDEE", Params: params, Value: "mailto:anna@x.test"}
+		p.SetParam("PARTSTAT", value)
+		if got := p.String(); got != want {
+			t.Errorf("after setting %q: %s, want %s", value, got, want)
+		}
+	}
+}
