@@ -153,6 +153,7 @@ func TestFeatureRegressions(t *testing.T) {
 		100_001_007: "an invitation left twice after a crash",
 		100_002_065: "mail before the first run counted as old after a restart",
 		100_005_098: "a reverted office lost its domain state at a restart before the next change",
+		310_000_013: "a stop waited for a sync for each new replica",
 		400_000_030: "a message that was withheld for a removal waited out its back-off after the undo",
 		400_000_042: "a full disk kept a moved mailbox, which then blocked its replica until a restart",
 	} {

@@ -80,6 +80,9 @@ func (c *Conn) Receive(ctx context.Context, d Deps, h Holder) error {
 	bodies := d.Store.NewSharedBodies(h.Home())
 	defer bodies.Close()
 	for i := range q.Plans {
+		if ctx.Err() != nil { // each plan can cost a sync, which is not interrupted
+			return context.Cause(ctx)
+		}
 		p := &q.Plans[i]
 		p.Delta = cmp.Or(p.PagedDelta, p.Delta)
 		checkpoint, unlock, err := h.Lock(p.Mailbox, p.Version)
