@@ -208,7 +208,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	drained := make(chan struct{})
 	var telling sync.WaitGroup
 	telling.Go(func() { g.forwardEvents(drained, events) })
-	wg.Go(func() { g.work(ctx, sf) })
+	wg.Go(func() { g.work(ctx, sf, tr) })
 	<-ctx.Done()
 
 	g.mu.Lock()
@@ -406,10 +406,11 @@ func (g *Gossip) forwardEvents(end <-chan struct{}, events <-chan serf.Event) {
 }
 
 // work performs the blocking operations: joining peers, broadcasting tags and pruning removed nodes.
-func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
+func (g *Gossip) work(ctx context.Context, sf *serf.Serf, tr *transport) {
 	// Join at least once to announce that this node is back. Until then, nodes that learned of its departure indirectly
 	// still consider it gone.
 	announced := false
+	isDropped := false // the last broadcast of the tags
 	retry := time.NewTimer(0)
 	retry.Stop()
 	defer retry.Stop()
@@ -451,14 +452,11 @@ func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
 				forget = append(forget, m.Name)
 			}
 		}
-		if retag {
-			enc, err := tags.encode()
-			if err == nil {
-				err = sf.SetTags(enc)
-			}
-			if err != nil {
-				g.deps.Log.Debug("tag broadcast delayed", "err", err) // it continues, and the next push/pull carries them too
-			}
+		if retag || isDropped {
+			isDropped = g.announce(sf, tr, tags)
+		}
+		if isDropped {
+			retry.Reset(broadcastTimeout)
 		}
 		for _, name := range forget {
 			if err := sf.RemoveFailedNodePrune(name); err != nil {

@@ -1,12 +1,14 @@
 package gossip_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -186,11 +188,16 @@ type memNet struct {
 	all     map[mesh.NodeID]*memNet
 	packets chan packet
 	streams chan gossip.Stream
+
+	announcements atomic.Int64 // sent packets that carry the digest "pub"
 }
 
 func (m *memNet) Addr(id mesh.NodeID) net.Addr { return link.Addr(id) }
 
 func (m *memNet) SendDatagram(to mesh.NodeID, b []byte) error {
+	if bytes.Contains(b, []byte("d.pub")) {
+		m.announcements.Add(1)
+	}
 	if !m.w.isCut(m.id, to) && m.all[to] != nil {
 		select {
 		case m.all[to].packets <- packet{m.id, append([]byte(nil), b...)}:

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -21,7 +22,8 @@ type transport struct {
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 
-	isMetered func(mesh.NodeID) (isMetered, isConnected bool)
+	isMetered        func(mesh.NodeID) (isMetered, isConnected bool)
+	lastAnnouncement atomic.Pointer[[]byte] // see noteAnnouncement
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -61,6 +63,7 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	if err != nil {
 		return time.Time{}, err
 	}
+	t.noteAnnouncement(b)
 	if t.answerProbe(id, b) {
 		return time.Now(), nil
 	}
