@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,10 +56,10 @@ func (w *world) giveBack() {
 }
 
 // answerWith makes the external domain reply with one result, and returns the number of attempts.
-func (w *world) answerWith(result transport.Result) *int {
-	attempts := new(0)
+func (w *world) answerWith(result transport.Result) *atomic.Int32 {
+	attempts := new(atomic.Int32)
 	w.carry(toFar, eachLeg(func(l *transport.Leg) []transport.Result {
-		*attempts++
+		attempts.Add(1)
 		return all(len(l.Rcpts), result)
 	}))
 	return attempts
@@ -84,7 +85,7 @@ func TestGivenBackMailIsKeptUnsentUntilItIsDropped(t *testing.T) {
 		attempts := w.answerWith(sent)
 		w.q.Reroute()
 		time.Sleep(day)
-		want(t, *attempts, 0)
+		want(t, attempts.Load(), int32(0))
 		want(t, w.listed(), []string(nil))
 
 		want(t, w.q.DropReturned(t.Context(), w.returned(1)), nil)
@@ -99,14 +100,14 @@ func TestTakenOverMailIsHeldAndThenTheGatewaysOwn(t *testing.T) {
 		want(t, w.q.TakeOverReturned(t.Context(), w.returned(1)), nil)
 		time.Sleep(time.Hour)
 		want(t, w.listed(), []string{"gateway " + customer + " held"})
-		want(t, *attempts, 0)
+		want(t, attempts.Load(), int32(0))
 
 		kept := w.returned(1)
 		want(t, kept[0].IsTakenOver, true)
 		_, err := w.q.Unhold(t.Context(), ID(kept[0].leg.seq))
 		want(t, err, nil)
 		time.Sleep(time.Minute)
-		want(t, *attempts, 1)
+		want(t, attempts.Load(), int32(1))
 		want(t, w.boxes(), []string{anna + " report"})
 		want(t, w.left(), "")
 	})
@@ -139,7 +140,7 @@ func TestDroppingAKeptCopyLeavesALaterOfferAlone(t *testing.T) {
 		attempts := w.answerWith(sent)
 		synctest.Wait()
 		w.takeFromPlzen()
-		want(t, *attempts, 1)
+		want(t, attempts.Load(), int32(1))
 		want(t, w.left(), "")
 	})
 }
@@ -220,6 +221,6 @@ func TestOnlyADeletionChangesKeptMail(t *testing.T) {
 		}
 		act(ActionDelete)
 		w.returned(0)
-		want(t, *attempts, 0)
+		want(t, attempts.Load(), int32(0))
 	})
 }
