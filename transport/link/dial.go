@@ -71,7 +71,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 	for {
 		e.mu.Lock()
 		e.expireTwins(p)
-		up, isOnUDP, down := p.up, p.isOnUDP(), time.Since(p.since)
+		up, isOnUDP, since := p.up, p.isOnUDP(), p.since
 		isSpared := time.Since(p.lastDial) < e.meteredGap(p)
 		now := !up && (due && !isSpared || p.kicked)
 		p.kicked = false
@@ -92,7 +92,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 			due = true // dial immediately when it goes down
 		case now:
 			due = false
-			timer.Reset(max(dialDelay(down), jitter(gap, gap/3)))
+			timer.Reset(max(dialDelay(time.Since(since)), jitter(gap, gap/3)))
 			rounds.Go(func() { e.tryTunnel(ctx, p) })
 			select {
 			case slot := <-free:
@@ -107,7 +107,9 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 					}
 					e.mu.Lock()
 					if !p.up {
-						p.err = err
+						if p.since.Equal(since) { // otherwise a connection has ended meanwhile, and left its reason
+							p.err = err
+						}
 						p.markTried()
 					}
 					e.mu.Unlock()
