@@ -132,6 +132,7 @@ type storedCopy struct {
 	folder     *mailstore.Folder // nil for a recoverable message
 	folderID   uint32
 	folderName string
+	isInTrash  bool
 	validity   uint32
 	deleted    *mailstore.DeletedMessage
 }
@@ -217,7 +218,7 @@ func (sc *scanner) inFolder(id uint32, f *mailstore.Folder) (copies []storedCopy
 		}
 		if m.message != nil {
 			copies = append(copies, storedCopy{message: m.message, info: info, folder: f, folderID: id, folderName: status.Name,
-				validity: status.UIDValidity})
+				isInTrash: f.Use() == mailstore.Trash, validity: status.UIDValidity})
 		}
 	}
 	return copies, nil

@@ -151,6 +151,10 @@ type copySources struct {
 	restored []storedCopy
 }
 
+func (cs *copySources) has(fits func(storedCopy) bool) bool {
+	return slices.ContainsFunc(cs.unused, fits) || slices.ContainsFunc(cs.restored, fits)
+}
+
 // take returns the first unused message that fits, and marks it as used.
 func (cs *copySources) take(fits func(storedCopy) bool) (storedCopy, bool) {
 	i := slices.IndexFunc(cs.unused, fits)
@@ -165,7 +169,11 @@ func (cs *copySources) take(fits func(storedCopy) bool) (storedCopy, bool) {
 // restore puts one copy back with its flags. It returns nil if the message has been erased.
 func (cs *copySources) restore(ctx context.Context, box *mailstore.Mailbox, want *removedCopy) (*storedCopy, error) {
 	isWanted := func(c storedCopy) bool { return c.stamp() == want.stamp || c.isSameDelivery(want) }
-	if !slices.ContainsFunc(cs.unused, isWanted) && !slices.ContainsFunc(cs.restored, isWanted) {
+	if !cs.has(isWanted) {
+		// A handover turns a former home's removal into a move to Trash, and a move of the mailbox forgets that copy's delivery.
+		isWanted = func(c storedCopy) bool { return c.isInTrash && c.content == want.Content }
+	}
+	if !cs.has(isWanted) {
 		return nil, nil
 	}
 	to, err := folderFor(ctx, box, want)
