@@ -35,7 +35,7 @@ var (
 	// settingTo holds the ID of the node that stores the backups, or a folder at each office.
 	settingTo = setting.Key[string]{Name: "backup.place", Codec: setting.Text,
 		Label: setting.Label{Name: "backup destination", Sentences: map[string]string{"none": "Turned off backups"}}}
-	// settingToOld holds the same as backup.place, for versions up to 22 December 2026.
+	// settingToOld is the former name of backup.place, and counts if that is absent. It is removed with each write of backup.place.
 	settingToOld = setting.Key[string]{Name: "backup.to", Codec: setting.Text,
 		Label: setting.Label{Name: "backup destination", IsSecondary: true}}
 	// settingFolder holds the last backup folder, whose backups can still be restored.
@@ -53,10 +53,15 @@ var (
 var Declared = setting.Declare(settingTo, settingToOld, settingFolder, settingKey, settingKeep, bucketSetting, credentialsSecret,
 	budgetSetting, compressionSetting, lockSetting, keyConfirmation, settingRestored)
 
-// placeOf returns where backups are stored, or "" if they are off. If an older office has changed the old setting, the new
-// one still counts: it is safer for backups to continue than to stop.
+// placeOf returns where backups are stored, or "" if they are off.
 func placeOf(state setting.State) string {
 	return cmp.Or(settingTo.Get(state), settingToOld.Get(state))
+}
+
+// putPlace adds the result of placeOf to changes. If the former setting stayed, it would revive backups that were turned off.
+func putPlace(changes map[string]string, place string) {
+	settingTo.MustPut(changes, place)
+	settingToOld.Remove(changes)
 }
 
 // Receiver reports whether backups are on, and returns the office that receives them, or 0 if each office uses a folder.
@@ -488,7 +493,8 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	}
 	var secret string
 	if _, err := b.Company.Update(ctx, func() (_ domain.Body, err error) {
-		change := settingTo.Command("")
+		change := &domain.SetSettings{Values: map[string]string{}}
+		putPlace(change.Values, "")
 		if err = b.planBucket(r, change); err == nil {
 			secret, err = b.planChange(r, change.Values)
 		}
@@ -514,7 +520,7 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 			return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
 				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
 		}
-		settingTo.MustPut(v, filepath.Clean(r.To))
+		putPlace(v, filepath.Clean(r.To))
 		settingFolder.MustPut(v, filepath.Clean(r.To))
 	} else if r.To != "" && !apitypes.IsBucketURL(r.To) {
 		x, ok := b.state.NodeByName(r.To)
@@ -529,7 +535,7 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 				Text:     "There is no other office to store a backup yet.",
 				NextStep: "Add a second office first: posthouse office expect NAME --from ADDRESS."}
 		}
-		settingTo.MustPut(v, x.ID.String())
+		putPlace(v, x.ID.String())
 	}
 	if r.Keep != nil {
 		if err := checkRetention(*r.Keep, b.retention(), b.state.Members()); err != nil {
@@ -546,7 +552,6 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 		}
 		settingKey.MustPut(v, public)
 	}
-	settingToOld.MustPut(v, v[settingTo.Name])
 	return secret, nil
 }
 

@@ -46,8 +46,7 @@ func IsNetworkFolder(folder string) bool {
 // inherit has a master candidate store the backups that the machine it replaces stored.
 func inherit(s *part.Succession) error {
 	if s.New.Candidate() && placeOf(s.State) == s.Old.ID.String() {
-		settingTo.MustPut(s.Changes, s.New.ID.String())
-		settingToOld.MustPut(s.Changes, s.New.ID.String())
+		putPlace(s.Changes, s.New.ID.String())
 	}
 	return nil
 }

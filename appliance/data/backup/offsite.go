@@ -229,7 +229,7 @@ func (b *Backups) planBucket(r apitypes.BackupChange, change *domain.SetSettings
 		return apitypes.Errorf(apitypes.Conflict, "bucket.branch", "No office can copy backups to a bucket.").
 			WithNext("Add an office as a master candidate.")
 	}
-	settingTo.MustPut(change.Values, writer.String())
+	putPlace(change.Values, writer.String())
 	if r.VerifyBudgetBytes != nil {
 		if err := budgetSetting.Put(change.Values, r.VerifyBudgetBytes); err != nil {
 			return err
@@ -326,9 +326,8 @@ func (b *Backups) recordTakeover(ctx context.Context) {
 	defer cancel()
 	self := b.Offices.Self().String()
 	if err := setting.Edit(ctx, b.Company, func(changes map[string]string) error {
-		if b.writerSettings() != "" {
-			settingTo.MustPut(changes, self)
-			settingToOld.MustPut(changes, self)
+		if b.writerSettings() != "" && placeOf(b.state) != self {
+			putPlace(changes, self)
 		}
 		return nil
 	}); err != nil {
