@@ -1,7 +1,6 @@
 package accessrules
 
 import (
-	"crypto/rand"
 	"errors"
 	"net/netip"
 	"strings"
@@ -84,12 +83,6 @@ func (c *company) restart() {
 }
 
 func (c *company) targets(name string) []domain.Target { return []domain.Target{{ID: c.ids[name]}} }
-
-func (c *company) admit(id mesh.NodeID, name string, level uint32) {
-	key, err := identity.Generate(rand.Reader)
-	c.must(err)
-	c.apply(&domain.AdmitNode{ID: id, Name: name, Key: key.Hash(), Seal: key.SealKey(), Level: level})
-}
 
 func (c *company) must(err error) {
 	c.t.Helper()

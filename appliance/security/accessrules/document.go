@@ -11,7 +11,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
-	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
 )
 
@@ -26,7 +25,7 @@ const (
 
 // documentKey holds all rules and named networks as one document, encoded as CBOR and then as unpadded base64.
 var documentKey = setting.Key[string]{Name: "access.rules.", Codec: setting.Text, Pieces: setting.Numbered(maxKeys),
-	Level: signin.RequiredLevel, Label: setting.Label{Name: "access rules", IsSecondary: true},
+	Label:     setting.Label{Name: "access rules", IsSecondary: true},
 	MergeNote: "The company's access rules will apply."}
 
 // Declared lists what the package stores in the domain state.

@@ -18,7 +18,6 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
-	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 )
 
@@ -39,8 +38,6 @@ type editResult struct {
 	index int
 	// network is the name of the network in question.
 	network string
-	// onlyRemoves reports that no office has to enforce anything new, so that an older one is no obstacle.
-	onlyRemoves bool
 }
 
 // plan is an edit that has been checked but not stored.
@@ -62,16 +59,6 @@ func (s *Service) plan(e edit) (p plan, err error) {
 	if d.isDamaged {
 		return p, errDamaged()
 	}
-	if !p.onlyRemoves {
-		if err := signin.CheckLevel(p.before.state); err != nil {
-			return p, err
-		}
-	}
-	if !p.onlyRemoves && d.namesActiveSync() {
-		if err := signin.CheckActiveSyncLevel(p.before.state); err != nil {
-			return p, err
-		}
-	}
 	p.after = compile(d, p.before.state, p.before.zone)
 	p.values, err = d.encode()
 	return p, err
@@ -88,23 +75,15 @@ func errNoMaster() error {
 }
 
 // commit performs an operation at the master. There it applies e, and report returns the response and a line for the audit log.
-// The write is conditional, but an older master would ignore the condition, so the master also applies edits one at a time.
+// The write is conditional. The master also applies edits one at a time, so that the audit log has them in their order.
 func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e edit, report func(plan) (R, string)) (r R, err error) {
 	ctx, cancel := context.WithTimeout(api.WithConfirmer(ctx, nil), editTimeout)
 	defer cancel()
 	isLocal, err := s.h.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
 		r, err = op.Call(ctx, master, q)
-		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "request" { // an older master rejects unknown fields
-			r, err = op.Call(ctx, master, withoutBase(q))
-		}
 		return err
 	})
 	if !isLocal {
-		if errors.Is(err, api.ErrUnknownPath) {
-			if older := signin.CheckLevel(s.h.Company.State()); older != nil {
-				return r, older
-			}
-		}
 		if _, isForUser := errors.AsType[*apitypes.Error](err); err != nil && !isForUser {
 			s.h.Log.Info("the master did not confirm a change of the access rules", "err", err)
 			err = errNoMaster()
@@ -144,16 +123,6 @@ func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e e
 		s.h.Log.Warn("cannot record the details of a change of the access rules", "err", err)
 	}
 	return r, nil
-}
-
-func withoutBase[Q any](request Q) Q {
-	switch q := any(&request).(type) {
-	case *apitypes.NetworkDefinition:
-		q.BaseAddresses = nil
-	case *apitypes.AccessRuleChange:
-		q.BaseWhen, q.BaseExcept = nil, nil
-	}
-	return request
 }
 
 // mergeConditions applies the changes between base and edited to each list in current. An empty list is no condition at all,
@@ -276,9 +245,7 @@ func (s *Service) changing(c apitypes.AccessRuleChange) edit {
 			return result, err
 		}
 		d.rules = slices.Delete(d.rules, i, i+1)
-		if result.index, err = d.insert(s.h.Company.State(), r, i, c); err == nil {
-			result.onlyRemoves = d.rules[result.index].Disabled
-		}
+		result.index, err = d.insert(s.h.Company.State(), r, i, c)
 		return result, err
 	}
 }
@@ -289,7 +256,7 @@ func removing(key string) edit {
 		if err == nil {
 			d.rules, d.isDamaged = slices.Delete(d.rules, i, i+1), false
 		}
-		return editResult{index: i, onlyRemoves: true}, err
+		return editResult{index: i}, err
 	}
 }
 
@@ -320,7 +287,7 @@ func removingNetwork(name string) edit {
 				"The network %s is used by these access rules: %s. Change or remove them first.", name, strings.Join(rules, ", "))
 		}
 		delete(d.networks, name)
-		return editResult{network: name, onlyRemoves: true}, nil
+		return editResult{network: name}, nil
 	}
 }
 

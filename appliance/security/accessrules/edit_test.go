@@ -9,9 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -59,18 +57,6 @@ func TestConcurrentEditsAreAllKept(t *testing.T) {
 	if wg.Wait(); len(c.listed()) != 20 {
 		t.Errorf("%d rules are left", len(c.listed()))
 	}
-}
-
-func TestOlderOfficePreventsAllButRemovals(t *testing.T) {
-	c := newCompany(t)
-	c.deny(when{}, when{})
-	c.admit(3, "brno", signin.RequiredLevel-1)
-	ctx := t.Context()
-	c.expectError("Update brno first", errorOf(c.addRule(ctx, newRule{Action: "deny"})))
-	c.expectError("Update brno first", errorOf(c.setNetwork(ctx, apitypes.NetworkDefinition{Name: "offices", Addresses: list("::1")})))
-	c.must(errorOf(c.changeRule(ctx, apitypes.AccessRuleChange{Rule: "1", Disabled: new(true)})))
-	c.expectError("Update brno first", errorOf(c.changeRule(ctx, apitypes.AccessRuleChange{Rule: "1", Disabled: new(false)})))
-	c.must(errorOf(c.removeRule(ctx, "1")))
 }
 
 func TestRulesSurviveRenames(t *testing.T) {
@@ -215,21 +201,5 @@ func TestTwoRemovalsCannotEmptyACondition(t *testing.T) {
 	c.must(leaveOnly("imap"))
 	if err := leaveOnly("submission"); err == nil || !slices.Equal(c.current().export(0).When.Protocols, list("imap")) {
 		t.Errorf("the rule is %+v (%v)", c.current().export(0), err)
-	}
-}
-
-func TestOlderMasterGetsTheRequestWithoutItsBase(t *testing.T) {
-	c := newCompany(t)
-	type olderDefinition struct {
-		Name      string   `json:"name"`
-		Addresses []string `json:"addresses"`
-	}
-	c.praha.Serve(part.Part{Ops: []api.Route{api.Op[olderDefinition, olderDefinition](api.SetNamedNetwork).Handle(
-		func(_ context.Context, n olderDefinition) (olderDefinition, error) { return n, nil })}})
-	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin})
-	got, err := New(c.praha.AddOffice("brno", true).Host(), Deps{}).setNetwork(ctx,
-		apitypes.NetworkDefinition{Name: "vpn", Addresses: list("192.0.2.2"), BaseAddresses: list("192.0.2.1")})
-	if err != nil || !slices.Equal(got.Addresses, list("192.0.2.2")) {
-		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -51,9 +51,8 @@ func (r *rule) protocols() flags {
 	return covered &^ r.except.Protocols
 }
 
-// An office below level 4 takes a rule with an unknown protocol for unreadable, and applies it to everyone. The document
-// therefore holds each rule as such an office should apply it, and the setting protocolsKey has the real protocols of the
-// rules that name a later one: POP3, LDAP or ActiveSync.
+// The document's format has no bits for the later protocols: POP3, LDAP and ActiveSync. It holds each rule without them, and
+// the setting protocolsKey has the real protocols of the rules that name one.
 const (
 	protocolsEntrySize = 6
 	// protocolsSeparator precedes the value of protocolsKey in the result of storedText.
@@ -62,7 +61,7 @@ const (
 
 // protocolsKey holds the protocols of the rules that name a later one, as unpadded base64 in brackets. Each entry is a rule's ID (4
 // bytes, big-endian), the protocols of its conditions and those of its exceptions (1 byte each).
-var protocolsKey = setting.Key[string]{Name: "access.rules.protocols", Codec: setting.Text, Level: signin.POP3AndLDAPLevel,
+var protocolsKey = setting.Key[string]{Name: "access.rules.protocols", Codec: setting.Text,
 	Label: setting.Label{Name: "access rules", IsSecondary: true}}
 
 // forDocument returns the protocols of a rule's conditions and exceptions without the later ones. A rule that names only
@@ -88,7 +87,7 @@ func (d *document) encodeProtocols() string {
 	return "[" + base64.RawStdEncoding.EncodeToString(data) + "]"
 }
 
-// decodeProtocols applies the value of protocolsKey. It skips the entry of a rule whose protocols an older office has changed.
+// decodeProtocols applies the value of protocolsKey. It skips the entry of a rule whose protocols an early release has changed.
 func (d *document) decodeProtocols(value string) (ok bool) {
 	data, err := base64.RawStdEncoding.DecodeString(strings.Trim(value, "[]"))
 	if err != nil || len(data)%protocolsEntrySize != 0 {
@@ -105,9 +104,4 @@ func (d *document) decodeProtocols(value string) (ok bool) {
 		}
 	}
 	return true
-}
-
-// namesActiveSync reports whether a rule names that protocol, which an older master would drop when it edits the rule.
-func (d *document) namesActiveSync() bool {
-	return slices.ContainsFunc(d.rules, func(r rule) bool { return (r.when.Protocols|r.except.Protocols)&activeSyncProtocol != 0 })
 }

@@ -11,8 +11,8 @@ import (
 func TestRulesCoverPOP3AndLDAP(t *testing.T) {
 	for _, row := range []struct {
 		action, when, except string
-		// covered is what the rule applies to, and older the same at an office that reads only the document.
-		covered, older string
+		// covered is what the rule applies to, and stored the same according to the document alone.
+		covered, stored string
 	}{
 		{"deny", "", "", "imap submission dav web pop3 ldap", "imap submission dav web"},
 		{"deny", "", "imap web", "submission dav pop3 ldap", "submission dav"},
@@ -38,10 +38,10 @@ func TestRulesCoverPOP3AndLDAP(t *testing.T) {
 		if got := c.current().export(0); got.Description != added.Description {
 			t.Errorf("%+v was stored as %q", row, got.Description)
 		}
-		older := decodeDocument(c.state.Settings().Values[documentKey.Name+"0"]).rules[0]
-		got := strings.Join((older.protocols() & documentProtocols).names(protocolNames), " ")
-		if older.isUnreadable || got != row.older {
-			t.Errorf("%+v: an older office applies the rule to %q; unreadable: %v", row, got, older.isUnreadable)
+		stored := decodeDocument(c.state.Settings().Values[documentKey.Name+"0"]).rules[0]
+		got := strings.Join((stored.protocols() & documentProtocols).names(protocolNames), " ")
+		if stored.isUnreadable || got != row.stored {
+			t.Errorf("%+v: the document applies the rule to %q; unreadable: %v", row, got, stored.isUnreadable)
 		}
 	}
 }
@@ -52,12 +52,12 @@ func TestStoredProtocolsArePinned(t *testing.T) {
 	if err != nil || values["access.rules.protocols"] != "[AAAAByAA]" {
 		t.Fatalf("got %q, %v", values["access.rules.protocols"], err)
 	}
-	// An older office changes the rule and leaves the other value alone.
+	// An early release has changed the rule and left the other value alone.
 	d.rules[0].when.Protocols = webProtocol
 	edited, _ := d.encode()
 	edited[protocolsKey.Name] = values[protocolsKey.Name]
 	if got := decodeDocument(storedText(setting.Pending(edited))).rules[0].protocols(); got != webProtocol {
-		t.Errorf("after an older office's edit, the rule covers %07b", got)
+		t.Errorf("after an early release's edit, the rule covers %07b", got)
 	}
 	if edited[protocolsKey.Name] = "[damaged]"; !decodeDocument(storedText(setting.Pending(edited))).isDamaged {
 		t.Error("a damaged value is ignored")

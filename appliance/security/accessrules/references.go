@@ -54,8 +54,7 @@ func (s *Service) DescribeOfficeRemoval(office mesh.NodeID) []string {
 		strings.Join(rules, ", "))}
 }
 
-// inherit adds a replacement to the rules that name its office. The lost machine stays in them, because older offices
-// still count the users who were failed over for that machine.
+// inherit adds a replacement to the rules that name its office. The lost machine stays in them, but is no longer shown.
 func inherit(s *part.Succession) error {
 	d, isChanged := decodeDocument(storedText(s.State)), false
 	for i := range d.rules {

@@ -12,7 +12,6 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
@@ -20,9 +19,7 @@ import (
 )
 
 const (
-	// requiredLevel is needed because an older master revokes no tokens after a theft, and may lose one of two concurrent edits.
-	requiredLevel = 5
-	maxPerAdmin   = 10
+	maxPerAdmin = 10
 	// warningPeriod is the remaining validity at which a token raises an alert.
 	warningPeriod = 14 * 24 * time.Hour
 )
@@ -168,7 +165,7 @@ func (s *Service) checkCreation(ctx context.Context, r apitypes.APITokenRequest)
 	case owner.PasswordChangeReason != "":
 		return nil, apitypes.Errorf(apitypes.Conflict, "api-token.password", "%s must replace the initial password first.", a.Name)
 	}
-	return a, officelevel.Require(s.state.Members(), requiredLevel, "api-token.older")
+	return a, nil
 }
 
 func (s *Service) create(ctx context.Context, r apitypes.APITokenRequest) (apitypes.NewAPIToken, error) {

@@ -84,8 +84,6 @@ func TestCreation(t *testing.T) {
 	if got, err := add(all, renewed, time.Unix(renewed.Expires, 0)); err != nil || len(got) != 2 {
 		t.Errorf("an expired token is not replaced: %+v, %v", got, err)
 	}
-	f.hq.Apply(&domain.ReportVersion{Node: f.hq.ID, Version: "older", Level: requiredLevel - 1})
-	f.expect(ida, "ida", "other", 1, "api-token.older")
 }
 
 func TestAllTokensFitIntoEightSettings(t *testing.T) {

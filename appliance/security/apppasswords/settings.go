@@ -137,9 +137,7 @@ func (s *Service) showList(w http.ResponseWriter, r *http.Request, code int, who
 	page.returnLink, page.Zone = returnLinkOf(r), layout.TimeZone(r, s.h.Company.Now().Location())
 	page.AppPasswordList = s.describe(r.Context(), u, credentials.AppPasswordsOf(u))
 	page.IsEnrolled = credentials.FactorsOf(u).IsEnrolled()
-	if signin.CheckLevel(s.h.Company.State()) != nil {
-		page.Obstacle = l.T("You can create app passwords once your administrator has updated all offices.")
-	} else if len(page.AppPasswords) >= credentials.MaxAppPasswords {
+	if len(page.AppPasswords) >= credentials.MaxAppPasswords {
 		page.Obstacle = l.Translate("An account can have at most 20 app passwords. Revoke one first.")
 	}
 	s.render(w, r, code, "list.html", who, page)

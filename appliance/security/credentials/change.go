@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
@@ -143,13 +142,13 @@ func (c Change) Command(state *domain.Machine, account Account, now time.Time) (
 	case len(changes) == 0:
 		return nil, nil
 	case count > limit && c.AddsAccess():
-		return nil, officelevel.SuggestFinalizing(state, apitypes.Errorf(apitypes.Conflict, "credentials.no-room",
+		return nil, apitypes.Errorf(apitypes.Conflict, "credentials.no-room",
 			"There is not enough space in this account for more settings. "+
-				"Ask your administrator to clear a field, such as the job title or location."))
+				"Ask your administrator to clear a field, such as the job title or location.")
 	case count-spare > limit:
-		return nil, officelevel.SuggestFinalizing(state, &apitypes.Error{Kind: apitypes.Conflict, Code: "credentials.no-room",
+		return nil, &apitypes.Error{Kind: apitypes.Conflict, Code: "credentials.no-room",
 			Text:     "Nothing was changed, because there is not enough space in this account for more settings.",
-			NextStep: "Clear a field, such as the job title or location, and try again. Setting a new password also ends all sessions."})
+			NextStep: "Clear a field, such as the job title or location, and try again. Setting a new password also ends all sessions."}
 	}
 	return &domain.UpdateUser{User: u.ID, Attributes: changes}, nil
 }

@@ -19,13 +19,13 @@ import (
 
 var (
 	// AppPasswordsAttribute holds all of a user's app passwords.
-	AppPasswordsAttribute = setting.Attribute{Name: "signin.apps", Level: 3, Merge: setting.Carry,
+	AppPasswordsAttribute = setting.Attribute{Name: "signin.apps", Merge: setting.Carry,
 		Label: setting.Label{Name: "app passwords", IsSecondary: true, IsPrivate: true}}
 	// FactorsAttribute holds a user's Factors.
-	FactorsAttribute = setting.Attribute{Name: "signin.factors", Level: 3,
+	FactorsAttribute = setting.Attribute{Name: "signin.factors",
 		Label: setting.Label{Name: "second factors", IsSecondary: true, IsPrivate: true}}
 	// AdminFactors holds an administrator's Factors. It is a value because administrator accounts have no attributes.
-	AdminFactors = setting.Key[string]{Name: "admin.factors.", Codec: setting.Text, Owner: "administrator", Level: 3,
+	AdminFactors = setting.Key[string]{Name: "admin.factors.", Codec: setting.Text, Owner: "administrator",
 		Label: setting.Label{Name: "second factors", IsSecondary: true, IsPrivate: true}}
 )
 

@@ -21,7 +21,7 @@ const tokenPrefix = "pht_"
 
 // tokensKey holds the API tokens of all administrators, because one value for each would use up the settings.
 var tokensKey = setting.Key[[]Token]{Name: "api-tokens.", Codec: setting.Codec[[]Token]{Decode: decode[[]Token], Encode: encodeTokens},
-	Pieces: setting.Numbered(8), Level: 5, Label: setting.Label{Name: "API tokens", IsSecondary: true, IsPrivate: true}}
+	Pieces: setting.Numbered(8), Label: setting.Label{Name: "API tokens", IsSecondary: true, IsPrivate: true}}
 
 func encodeTokens(all []Token) (string, error) {
 	if len(all) == 0 {

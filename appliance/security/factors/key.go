@@ -15,12 +15,11 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 )
 
 // companyKey holds 32 random bytes from which all authenticator and recovery codes are derived.
-var companyKey = setting.Secret{Name: "two-factor.key", Level: signin.RequiredLevel, IsRecreated: true,
+var companyKey = setting.Secret{Name: "two-factor.key", IsRecreated: true,
 	Label:      setting.Label{Name: "key for second factors", IsSecondary: true},
 	AfterTheft: setting.Advice{NoAction: "It is replaced when the theft is reported."}}
 
@@ -130,7 +129,7 @@ func (s *Service) storeKey(ctx context.Context, isReplacement bool) error {
 	if err != nil {
 		return err
 	}
-	// The proposal outlives a canceled request, so that a second key cannot overtake it at an older master.
+	// The proposal outlives a canceled request, so that the lock is held until its outcome is known.
 	ctx = apitypes.WithActor(context.WithoutCancel(ctx), apitypes.Actor{Name: "posthouse on " + s.h.Offices.Name()})
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
@@ -156,9 +155,6 @@ type issuedSeed struct {
 
 // issue returns a new seed from the master, and keeps it in memory until the enrollment is stored.
 func (s *Service) issue(ctx context.Context, account credentials.Account, p purpose) (x issuedSeed, err error) {
-	if err := signin.CheckLevel(s.state()); err != nil {
-		return x, err
-	}
 	master := s.h.Offices.Master()
 	if master == 0 {
 		return x, errCannotEnroll()

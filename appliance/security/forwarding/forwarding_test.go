@@ -9,7 +9,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
@@ -57,9 +56,9 @@ func resolve(a mesh.Address) route.Resolution {
 	}[a.Local]
 }
 
-func newOffice(t *testing.T, level uint32) *office {
+func newOffice(t *testing.T) *office {
 	o := &office{hq: parttest.NewOffice(t)}
-	o.hq.Apply(&domain.AdmitNode{ID: 2, Name: "praha", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: level})
+	o.hq.Apply(&domain.AdmitNode{ID: 2, Name: "praha", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: domain.Level})
 	policy := Policy{State: o.hq.State, Resolve: resolve, IsExternalList: func(m mesh.MailboxID) bool { return m == mesh.MailboxID{3} }}
 	o.Service = New(o.hq.Host(), Deps{Policy: policy, Rules: func() Rules { return o }})
 	return o
@@ -70,7 +69,7 @@ func (o *office) set(value string) {
 }
 
 func TestBlocks(t *testing.T) {
-	o := newOffice(t, signin.RequiredLevel)
+	o := newOffice(t)
 	for _, value := range []string{"", "forbid", "a later value"} {
 		o.set(value)
 		for address, leadsOutside := range map[string]bool{
@@ -85,19 +84,17 @@ func TestBlocks(t *testing.T) {
 	}
 }
 
-func TestChangeNeedsRoleAndLevel(t *testing.T) {
+func TestChangeNeedsRole(t *testing.T) {
 	for _, c := range []struct {
 		role                  apitypes.Role
-		level                 uint32
 		setting, stored, code string
 	}{
-		{apitypes.CompanyAdmin, signin.RequiredLevel, "forbid", "forbid", ""},
-		{apitypes.CompanyAdmin, signin.RequiredLevel, "", "", "settings.forwarding"},
-		{apitypes.CompanyAdmin, signin.RequiredLevel - 1, "forbid", "", "security.older"},
-		{apitypes.CompanyAdmin, signin.RequiredLevel - 1, "allow", "", ""},
-		{apitypes.DomainAdmin, signin.RequiredLevel, "allow", "", "denied"},
+		{apitypes.CompanyAdmin, "forbid", "forbid", ""},
+		{apitypes.CompanyAdmin, "", "", "settings.forwarding"},
+		{apitypes.CompanyAdmin, "allow", "", ""},
+		{apitypes.DomainAdmin, "allow", "", "denied"},
 	} {
-		stored, err := newOffice(t, c.level).d.Policy.StoredValue(apitypes.WithActor(t.Context(), apitypes.Actor{Role: c.role}), c.setting)
+		stored, err := newOffice(t).d.Policy.StoredValue(apitypes.WithActor(t.Context(), apitypes.Actor{Role: c.role}), c.setting)
 		code := ""
 		if e, ok := errors.AsType[*apitypes.Error](err); ok {
 			code = e.Code
@@ -109,7 +106,7 @@ func TestChangeNeedsRoleAndLevel(t *testing.T) {
 }
 
 func TestOneNoticePerBan(t *testing.T) {
-	o := newOffice(t, signin.RequiredLevel)
+	o := newOffice(t)
 	o.settings.ForwardTo = "anna@private.example"
 	o.list = []rules.Rule{{Then: rules.Action{Forward: "eva@company.test"}}, {Then: rules.Action{Forward: "board@company.test"}}}
 	full := errors.New("disk full")
@@ -131,7 +128,7 @@ func TestOneNoticePerBan(t *testing.T) {
 }
 
 func TestAnOfficeReportsOnlyItsOwnMailboxes(t *testing.T) {
-	o := newOffice(t, signin.RequiredLevel)
+	o := newOffice(t)
 	valid := apitypes.ExternalForward{Mailbox: anna, Office: "hq", To: "a@private.example"}
 	reported := []apitypes.ExternalForward{valid, {Mailbox: "anna", To: "b@private.example"}, {Mailbox: "eva@company.test", To: valid.To},
 		{Mailbox: anna, To: "\x1b[2J", Rule: 1}, {Mailbox: anna, To: valid.To, Rule: rules.MaxRules + 1}}

@@ -6,7 +6,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -14,7 +13,7 @@ import (
 )
 
 // SettingKey forbids forwarding mail to external addresses. It is absent while such forwarding is allowed.
-var SettingKey = setting.Key[string]{Name: "external-forwarding", Codec: setting.Text, Level: signin.RequiredLevel,
+var SettingKey = setting.Key[string]{Name: "external-forwarding", Codec: setting.Text,
 	Label: setting.Label{Name: "external forwarding setting", Default: "allow", Sentences: map[string]string{
 		"forbid": "External forwarding is now forbidden", "none": "External forwarding is now allowed"}},
 	MergeNote: "The company does not allow external forwarding, so rules that forward mail externally will stop working."}
@@ -56,10 +55,8 @@ func (p Policy) StoredValue(ctx context.Context, setting string) (string, error)
 		return "", nil
 	case setting != apitypes.ForwardingForbid:
 		return "", apitypes.Errorf(apitypes.Usage, "settings.forwarding", "Set external forwarding to “allow” or “forbid”.")
-	case p.IsForbidden():
-		return setting, nil
 	}
-	return setting, signin.CheckLevel(p.State)
+	return setting, nil
 }
 
 // LeadsOutside reports whether mail to an address reaches anyone outside the company's domains. If

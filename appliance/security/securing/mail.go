@@ -198,9 +198,6 @@ func (s *Service) changeEverywhere(ctx context.Context, q apitypes.AccountSelect
 	var refusal atomic.Pointer[apitypes.Error]
 	failed := s.h.Offices.CallOthers(ctx, mailTimeout, func(ctx context.Context, _ string, c *api.Client) error {
 		count, err := op.Call(ctx, c, q)
-		if errors.Is(err, api.ErrUnknownPath) { // an older office has held nothing
-			return nil
-		}
 		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Kind == apitypes.Denied {
 			refusal.Store(e)
 		}

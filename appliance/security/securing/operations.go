@@ -88,10 +88,6 @@ func (s *Service) collect(ctx context.Context, u *domain.User, wait bool) apityp
 	add := func(office string, r apitypes.OfficeReview, err error) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if errors.Is(err, api.ErrUnknownPath) {
-			review.Outdated = append(review.Outdated, office)
-			return nil
-		}
 		if err == nil && !addOffice(&review, office, r) {
 			return errUnconfirmed
 		}
@@ -110,7 +106,6 @@ func (s *Service) collect(ctx context.Context, u *domain.User, wait bool) apityp
 	}
 
 	slices.Sort(review.Unconfirmed)
-	slices.Sort(review.Outdated)
 	slices.SortStableFunc(review.Mail, func(a, b apitypes.AccountMail) int { return a.Accepted.Compare(b.Accepted) })
 	return review
 }
@@ -256,9 +251,6 @@ func (s *Service) confirmClose(ctx context.Context, address string) (apitypes.Co
 	}
 	if review.HeldMail() > 0 {
 		c = c.WithLine("Held mail stays in the queue.")
-	}
-	for _, office := range review.Outdated {
-		c = c.WithLine("The office %s will not secure the account after its update.", office)
 	}
 	return c, err
 }

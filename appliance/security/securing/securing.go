@@ -23,7 +23,7 @@ import (
 
 var (
 	// mailboxRows are, under items/, the settings that securing the account has removed, as JSON. The row done holds the ID of the last
-	// order that was carried out. Ignored before 1.6.
+	// order that was carried out.
 	mailboxRows = setting.MailboxRow{Name: "secured/"}
 	// officeRows hold, by user ID, the ID of the last securing order for which this office has held its queued mail.
 	officeRows = setting.Row{Name: "secured/"}

@@ -95,10 +95,10 @@ func TestOnlyTheHomeSpeaksForTheMailbox(t *testing.T) {
 	}
 }
 
-// olderOffice is a mesh whose other office has none of the operations.
-type olderOffice struct{ part.Offices }
+// failingOffice is a mesh whose other office has none of the operations.
+type failingOffice struct{ part.Offices }
 
-func (olderOffice) CallOthers(ctx context.Context, _ time.Duration, call func(context.Context, string, *api.Client) error) []string {
+func (failingOffice) CallOthers(ctx context.Context, _ time.Duration, call func(context.Context, string, *api.Client) error) []string {
 	if call(ctx, "brno", api.NewInProcessClient(api.Handler(nil, nil))) != nil {
 		return []string{"brno"}
 	}
@@ -111,14 +111,14 @@ type plainAccounts struct{ Accounts }
 func (plainAccounts) DirectoryOf(*domain.User) string           { return "" }
 func (plainAccounts) LinkedAdmin(mesh.ID) (*domain.Admin, bool) { return nil, false }
 
-func TestOlderOfficeIsNamedAsSuch(t *testing.T) {
+func TestOfficeWithoutAReportIsUnconfirmed(t *testing.T) {
 	s, _ := newSecuredUser(t, &shop{})
-	s.h.Offices = olderOffice{s.h.Offices}
+	s.h.Offices = failingOffice{s.h.Offices}
 	s.d.Accounts = plainAccounts{}
 
 	unknownHere := &domain.User{Address: "new@" + parttest.Domain} // this office then needs no queue
 	review := s.collect(t.Context(), unknownHere, false)
-	if !slices.Equal(review.Outdated, []string{"brno"}) || slices.Contains(review.Unconfirmed, "brno") {
+	if !slices.Contains(review.Unconfirmed, "brno") {
 		t.Errorf("got %+v", review)
 	}
 }

@@ -9,17 +9,17 @@ import (
 
 var (
 	// ModeKey holds the two-factor Mode. It is absent while the mode is Off.
-	ModeKey = setting.Key[string]{Name: "two-factor", Codec: setting.Text, Level: RequiredLevel,
+	ModeKey = setting.Key[string]{Name: "two-factor", Codec: setting.Text,
 		Label: setting.Label{Name: "two-factor policy", Default: "off", Sentences: map[string]string{
 			"none": "Turned off two-factor authentication", "optional": "Two-factor authentication is now optional",
 			"required": "Two-factor authentication is now required everywhere",
 			"external": "Two-factor authentication is now required outside the offices' networks"}},
 		MergeNote: "The company's two-factor policy will apply, so mail clients may need app passwords."}
 	// DeadlineKey holds Policy.Deadline, the end of the grace period for setting up a second factor, in RFC 3339 format.
-	DeadlineKey = setting.Key[string]{Name: "two-factor.deadline", Codec: setting.Text, Level: RequiredLevel,
+	DeadlineKey = setting.Key[string]{Name: "two-factor.deadline", Codec: setting.Text,
 		Label: setting.Label{Name: "grace period for two-factor authentication", Show: setting.ShowTime}}
 	// ExternalDeadlineKey holds Policy.ExternalDeadline in RFC 3339 format.
-	ExternalDeadlineKey = setting.Key[string]{Name: "two-factor.deadline.external", Codec: setting.Text, Level: RequiredLevel,
+	ExternalDeadlineKey = setting.Key[string]{Name: "two-factor.deadline.external", Codec: setting.Text,
 		Label: setting.Label{Name: "grace period for two-factor authentication", IsSecondary: true, Show: setting.ShowTime}}
 )
 

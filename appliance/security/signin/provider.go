@@ -7,11 +7,11 @@ import (
 
 var (
 	// ProviderLabelKey holds the single sign-on provider's name, as shown on the button "Sign in with …".
-	ProviderLabelKey = setting.Key[string]{Name: "sso.label", Codec: setting.Text, Level: RequiredLevel,
+	ProviderLabelKey = setting.Key[string]{Name: "sso.label", Codec: setting.Text,
 		Label: setting.Label{Name: "sign-in button label"}}
 	// ProviderEpochKey holds a random value. Each single sign-on session stores the epoch in which it began, so replacing or removing
 	// the value ends all of those sessions.
-	ProviderEpochKey = setting.Key[string]{Name: "sso.epoch", Codec: setting.Text, Level: RequiredLevel,
+	ProviderEpochKey = setting.Key[string]{Name: "sso.epoch", Codec: setting.Text,
 		Label:     setting.Label{Name: "single sign-on sessions", IsSecondary: true},
 		MergeNote: "The company's single sign-on will be offered to the new users."}
 )

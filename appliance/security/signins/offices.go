@@ -41,8 +41,8 @@ type hit struct {
 
 // results are the offices' answers to a query.
 type results struct {
-	hits                  []hit
-	unreachable, outdated []string
+	hits        []hit
+	unreachable []string
 }
 
 // mayAsk reports whether an office is entitled to the answer to q.
@@ -79,10 +79,7 @@ func (s *Service) collect(ctx context.Context, q query) results {
 			err := panics.Catch(s.h.Log, "sign-in search", func() (err error) { hits, err = s.ask(ctx, x, &q); return err })
 			mu.Lock()
 			defer mu.Unlock()
-			switch {
-			case errors.Is(err, peer.ErrOlder):
-				r.outdated = append(r.outdated, x.Name)
-			case err != nil:
+			if err != nil {
 				r.unreachable = append(r.unreachable, x.Name)
 			}
 			r.hits = append(r.hits, hits...)
@@ -90,7 +87,6 @@ func (s *Service) collect(ctx context.Context, q query) results {
 	}
 	wg.Wait()
 	slices.Sort(r.unreachable)
-	slices.Sort(r.outdated)
 	slices.SortFunc(r.hits, newestFirst)
 	return r
 }

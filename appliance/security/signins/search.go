@@ -140,7 +140,7 @@ func (s *Service) list(ctx context.Context, q query, timeout time.Duration) apit
 	limit := q.Limit
 	q.Limit++
 	r := s.collect(ctx, q)
-	list := apitypes.SignInList{SignIns: []apitypes.SignIn{}, Unreachable: r.unreachable, Outdated: r.outdated}
+	list := apitypes.SignInList{SignIns: []apitypes.SignIn{}, Unreachable: r.unreachable}
 	if len(r.hits) > limit {
 		r.hits = r.hits[:limit]
 		list.NextPage = fmt.Sprintf("%d-%s", r.hits[limit-1].Entry.First, r.hits[limit-1].office)

@@ -3,7 +3,6 @@ package signins
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -101,18 +100,9 @@ func (s *Service) endSessionOf(ctx context.Context, u *domain.User, name string)
 	return s.d.Sessions().EndSession(ctx, name)
 }
 
-// checkLevel refuses to sign out everywhere while an office would keep the sessions open.
-func (s *Service) checkLevel() error {
-	err := signin.CheckLevel(s.state)
-	if e, ok := errors.AsType[*apitypes.Error](err); ok {
-		e.NextStep = "Until all offices are updated, the only way to end all sessions is to set a new password."
-	}
-	return err
-}
-
 func (s *Service) confirmSignOut(ctx context.Context, address string) (apitypes.Confirmation, error) {
 	u, err := s.managedUser(ctx, address)
-	if err = cmp.Or(err, s.checkLevel()); err != nil {
+	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	return apitypes.Confirmf("%s will be signed out in all browsers, and mail clients will be disconnected.", u.Address).
@@ -132,8 +122,5 @@ func (s *Service) signOut(ctx context.Context, address string) error {
 }
 
 func (s *Service) signOutUser(ctx context.Context, u *domain.User) error {
-	if err := s.checkLevel(); err != nil {
-		return err
-	}
 	return s.d.Edit(ctx, credentials.Account{ID: u.ID}, credentials.Change{SignOutEverywhere: true})
 }

@@ -150,10 +150,6 @@ func (s *Service) forwardToHome(w http.ResponseWriter, r *http.Request, g grant,
 	if u, ok := s.state.User(g.User); ok {
 		home = u.Home
 	}
-	if x, ok := s.state.Node(home); ok && x.Level < signin.RequiredLevel { // it was rolled back
-		s.fail(w, r, errNoCandidate(), next)
-		return
-	}
 	form := url.Values{"candidate": {candidate.String()}, "ticket": {g.Ticket}, "next": {next}}.Encode()
 	post := r.Clone(r.Context())
 	post.Method, post.URL = http.MethodPost, &url.URL{Path: finishPath}

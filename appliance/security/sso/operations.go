@@ -8,7 +8,6 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/sso/provider"
 	"posthouse/mesh/domain"
 )
@@ -73,11 +72,6 @@ func errOff() error { return apitypes.Errorf(apitypes.Conflict, "sso.off", "Sing
 func (s *Service) prepare(change apitypes.SingleSignOnChange) (before, after settings, err error) {
 	if before, err = s.loadForAdministrator(); err != nil {
 		return before, after, err
-	}
-	if !before.isOn() { // an expired secret can be replaced while an office is rolled back
-		if err := signin.CheckLevel(s.state); err != nil {
-			return before, after, err
-		}
 	}
 	after, err = before.with(change)
 	return before, after, err

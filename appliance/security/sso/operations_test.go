@@ -11,8 +11,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/sso/ssotest"
-	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
 
 type change = apitypes.SingleSignOnChange
@@ -100,14 +98,6 @@ func TestSetSavesWithWarningsAndListsRedirectURIs(t *testing.T) {
 		t.Errorf("redirect URIs are %q, want %q", result.RedirectURIs, want)
 	}
 	c.expect(c.browser(hq).signIn(eva(object{"email_verified": nil, "xms_edov": "1"})), "eva@company.test by sso")
-}
-
-func TestSetNeedsCurrentOffices(t *testing.T) {
-	c := newCompany(t)
-	c.apply(&domain.AdmitNode{ID: 5, Name: "ostrava", Key: mesh.KeyHash{5}, Seal: mesh.SealKey{5}, Level: 2})
-	if _, err := c.offices[hq].service.set(t.Context(), c.fullChange()); err == nil || !strings.Contains(err.Error(), "Update ostrava first") {
-		t.Errorf("got %v, want an error that names ostrava", err)
-	}
 }
 
 func TestSettingsKeepTheirFormat(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 
 var (
 	// issuerKey holds the provider's issuer URL while single sign-on is on.
-	issuerKey = setting.Key[string]{Name: "sso.issuer", Codec: setting.Text, Level: signin.RequiredLevel,
+	issuerKey = setting.Key[string]{Name: "sso.issuer", Codec: setting.Text,
 		Label: setting.Label{Name: "single sign-on provider", Sentences: map[string]string{
 			"*": "Single sign-on now uses %s", "none": "Turned off single sign-on"}}}
 	// clientKey holds the client ID.
@@ -33,15 +33,14 @@ var (
 	// trustSecondFactorKey is "yes" or absent.
 	trustSecondFactorKey = setting.Key[string]{Name: "sso.trust-second-factor", Codec: setting.Text,
 		Label: setting.Label{Name: "setting for trusting the sign-in provider's second factor"}}
-	// trustUnverifiedKey holds the issuer that is trusted, or is absent. An older office that changes the issuer leaves the key as it
-	// is, and the trust must not pass to the new issuer.
+	// trustUnverifiedKey holds the issuer that is trusted, or is absent. It names the issuer so that the trust cannot pass to another.
 	trustUnverifiedKey = setting.Key[string]{Name: "sso.trust-unverified-addresses", Codec: setting.Text,
 		Label: setting.Label{Name: "sign-in provider whose unverified addresses are trusted"}}
 	// secretKey holds the client secret.
 	secretKey = setting.Secret{Name: "sso.secret", Label: setting.Label{Name: "client secret for single sign-on"},
 		AfterTheft: setting.Advice{Kind: apitypes.SecretSingleSignOn, Subject: issuerSubject,
 			Text: "Revoke the client secret for single sign-on at %s, and enter a new one in Posthouse."}}
-	// secretExpiresKey holds the day on which the client secret expires, as YYYY-MM-DD. Ignored before 1.6.
+	// secretExpiresKey holds the day on which the client secret expires, as YYYY-MM-DD.
 	secretExpiresKey = setting.Key[string]{Name: "sso.secret-expires", Codec: setting.Text,
 		Label: setting.Label{Name: "client secret expiry for single sign-on"}}
 	// caKey holds the provider's CA in PEM. It is a secret because a chain may not fit into a value.
@@ -80,7 +79,7 @@ func (s *Service) load() settings {
 	config := provider.Config{Issuer: issuerKey.Get(v), ClientID: clientKey.Get(v), TrustAddresses: trustAddressesKey.Get(v) == "yes"}
 	config.TrustUnverified = config.Issuer != "" && trustUnverifiedKey.Get(v) == config.Issuer
 	secretExpires := ""
-	if config.Issuer != "" { // an older office leaves the date when it turns single sign-on off
+	if config.Issuer != "" { // releases before 1.6 left the date when they turned single sign-on off
 		secretExpires = secretExpiresKey.Get(v)
 	}
 	return settings{Config: config, label: signin.ProviderLabelKey.Get(v), epoch: signin.ProviderEpochKey.Get(v),

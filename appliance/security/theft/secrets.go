@@ -36,7 +36,7 @@ func (s *Service) exposedSecrets(x *domain.Node, t record, wasCandidate bool) (o
 	return out
 }
 
-// addOlderFields repeats some of a report's Secrets in the fields that older offices and programs read.
+// addOlderFields repeats some of a report's Secrets in the fields that the API had first, which programs read.
 func (s *Service) addOlderFields(report *apitypes.TheftReport) {
 	for _, secret := range report.Secrets {
 		switch {

@@ -16,7 +16,6 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clientnames"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -276,7 +275,7 @@ func (s *Service) ReportStolen(ctx context.Context, name string) (apitypes.Theft
 		}
 	}
 	if isUnrecorded || lacksKeys {
-		return now, officelevel.SuggestFinalizing(s.state, settingsFullError(x.Name, isUnrecorded, lacksKeys))
+		return now, settingsFullError(x.Name, isUnrecorded, lacksKeys)
 	}
 	return s.TheftReport(ctx, x.ID.String())
 }

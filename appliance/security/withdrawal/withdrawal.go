@@ -71,12 +71,11 @@ func isWithdrawal(e domain.Entry) bool {
 	return false
 }
 
-// CheckRelayed returns the reply to a message from an office that has applied the changes up to senderIndex, or nil. An
-// older version reports 0, and would never decide.
+// CheckRelayed returns the reply to a message from an office that has applied the changes up to senderIndex, or nil.
 func (o *Holder) CheckRelayed(env *transport.Envelope, senderIndex uint64) *transport.Fault {
 	state := o.h.Company.State()
 	index, _ := state.Applied()
-	isBehind := senderIndex != 0 && senderIndex < index
+	isBehind := senderIndex < index
 	if isBehind && FollowsWithdrawal(state, env) {
 		return errWithdrawn
 	}

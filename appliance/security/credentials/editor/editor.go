@@ -14,7 +14,6 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -80,11 +79,7 @@ func (e *Editor) Edit(ctx context.Context, account credentials.Account, change c
 	case err != nil:
 		return err
 	case master == e.h.Offices.Self():
-		return e.apply(ctx, q, master)
-	}
-	// An older master edits nothing and no credential can be added, so a removal may bypass it.
-	if x, ok := e.h.Company.State().Node(master); ok && x.Level < signin.RequiredLevel {
-		return e.apply(ctx, q, master)
+		return e.apply(ctx, q)
 	}
 	if err := e.send(ctx, master, q); err != nil {
 		return err
@@ -109,11 +104,6 @@ func errUnavailable() *apitypes.Error {
 
 func (e *Editor) send(ctx context.Context, master mesh.NodeID, q request) error {
 	result, err := editCall.Do(ctx, e.h.Offices, master, q)
-	if errors.Is(err, peer.ErrOlder) { // the master was rolled back
-		if err := signin.CheckLevel(e.h.Company.State()); err != nil {
-			return err
-		}
-	}
 	if err != nil {
 		return errUnavailable()
 	}
@@ -127,7 +117,7 @@ func (e *Editor) send(ctx context.Context, master mesh.NodeID, q request) error 
 func (e *Editor) serve(ctx context.Context, from peer.Caller, q request) (response, error) {
 	err := e.authorize(from.Office, &q)
 	if err == nil {
-		err = e.apply(ctx, q, e.h.Offices.Self())
+		err = e.apply(ctx, q)
 	}
 	var result response
 	if err != nil {
@@ -157,8 +147,8 @@ func (e *Editor) authorize(caller mesh.NodeID, q *request) error {
 		Text: "This office cannot change the sign-in settings of this account. Try again at the office that hosts the mailbox."}
 }
 
-// apply commits a change, provided that wantMaster is still the master.
-func (e *Editor) apply(ctx context.Context, q request, wantMaster mesh.NodeID) error {
+// apply commits a change, provided that this office is still the master.
+func (e *Editor) apply(ctx context.Context, q request) error {
 	select {
 	case e.lock <- struct{}{}:
 		defer func() { <-e.lock }()
@@ -166,7 +156,7 @@ func (e *Editor) apply(ctx context.Context, q request, wantMaster mesh.NodeID) e
 		return errUnavailable()
 	}
 	// A new master may not have applied its predecessor's last change yet.
-	if master, err := e.d.Master(ctx); err != nil || master != wantMaster || e.h.Company.WaitUntilCaughtUp(ctx) != nil {
+	if master, err := e.d.Master(ctx); err != nil || master != e.h.Offices.Self() || e.h.Company.WaitUntilCaughtUp(ctx) != nil {
 		return errUnavailable()
 	}
 	state := e.h.Company.State()
@@ -178,11 +168,6 @@ func (e *Editor) apply(ctx context.Context, q request, wantMaster mesh.NodeID) e
 	var command domain.Body
 	var before snapshot
 	_, err := e.h.Company.Update(ctx, func() (_ domain.Body, err error) {
-		if q.Change.AddsAccess() { // taking access away must work even while an office is rolled back
-			if err := signin.CheckLevel(state); err != nil {
-				return nil, err
-			}
-		}
 		before = snapshotOf(state, q.Account)
 		command, err = q.Change.Command(state, q.Account, e.h.Company.Now())
 		return command, err

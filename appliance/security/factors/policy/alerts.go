@@ -66,18 +66,6 @@ func describeOlder(office string, features []string) *phrase.Message {
 	return phrase.New("%s runs an older version of Posthouse that does not enforce the following: %v.", office, list)
 }
 
-func (s *Service) alertOlderOffices(add func(alerts.Condition)) {
-	for _, x := range s.state.Members() {
-		if x.Level >= signin.RequiredLevel || x.Version == "" { // an approved office has not reported its version yet
-			continue
-		}
-		if names := s.featuresInUse(); len(names) > 0 {
-			add(alerts.Criticalf(alerts.SecurityNotEnforced, x.Name, "%v", describeOlder(x.Name, names)).
-				WithNext("Update Posthouse at the office %s, or revoke its access.", x.Name))
-		}
-	}
-}
-
 // CheckOffice returns an error if the named office is too old to enforce a security feature that
 // the company uses. Such an office must not join the company or be allowed to become the master.
 // The level argument is the office's feature level (see domain.Level).

@@ -6,7 +6,6 @@ import (
 	"context"
 	"time"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -60,11 +59,8 @@ func (s *Service) Part() part.Part {
 				s.changed.Notify()
 			}
 		},
-		Tasks: []task.Task{{Name: "two-factor notices", Wake: &s.changed, Step: s.noticeStep}},
-		Conditions: func(now time.Time, add func(alerts.Condition)) {
-			s.alertDeadline(now, add)
-			s.alertOlderOffices(add)
-		}}
+		Tasks:      []task.Task{{Name: "two-factor notices", Wake: &s.changed, Step: s.noticeStep}},
+		Conditions: s.alertDeadline}
 }
 
 // signsIn reports whether u is an enabled user, and not a room or a shared mailbox.

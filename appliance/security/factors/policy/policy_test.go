@@ -2,7 +2,6 @@ package policy
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"slices"
 	"strings"
@@ -111,10 +110,6 @@ func (f *fixture) set(mode string, days *int) error {
 	return err
 }
 
-func (f *fixture) addOlderOffice() {
-	f.do(&domain.AdmitNode{ID: 2, Name: "plzen", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Version: "0.1", Level: 2})
-}
-
 func (f *fixture) alerts() (texts []string) {
 	f.s.Part().Conditions(f.now, func(c alerts.Condition) {
 		texts = append(texts, c.Text)
@@ -186,33 +181,6 @@ func TestOlderOffice(t *testing.T) {
 	}
 	if err := f.s.CheckOffice("plzen", 2); err == nil {
 		t.Error("an older office may join")
-	}
-	f.addOlderOffice()
-	app, _, _ := credentials.NewAppPassword(rand.Reader, f.eva.ID, "Phone", f.now)
-	if err := f.edit(t.Context(), f.eva, credentials.Change{AddAppPassword: &app, SignOutEverywhere: true}); err != nil {
-		t.Fatal(err)
-	}
-	yes := func() bool { return true }
-	f.s.d.HasAccessRules, f.s.d.IsForwardingForbidden = yes, yes
-	f.do(&domain.SetSettings{Values: map[string]string{signin.ProviderEpochKey.Name: "1"}})
-	want := "plzen runs an older version of Posthouse that does not enforce the following: two-factor authentication, app passwords, " +
-		"signing out everywhere, the ban on external forwarding, access rules and single sign-on."
-	if got := f.alerts(); !slices.Equal(got, []string{want}) {
-		t.Errorf("alerts %q", got)
-	}
-	if got := i18n.ByCode("cs").Translate(want); !strings.Contains(got, "hesla aplikací, odhlášení všude") {
-		t.Errorf("in Czech: %s", got)
-	}
-	if err := f.set("required", nil); err == nil || !strings.Contains(err.Error(), "Update plzen") {
-		t.Errorf("a stricter mode: %v", err)
-	}
-	if err := errors.Join(f.set("optional", nil), f.set("off", nil)); err != nil {
-		t.Errorf("a weaker mode: %v", err)
-	}
-
-	unused := newFixture(t)
-	if unused.addOlderOffice(); unused.alerts() != nil {
-		t.Errorf("without any feature: %q", unused.alerts())
 	}
 }
 

@@ -61,9 +61,6 @@ func requested(ctx context.Context, state *domain.Machine, r apitypes.SettingsCh
 	case isStricter && old.Mode == signin.External && p.ExternalDeadline.IsZero():
 		p.ExternalDeadline = cmp.Or(old.Deadline, now)
 	}
-	if isStricter { // relaxing the policy must work even while an office is rolled back
-		return p, signin.CheckLevel(state)
-	}
 	return p, nil
 }
 
