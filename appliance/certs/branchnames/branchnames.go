@@ -14,7 +14,6 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/clientnames"
 	"posthouse/appliance/core/hostname"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/placement"
@@ -106,7 +105,7 @@ func (s *Service) maintain(ctx context.Context) (time.Duration, error) {
 	shared := s.state.Settings().ClientName
 	inputs := fmt.Sprint(clientnames.Key.Text(s.state), shared, s.d.Certificates.IsPubliclyTrusted(shared))
 	for _, office := range s.state.Members() {
-		inputs += fmt.Sprint(office.ID, office.Candidate(), office.ClientName, office.Level)
+		inputs += fmt.Sprint(office.ID, office.Candidate(), office.ClientName)
 	}
 	if inputs != s.inputs {
 		s.inputs = inputs
@@ -121,8 +120,7 @@ func (s *Service) assign(ctx context.Context) error {
 		return err
 	}
 
-	isSupported := officelevel.Require(s.state.Members(), clientnames.Level, "") == nil
-	if !isSupported || !hostname.IsValid(s.state.Settings().ClientName) {
+	if !hostname.IsValid(s.state.Settings().ClientName) {
 		return nil
 	}
 	for _, office := range placement.Offices(s.state) {

@@ -162,13 +162,6 @@ func TestWhoGetsAName(t *testing.T) {
 	f.hq.AddUnverifiedOffice("brno")
 	ostrava := f.hq.AddOffice("ostrava", false)
 	f.hq.Apply(&domain.UpdateNode{Node: ostrava.ID, ClientName: new("post." + parttest.Domain)})
-	f.hq.Apply(&domain.ReportVersion{Node: ostrava.ID, Version: "1.5", Level: clientnames.Level - 1})
-	f.step()
-	if names := clientnames.Key.Get(f.hq.State); len(names) > 0 {
-		t.Errorf("beside an older office: %+v", names)
-	}
-
-	f.hq.Apply(&domain.ReportVersion{Node: ostrava.ID, Version: "1.6", Level: clientnames.Level})
 	f.hq.dns[plzenName] = foreignAddress // the branch's old server
 	f.step()
 	want := []clientnames.Name{{Host: "mail-plzen-2." + parttest.Domain, Office: f.plzen.ID}}

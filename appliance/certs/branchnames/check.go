@@ -199,7 +199,7 @@ func (s *Service) officesWithoutCertificate(ctx context.Context, n clientnames.N
 		}
 		d, err := describe.Local(s.serveDescription).Do(ctx, s.h.Offices, office.ID, n.Host)
 		switch {
-		case err != nil && !errors.Is(err, peer.ErrOlder):
+		case err != nil:
 			isKnown = false
 		case !d.HasCertificate, needsPublic && !d.IsPublic:
 			names = append(names, office.Name)

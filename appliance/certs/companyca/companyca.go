@@ -18,17 +18,13 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// replacementLevel is the domain.Level from which offices follow a replacement of the CA.
-const replacementLevel = 8
-
 var (
 	// renewedKey holds the last renewal of the company's first CA, as a JSON object with certificate (PEM), at and reinstall_by.
 	renewedKey = setting.Key[record]{Name: "certificates.ca", Codec: setting.JSON[record](), IsReserved: true,
 		Label: setting.Label{Name: "company CA certificate", IsSecondary: true, IsPrivate: true}}
-	// replacementKey holds the CA that replaces the first one, like certificates.ca and with replaced_at. It is a separate value,
-	// because an older office would pair the certificate with the first CA's key.
+	// replacementKey holds the CA that replaces the first one, like certificates.ca and with replaced_at.
 	replacementKey = setting.Key[record]{Name: "certificates.replacement", Codec: setting.JSON[record](), IsReserved: true,
-		Level: replacementLevel, Label: setting.Label{Name: "company CA", IsPrivate: true}}
+		Label: setting.Label{Name: "company CA", IsPrivate: true}}
 	// replacementSecret holds the certificate and the key of that CA in PEM.
 	replacementSecret = setting.Secret{Name: "certificates.replacement-key", Label: setting.Label{Name: "company CA", IsSecondary: true},
 		AfterTheft: setting.Advice{NoAction: "The theft report has its own advice on the company's CA."}}

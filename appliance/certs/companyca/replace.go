@@ -9,7 +9,6 @@ import (
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/theft"
 	"posthouse/mesh/domain"
@@ -17,9 +16,6 @@ import (
 
 // Replace creates a new CA and switches to it at once. It does not need the key of the current CA. Call it at a master
 // candidate, and after the report of a theft, because the report counts every earlier CA as known to the thief.
-//
-// Older offices do not stop it, since a company whose key is lost has no other way to get certificates. They keep their
-// certificates from the former CA until they are updated.
 func Replace(ctx context.Context, h part.Host) error {
 	_, err := h.Company.Update(ctx, func() (domain.Body, error) {
 		authority, err := newSuccessor(h)
@@ -88,16 +84,9 @@ func (s *Service) openNext() (*ca.Authority, error) {
 	return authority.WithCertificate(nextPEM(s.state))
 }
 
-func (s *Service) checkCanReplace() error {
-	if err := s.h.Company.CheckCanAdminister(); err != nil {
-		return err
-	}
-	return officelevel.Require(s.state.Members(), replacementLevel, "ca.older")
-}
-
 // create implements api.CreateCA. It keeps a CA that is waiting, because devices may already have it.
 func (s *Service) create(ctx context.Context, _ api.None) (apitypes.NewCA, error) {
-	if err := s.checkCanReplace(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.NewCA{}, err
 	}
 
@@ -128,7 +117,7 @@ func (s *Service) create(ctx context.Context, _ api.None) (apitypes.NewCA, error
 
 // planSwitch returns the CA that r switches to.
 func (s *Service) planSwitch(r apitypes.CASwitch) (*ca.Authority, error) {
-	if err := s.checkCanReplace(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
 	authority, err := s.openNext()

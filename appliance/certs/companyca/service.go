@@ -43,7 +43,7 @@ func IsDue(state *domain.Machine, now time.Time) bool {
 }
 
 // RenewIfConfirmed renews the CA if that is due and other clocks confirm the date. Any master candidate does so, because
-// the master may have a wrong clock or an older version.
+// the master may have a wrong clock.
 func (s *Service) RenewIfConfirmed(ctx context.Context) error {
 	now := s.h.Now()
 	canPropose := s.h.Offices.IsCandidate(s.h.Offices.Self()) && s.h.Offices.Master() != 0

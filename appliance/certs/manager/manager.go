@@ -370,7 +370,7 @@ func (c *Manager) isDue(ctx context.Context) bool {
 }
 
 // Sign issues a certificate for a member's request. Only candidates can do so. A branch-only office, which may be stolen,
-// does not get the shared host name, although releases before 1.1 request it.
+// does not get the shared host name, even if it requests it.
 func (c *Manager) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	a, err := companyca.Open(c.state)
 	if err != nil {

@@ -174,9 +174,8 @@ func (c *Manager) HasPublicCertificate() bool {
 	return publicSecret.IsStored(c.state) && c.d.PublicCA() != ""
 }
 
-// IsShared reports whether a master of this mesh has distributed a shared certificate. A master
-// running a release before 1.1 distributes none, so each office obtains its own
-// certificate for the shared host name.
+// IsShared reports whether a master of this mesh has distributed a shared certificate. Until then,
+// each candidate obtains its own certificate for the shared host name.
 func (c *Manager) IsShared() bool {
 	return ownSecret.IsStored(c.state)
 }

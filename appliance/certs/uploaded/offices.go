@@ -58,8 +58,7 @@ func (c *Manager) futureNames(p *pair) (names []string) {
 }
 
 // IsCoveredAt reports whether each of the given offices has an unexpired certificate for name, either
-// uploaded or set in its configuration. Offices that are unreachable or too old to report their
-// certificate are ignored. The result is false if none responds.
+// uploaded or set in its configuration. Unreachable offices are ignored. The result is false if none responds.
 func (c *Manager) IsCoveredAt(ctx context.Context, name string, offices []*domain.Node) (bool, error) {
 	all, err := c.all(ctx)
 	if err != nil {
@@ -152,8 +151,6 @@ func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out ap
 			at.Problem = phrase.New("The code of %s has not been compared yet, so it gets no mailboxes, copies or roles.", x.Name).String()
 		case shows.Source == apitypes.CertificateConfigured:
 			at.Problem, at.NextStep = configured(x.Name)
-		case slices.Contains(now.Outdated, x.Name):
-			at.Problem, at.NextStep = older(x.Name)
 		case slices.Contains(now.Unreachable, x.Name):
 			at.Problem, at.NextStep = away(x.Name)
 		}
@@ -171,10 +168,6 @@ func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out ap
 func configured(office string) (text, next string) {
 	return office + " serves the certificate specified in its configuration file.",
 		"To upload a certificate instead, remove the [tls] section from that file and restart Posthouse."
-}
-
-func older(office string) (text, next string) {
-	return office + " runs an older version of Posthouse that does not support uploaded certificates.", "Update that office first."
 }
 
 func away(office string) (text, next string) {
@@ -219,9 +212,6 @@ func (c *Manager) there(ctx context.Context, x *domain.Node, do func(context.Con
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	err := do(ctx, c.h.Offices.APIClient(ctx, x))
-	if errors.Is(err, api.ErrUnknownPath) {
-		return unavailable(older(x.Name))
-	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
 		c.h.Log.Info("office is not responding", "peer", x.Name, "err", err)
 		return unavailable(away(x.Name))

@@ -147,19 +147,10 @@ func (c *Manager) here(context.Context) (apitypes.OfficeCertificate, error) {
 
 // all implements api.Certificates.
 func (c *Manager) all(ctx context.Context) (out apitypes.Certificates, err error) {
-	const older = "older"
 	ask := func(ctx context.Context, at *api.Client) (apitypes.OfficeCertificate, error) {
-		o, err := api.OfficeCertificate.Call(ctx, at)
-		if errors.Is(err, api.ErrUnknownPath) {
-			return apitypes.OfficeCertificate{Source: older}, nil
-		}
-		return o, err
+		return api.OfficeCertificate.Call(ctx, at)
 	}
 	out.Unreachable, err = api.CallAll(ctx, c.h.Offices, api.OfficeTimeout, ask, c.here, func(office string, o apitypes.OfficeCertificate) {
-		if o.Source == older {
-			out.Outdated = append(out.Outdated, office)
-			return
-		}
 		o.Office = office
 		out.Offices = append(out.Offices, o)
 	})

@@ -18,9 +18,6 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Level is the domain.Level from which an office serves the branches' names.
-const Level = 8
-
 // Prefix starts every branch's name.
 const Prefix = "mail-"
 
@@ -47,7 +44,6 @@ var Key = setting.Key[[]Name]{
 	Name:   "branch-names.",
 	Codec:  setting.JSON[[]Name](),
 	Pieces: setting.Numbered(8),
-	Level:  Level,
 	Label:  setting.Label{Name: "branches' names for clients", IsSecondary: true},
 }
 
