@@ -130,7 +130,7 @@ func (acc *Accounts) prepareDeletion(ctx context.Context, u *domain.User) error 
 }
 
 // leftoverCredentials returns the commands that remove the credentials of offboarded users and deleted
-// administrators. They remain if the master was editing them at that moment, or an older office closed the account.
+// administrators. They remain if the master was editing them at that moment, or an early release closed the account.
 func (acc *Accounts) leftoverCredentials(users []*domain.User) (commands []domain.Body) {
 	for _, u := range users {
 		if u.Disabled && credentials.AppPasswordsAttribute.Of(u)+credentials.FactorsAttribute.Of(u) != "" && gone(u) {

@@ -17,7 +17,7 @@ import (
 )
 
 // RSAKeyExchange lists the devices whose connections may use RSA key exchange in TLS, as JSON. It is not part of a device's record,
-// which an older office would save without it. It may still list deleted devices.
+// which an older client would save without it. It may still list deleted devices.
 var RSAKeyExchange = setting.Key[[]mesh.ID]{Name: "devices.rsa-key-exchange", Codec: setting.JSON[[]mesh.ID](),
 	Label: setting.Label{Name: "devices that may use RSA key exchange"}}
 

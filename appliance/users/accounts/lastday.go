@@ -190,7 +190,7 @@ func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 			return err
 		}
 	}
-	return acc.tell(ctx, u, &l, was.Rules)
+	return acc.tell(ctx, u, &l)
 }
 
 // ownRules fetches from a user's home how the mailbox handles new mail.
@@ -210,10 +210,10 @@ func (acc *Accounts) ownRules(ctx context.Context, u *domain.User) (*apitypes.Ma
 }
 
 // tell sends the new rules to the user's home, which completes the offboarding.
-func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.OffboardingResult, was *apitypes.MailRules) error {
+func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.OffboardingResult) error {
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	applied, err := acc.setRules(limited, rulesFor(l, was))
+	applied, err := acc.setRules(limited, rulesFor(l))
 	if err == nil {
 		attributes := notChosen()
 		attributes[decisionAttribute.Name] = acc.newDecision(applied, false)

@@ -13,7 +13,7 @@ import (
 
 // ListAttribute marks an account as a mailing list and holds its List-Id (RFC 2919). A list is also a shared mailbox, whose readers
 // are the moderators; see package mailinglists.
-var ListAttribute = setting.Attribute{Name: "mailinglist", Level: 4, Merge: setting.Carry,
+var ListAttribute = setting.Attribute{Name: "mailinglist", Merge: setting.Carry,
 	Label: setting.Label{Name: "mailing list ID", IsSecondary: true, Sentences: map[string]string{"set": "%s is now a mailing list"}}}
 
 // IsList reports whether u is a mailing list.

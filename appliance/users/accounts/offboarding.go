@@ -323,7 +323,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apityp
 		}
 	}
 	if away == nil {
-		away = acc.tell(ctx, u, &l, was.Rules)
+		away = acc.tell(ctx, u, &l)
 	}
 	switch {
 	case away != nil:
@@ -344,14 +344,11 @@ func (acc *Accounts) setRules(ctx context.Context, c apitypes.MailRulesChange) (
 }
 
 // rulesFor returns how an offboarded user's mailbox handles new mail.
-func rulesFor(l *apitypes.OffboardingResult, was *apitypes.MailRules) apitypes.MailRulesChange {
+func rulesFor(l *apitypes.OffboardingResult) apitypes.MailRulesChange {
 	none, keep := "", !l.ForwardOnly
-	c := apitypes.MailRulesChange{Address: l.Address, ForwardTo: &l.ForwardTo, AutoReply: &l.AutoReply}
+	c := apitypes.MailRulesChange{Address: l.Address, ForwardTo: &l.ForwardTo, AutoReply: &l.AutoReply, InternalAutoReply: &none}
 	if l.ForwardTo != "" {
 		c.KeepCopy = &keep
-	}
-	if was.InternalAutoReply != "" { // an older office does not know it
-		c.InternalAutoReply = &none
 	}
 	return c
 }
@@ -406,9 +403,6 @@ func (acc *Accounts) prepareReturn(ctx context.Context, u *domain.User, change *
 	change.Disabled, attributes[decisionAttribute.Name] = &was.Disabled, ""
 	if was.Rules != nil {
 		own, err := acc.setRules(ctx, acc.rulesBefore(u, was.Rules))
-		if e, refused := errors.AsType[*apitypes.Error](err); refused && e.Code == "request" { // an older home knows no audiences
-			own, err = acc.setRules(ctx, acc.rulesBefore(u, &apitypes.MailRules{ForwardTo: was.Rules.ForwardTo, KeepCopy: was.Rules.KeepCopy}))
-		}
 		if e, refused := errors.AsType[*apitypes.Error](err); refused && (e.Kind == apitypes.Usage || e.Kind == apitypes.NotFound) {
 			none := "" // what they were does not work any more
 			own, err = acc.setRules(ctx, apitypes.MailRulesChange{Address: u.Address, ForwardTo: &none, AutoReply: &none})

@@ -36,7 +36,7 @@ func kept(t *testing.T, master mesh.NodeID, f func(acc *Accounts, do func(domain
 	})
 }
 
-func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
+func TestAGroupIsFilledAtOnceByTheMasterOrSoonByAnotherCandidate(t *testing.T) {
 	for master, late := range map[mesh.NodeID]time.Duration{1: 0, 2: scheduler.StepIn} {
 		kept(t, master, func(acc *Accounts, do func(domain.Body)) {
 			g := domain.Group{ID: identity.NewID(), Address: "everybody@company.test"}

@@ -18,7 +18,7 @@ var StolenPasswordAttribute = setting.Attribute{Name: "password.stolen",
 type proposeFunc = func(context.Context, domain.Body) (domain.Result, error)
 
 // withSessionsEnded wraps propose so that reopening an account revives no session. Sessions are ended after an account
-// is closed and again when it is reopened, because an older office may make either change, and a crash may follow the first.
+// is closed and again when it is reopened, because a crash may follow the first change.
 func (acc *Accounts) withSessionsEnded(propose proposeFunc) proposeFunc {
 	return func(ctx context.Context, body domain.Body) (domain.Result, error) {
 		var endAfter mesh.ID
@@ -64,7 +64,7 @@ func (acc *Accounts) endSessions(ctx context.Context, u *domain.User) error {
 }
 
 // advancePasswordVersion stores a user's password again, which ends all sessions and setup links because they record the
-// password's version. That needs no attribute, and older offices honor it.
+// password's version. That needs no attribute.
 func (acc *Accounts) advancePasswordVersion(ctx context.Context, id mesh.ID) error {
 	u, ok := acc.state.User(id)
 	if !ok {

@@ -15,7 +15,7 @@ func sessionStamp(u *domain.User) credentials.SignIn {
 	return credentials.SignIn{PasswordVersion: u.CredVersion, NotBefore: credentials.FactorsOf(u).NotBefore}
 }
 
-// propose submits a command as any part of this office does. In contrast, do stands for an older office.
+// propose submits a command as any part of this office does. In contrast, do ends no sessions, as after a crash.
 func (p protectedUser) propose(body domain.Body) {
 	p.t.Helper()
 	_, err := p.acc.h.Company.Propose(p.ctx, body)
@@ -32,9 +32,9 @@ func TestEnablingRevivesNoSessions(t *testing.T) {
 	a, _ := p.acc.LinkedAdmin(p.id)
 	adminStamp := func() int64 { return credentials.Account{ID: a.ID, IsAdmin: true}.Factors(p.acc.state).NotBefore }
 	for name, c := range map[string]struct{ disable, enable func(domain.Body) }{
-		"both here":                   {p.propose, p.propose},
-		"disabled by an older office": {p.do, p.propose},
-		"enabled by an older office":  {p.propose, p.do},
+		"both times":         {p.propose, p.propose},
+		"only when enabled":  {p.do, p.propose},
+		"only when disabled": {p.propose, p.do},
 	} {
 		user, admin := sessionStamp(p.user()), adminStamp()
 		c.disable(p.setDisabled(true))
@@ -49,7 +49,7 @@ func TestEnablingRevivesNoSessions(t *testing.T) {
 	}
 	p.do(&domain.DeleteUser{User: p.id})
 	if p.propose(&domain.RestoreUser{User: p.id}); sessionStamp(p.user()) == before {
-		t.Error("deleted by an older office: the sessions work again")
+		t.Error("after a deletion and a restore, the sessions work again")
 	}
 	if u := p.user(); u.Verifier == nil || len(credentials.AppPasswordsOf(u)) != 1 || !credentials.FactorsOf(u).IsEnrolled() {
 		t.Error("the user lost a credential")

@@ -31,7 +31,7 @@ type Client struct {
 	Tag  string `cbor:"1,keyasint,omitempty"` // IMAP: tag of the authentication command
 	Helo string `cbor:"2,keyasint,omitempty"` // SMTP: the client's HELO or EHLO name
 	TLS  string `cbor:"3,keyasint,omitempty"` // SMTP: TLS version and cipher suite
-	// LoginName is the user name as the IMAP client sent it. Older nodes neither send nor read it.
+	// LoginName is the user name as the IMAP client sent it.
 	LoginName string `cbor:"4,keyasint,omitempty"`
 }
 

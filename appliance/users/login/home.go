@@ -13,7 +13,6 @@ import (
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/transport"
 	"posthouse/transport/link"
 )
 
@@ -62,9 +61,6 @@ func (s *Service) checkAtHome(ctx context.Context, home mesh.NodeID, q passwords
 			return stream, reply.AppPasswordID, nil
 		case reply.Verdict == passwords.Incorrect:
 			return nil, "", cmp.Or(err, error(ErrIncorrect))
-		case service == ServicePOP3 && errors.Is(err, link.ErrNoService) && s.lacksPOP3(home):
-			return nil, "", transport.Faultf(454, "4.7.0",
-				"Your mailbox is hosted at %s, which runs an older version without POP3", s.state.NodeName(home))
 		case reply.Verdict != passwords.Busy:
 			return nil, "", s.d.HomeError(home, err)
 		}
@@ -74,12 +70,6 @@ func (s *Service) checkAtHome(ctx context.Context, home mesh.NodeID, q passwords
 			return nil, "", s.d.HomeError(home, errors.New("the office is busy with other sign-ins"))
 		}
 	}
-}
-
-// lacksPOP3 distinguishes an office that was rolled back from one that is starting, which offers no services either.
-func (s *Service) lacksPOP3(office mesh.NodeID) bool {
-	x, ok := s.state.Node(office)
-	return ok && x.Level < signin.POP3AndLDAPLevel
 }
 
 // requestCheck returns a stream only with the verdict passwords.Correct.
@@ -126,7 +116,7 @@ type homePolicy struct {
 	admitted signin.Attempt
 }
 
-// attempt describes a request. An older office names no protocol.
+// attempt describes a request. One that names no protocol counts for the stream's.
 func (p *homePolicy) attempt(q passwords.Request, appPasswordID string) signin.Attempt {
 	from, _ := netip.AddrFromSlice(q.ClientIP)
 	return signin.Attempt{Account: credentials.Account{ID: q.User}, Protocol: cmp.Or(signin.Protocol(q.Protocol), p.protocol),
@@ -134,8 +124,8 @@ func (p *homePolicy) attempt(q passwords.Request, appPasswordID string) signin.A
 }
 
 // MatchAppPassword implements passwords.Policy: it returns the ID of the app password that the user entered in
-// q, or "" if there is no match. It always returns "" for a request from an office that runs an older version.
-// That office would treat the app password as the main password and allow web sign-in.
+// q, or "" if there is no match. It always returns "" for a request that names no protocol,
+// because it might be a web sign-in.
 func (p *homePolicy) MatchAppPassword(q passwords.Request) string {
 	u, ok := p.s.state.User(q.User)
 	if !ok || u.Home != p.s.h.Offices.Self() || u.Disabled || q.Protocol == "" {

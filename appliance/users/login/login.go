@@ -262,7 +262,7 @@ func (s *Service) logInAtHome(ctx context.Context, l Result, password string, is
 	if !credentials.LooksLikeAppPassword(password) {
 		s.Checker.Remember(c, password)
 	}
-	if gate.Permit(l.attempt) != nil { // the home runs an older version, or is behind
+	if gate.Permit(l.attempt) != nil { // the home is behind
 		home.Close()
 		return Result{}, cmp.Or(gate.Admit(l.attempt), error(ErrIncorrect))
 	}

@@ -33,8 +33,7 @@ type Request struct {
 	Password string `cbor:"4,keyasint"`
 	// ClientIP is the client's IP address as 4 or 16 bytes. It is empty if unknown.
 	ClientIP []byte `cbor:"5,keyasint,omitempty"`
-	// Protocol is the service that the client signs in to (a signin.Protocol). Older nodes neither
-	// send nor read it.
+	// Protocol is the service that the client signs in to (a signin.Protocol).
 	Protocol string `cbor:"6,keyasint,omitempty"`
 }
 
@@ -51,7 +50,7 @@ type Response struct {
 	// Verdict is the outcome of the password check.
 	Verdict Result `cbor:"2,keyasint"`
 	// Restriction, if not zero, is why the sign-in was refused although the password may be
-	// correct. Verdict is then Incorrect, because older nodes ignore this field.
+	// correct. Verdict is then Incorrect.
 	Restriction Restriction `cbor:"3,keyasint,omitempty"`
 	// AppPasswordID identifies the app password that matched. It is "" unless Verdict is Correct
 	// and the password is an app password.

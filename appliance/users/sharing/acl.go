@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mailstore"
@@ -67,14 +66,11 @@ func (a ACL) Share(ctx context.Context, user string, s imapd.Share) (warning str
 		return "", err
 	}
 	levels := [...]string{imapd.NoAccess: apitypes.AccessNone, imapd.CanView: apitypes.AccessRead, imapd.CanEdit: apitypes.AccessWrite}
-	result, err := a.ShareFolder(ctx, apitypes.FolderShare{Owner: owner, Folder: s.Folder, With: s.With, Access: levels[s.Level]})
+	_, err = a.ShareFolder(ctx, apitypes.FolderShare{Owner: owner, Folder: s.Folder, With: s.With, Access: levels[s.Level]})
 	if e, ok := errors.AsType[*apitypes.Error](err); ok && s.Level == imapd.NoAccess && e.Code == "folder.with" {
 		return "", nil // there was no such share
 	}
-	if len(result.Outdated) > 0 {
-		warning = "Users at these offices will see the folder once the offices are updated: " + strings.Join(result.Outdated, ", ")
-	}
-	return warning, refusalOf(err)
+	return "", refusalOf(err)
 }
 
 func (a ACL) address(user string) (string, error) {

@@ -11,8 +11,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// FoldersAttribute lists the folders that a user shares with colleagues, as JSON; see ParseFolders and FormatFolders. Offices
-// running older versions preserve the attribute but grant no access.
+// FoldersAttribute lists the folders that a user shares with colleagues, as JSON; see ParseFolders and FormatFolders.
 var FoldersAttribute = setting.Attribute{Name: "shared.folders", Merge: setting.Carry,
 	Label: setting.Label{Name: "shared folders", IsSecondary: true}}
 

@@ -80,11 +80,7 @@ func (s *Mailboxes) dial(ctx context.Context, userID mesh.ID, box AccessibleMail
 			path = FoldersPath
 		}
 		c, err := Dial(ctx, s.h.Offices.Transport(box.Home, u.Address), path, box.Mailbox)
-		switch {
-		case errors.Is(err, ErrUnsupported):
-			err = transport.Faultf(454, "4.7.0", "%s is hosted at %s, which runs an older version: update that office first", box.Address,
-				s.state.OfficeName(box.Home))
-		case err != nil:
+		if err != nil {
 			err = &transport.Fault{Code: 454, Enhanced: "4.7.0", Cause: err,
 				Text: fmt.Sprintf("%s is hosted at %s, which is not responding", box.Address, s.state.OfficeName(box.Home))}
 		}

@@ -66,7 +66,7 @@ func CanSendAs(state *domain.Machine, user, box *domain.User) bool {
 }
 
 // SentCopyORcpt marks a delivery as a copy for the Sent folder of a shared mailbox or a manager. It is used as the recipient's
-// ORCPT parameter (RFC 3461 section 4.2). An office running an older version delivers the copy to the inbox.
+// ORCPT parameter (RFC 3461 section 4.2).
 const SentCopyORcpt = "posthouse;sent-copy"
 
 // SentCopyRecipient returns the recipient that delivers a copy to the Sent folder of box.

@@ -4,8 +4,7 @@
 // shared mailboxes through package accounts.
 //
 // Like a room, a shared mailbox is a user without a password. Routing, quotas, moves, archiving and
-// backup treat it like any other mailbox. It is marked by user attributes, which offices running
-// older versions preserve without interpreting.
+// backup treat it like any other mailbox. It is marked by user attributes.
 package sharing
 
 import (

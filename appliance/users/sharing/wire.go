@@ -2,7 +2,6 @@ package sharing
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -24,18 +23,11 @@ const (
 
 const protocol = "imap"
 
-// ErrUnsupported means that an office runs a version that does not support shared mailboxes.
-var ErrUnsupported = errors.New("the mailbox's office runs an older version: update that office first")
-
 // Dial opens an IMAP session in a mailbox at another office. The path is MailboxPath for the whole
 // mailbox, or FoldersPath for its shared folders. The roundTripper must connect to the mailbox's
 // home office and identify the user.
 func Dial(ctx context.Context, roundTripper http.RoundTripper, path string, mailbox mesh.MailboxID) (io.ReadWriteCloser, error) {
-	c, err := api.Upgrade(ctx, roundTripper, path+mailbox.String(), protocol)
-	if errors.Is(err, api.ErrUnknownPath) {
-		err = ErrUnsupported
-	}
-	return c, err
+	return api.Upgrade(ctx, roundTripper, path+mailbox.String(), protocol)
 }
 
 // SupportsFolders reports whether an office supports shared folders. An unreachable office is
@@ -59,7 +51,7 @@ func SupportsFolders(ctx context.Context, roundTripper http.RoundTripper) bool {
 func Handler(path string, serve func(ctx context.Context, mailbox mesh.MailboxID) (func(net.Conn), error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id, err := mesh.ParseID(r.URL.Path[len(path):])
-		if err != nil || r.Header.Get("Upgrade") != protocol {
+		if err != nil || r.Header.Get("Upgrade") != protocol { // 1.6 probes FoldersPath, and takes status 404 for an old office
 			http.Error(w, "bad request", http.StatusBadRequest)
 			return
 		}

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
@@ -16,22 +15,18 @@ import (
 	"posthouse/transport"
 )
 
-const (
-	// requiredLevel is the domain.Level from which an office enforces the limits.
-	requiredLevel = 5
-	// minBytes catches a size that was entered without its unit.
-	minBytes = 1 << 20
-)
+// minBytes catches a size that was entered without its unit.
+const minBytes = 1 << 20
 
 var (
 	// Attribute holds a user's own size limit for external mail in bytes, or -1 for none.
-	Attribute = setting.Attribute{Name: "outgoing-limit", Level: requiredLevel, Merge: setting.Carry,
+	Attribute = setting.Attribute{Name: "outgoing-limit", Merge: setting.Carry,
 		Label: setting.Label{Name: "size limit for external mail", Show: show, Sentences: map[string]string{
 			"*": "The size limit for external mail from %s is now %s", "-1": "Removed the size limit for external mail from %s",
 			"none": "%s now has the domain's size limit for external mail"}}}
 	// domainLimit holds a domain's size limit for external mail, in bytes.
 	domainLimit = setting.Key[int64]{Name: "domain.outgoing-limit.", Codec: setting.Format(parse, Text), Owner: setting.Domain,
-		Level: requiredLevel, Merge: setting.Convert,
+		Merge: setting.Convert,
 		Label: setting.Label{Name: "size limit for external mail", Show: show, Sentences: map[string]string{
 			"*": "The size limit for external mail from %s is now %s", "none": "Removed the size limit for external mail from %s"}}}
 )
@@ -73,15 +68,15 @@ func Effective(state *domain.Machine, u *domain.User) int64 {
 	return limitFor(state, u.Address, nil).bytes
 }
 
-// Validate returns an error if a limit may not be set. It accepts nil. A limit can be removed beside older offices.
-func Validate(state *domain.Machine, limit *int64) error {
+// Validate returns an error if a limit may not be set. It accepts nil.
+func Validate(_ *domain.Machine, limit *int64) error {
 	switch {
 	case limit == nil || *limit == 0 || *limit == apitypes.NoOutgoingLimit:
 		return nil
 	case *limit < minBytes:
 		return apitypes.Errorf(apitypes.Usage, "outgoing-limit.size", "The size limit for external mail must be at least 1 MB.")
 	}
-	return officelevel.Require(state.Members(), requiredLevel, "outgoing-limit.older")
+	return nil
 }
 
 // limit is the limit that applies to a message. The zero value means none.

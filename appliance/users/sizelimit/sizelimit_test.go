@@ -95,17 +95,12 @@ func TestRefusalNamesBothSizesInEveryLanguage(t *testing.T) {
 	}
 }
 
-func TestLimitsRequireUpdatedOffices(t *testing.T) {
+func TestValidate(t *testing.T) {
 	o := parttest.NewOffice(t)
 	if err := Validate(o.State, new(int64(mb))); err != nil {
 		t.Error(err)
 	}
-	key, err := identity.Generate(o.Env.Random)
-	if err != nil {
-		t.Fatal(err)
-	}
-	o.Apply(&domain.AdmitNode{ID: 2, Name: "plzen", Host: "plzen.company.test", Key: key.Hash(), Seal: key.SealKey(), Level: 4})
-	for limit, want := range map[int64]string{mb: "Update plzen first", mb - 1: "at least 1 MB", -2: "at least 1 MB"} {
+	for limit, want := range map[int64]string{mb - 1: "at least 1 MB", -2: "at least 1 MB"} {
 		if err := Validate(o.State, &limit); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d: got %v, want %q", limit, err, want)
 		}

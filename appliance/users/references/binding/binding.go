@@ -42,7 +42,7 @@ const (
 )
 
 // placeholderSuffix ends the addresses that stand in for deleted users and groups. The top-level
-// domain is reserved (RFC 2606), so even an older version cannot deliver to them.
+// domain is reserved (RFC 2606), so nothing can be delivered to them.
 const placeholderSuffix = ".deleted.invalid"
 
 // IsPlaceholder reports whether an address replaces a deleted user or group.
