@@ -58,8 +58,7 @@ type Config struct {
 	TrustedNetworks []string `toml:"trusted"`
 	// TrustedProxies lists the addresses or networks of the reverse proxies and load balancers that
 	// may name a client's address, such as "10.9.0.2". They must use the PROXY protocol, or
-	// X-Forwarded-For on HTTPS. Remove this key and the proxy before you roll back to a version
-	// without it. Default: none.
+	// X-Forwarded-For on HTTPS. Default: none.
 	TrustedProxies []string `toml:"trusted_proxies"`
 	// Rspamd is the address of the rspamd service that scans mail entering at this node, as
 	// "address:port". Default: "127.0.0.1:11333".
@@ -201,7 +200,7 @@ func (c *Config) complete() {
 }
 
 // besideIMAPS returns the default address for a three-digit standard port. It follows the address for IMAP, so that a
-// file without the newer keys, which older versions reject, keeps a node on its interface and apart from other nodes.
+// file without the newer keys keeps a node on its interface and apart from other nodes.
 func besideIMAPS(imaps, standardPort string) string {
 	if !validListen(imaps) {
 		return ":" + standardPort

@@ -127,7 +127,7 @@ func exchange(ctx context.Context, dial Dialer, file io.Reader, size uint32) (_ 
 	}
 	text := Text{Content: strings.ToValidUTF8(string(content), ""), IsPartial: h.Flag}
 
-	if h, spellings, err := readFrame(conn, MaxTextBytes); err == nil { // the extractor of version 1.5 ends before this frame
+	if h, spellings, err := readFrame(conn, MaxTextBytes); err == nil { // the text is useful without this frame
 		text.OtherSpellings = strings.ToValidUTF8(string(spellings), "")
 		text.HasTrackedChanges = h.Flag
 	}

@@ -3,7 +3,7 @@
 // trusted_proxies only, and replaces the remote address, so that no other package needs to know about proxies.
 //
 // The address of a listed proxy never leaves this package. Where no client is named, the remote address is 0.0.0.0.
-// That address is external at every office, including those that do not list the proxy or run an older version.
+// That address is external at every office, including those that do not list the proxy.
 package proxies
 
 import (

@@ -1,6 +1,6 @@
 // Package scheduler makes changes to the company that become due without a request, such as a planned offboarding. The master
-// makes them at once. If it does not, because it runs an older version, another master candidate steps in. Work that only the
-// master may do is a task.Task with AtMaster instead.
+// makes them at once. Another master candidate steps in if the master does not see the work: its clock is behind, or only that
+// candidate knows of a theft. Work that only the master may do is a task.Task with AtMaster instead.
 package scheduler
 
 import (

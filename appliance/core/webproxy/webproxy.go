@@ -27,7 +27,7 @@ const (
 )
 
 // urlSecret holds the URL of the web proxy, which may contain a password.
-var urlSecret = setting.Secret{Name: "web-proxy", Level: 6, Label: setting.Label{Name: "web proxy"},
+var urlSecret = setting.Secret{Name: "web-proxy", Label: setting.Label{Name: "web proxy"},
 	AfterTheft: setting.Advice{Text: "Change the password for the web proxy %s, and enter the new one in Posthouse.", Subject: account}}
 
 // Declared lists what the package stores in the domain state.
