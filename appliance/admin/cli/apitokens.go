@@ -31,7 +31,7 @@ A new password or a two-factor reset revokes all tokens of the account.`,
 }
 
 func (a *app) addAPIToken() *cobra.Command {
-	var days int
+	days := apitypes.DefaultAPITokenDays
 	c := a.listing(&cobra.Command{Use: "add ADMIN NAME", Short: "Create an API token and print it once",
 		Long: `Creates an API token for the administrator ADMIN and prints it. It cannot be shown again.
 The administrator, or else the postmaster, receives a message about it.`,
@@ -46,8 +46,6 @@ The administrator, or else the postmaster, receives a message about it.`,
 			return a.report(t, "Created the API token \"%s\", valid until %s. It is shown only once.\n%s\n", printable(t.Name),
 				t.Expires.Local().Format(time.DateOnly), t.Token)
 		})})
-	c.Flags().IntVar(&days, "days", apitypes.DefaultAPITokenDays, "the old name of --valid-for, in days")
-	c.Flags().MarkHidden("days")
 	c.Flags().Var(validity{&days, 24}, "valid-for", "time until the token expires, such as 90d; at most 730d")
 	return c
 }

@@ -5,7 +5,7 @@
 //
 // A command is built, with its help and examples, in the file of its topic. One AddCommand line attaches it to
 // its parent, or to the root in newRoot; a top-level command also needs a place in commandGroups. conventions_test.go
-// has the naming rules, and oldnames.go keeps renamed commands and flags working. make docs regenerates the command reference.
+// has the naming rules. make docs regenerates the command reference.
 package cli
 
 import (
@@ -157,7 +157,6 @@ on one machine, and together the offices serve one mail domain.`,
 	root.AddCommand(a.legalHold())
 	root.AddCommand(a.events(), a.searchLog(), a.connection(), a.disk(), a.logo(), a.readManual(), a.alert(), a.reputation(), a.route())
 	root.AddCommand(a.restart(), reportMachine(), a.mailRule(), a.collect(), a.localDNS())
-	addOldNames(root)
 	setHelp(root)
 	walk(root, rejectUnknownCommands)
 	return root

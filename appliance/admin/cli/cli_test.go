@@ -113,7 +113,7 @@ func TestGroupSetSendsUnchangedMembersAsTheBase(t *testing.T) {
 		api.PutGroup.Handle(func(_ context.Context, r apitypes.GroupChange) (apitypes.Group, error) { sent = r; return team, nil }),
 	}, nil)
 	socket := serveAPI(t, h)
-	for change, want := range map[string][]string{"--outside": team.Members, "ida@company.test": nil} {
+	for change, want := range map[string][]string{"--allow-external": team.Members, "ida@company.test": nil} {
 		var out bytes.Buffer
 		args := []string{"--socket", socket, "group", "set", team.Address, change}
 		if Main(t.Context(), "v", args, Streams{Out: &out, Err: &out}) != exOK || !slices.Equal(sent.BaseMembers, want) {

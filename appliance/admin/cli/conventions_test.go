@@ -92,7 +92,8 @@ func TestMembersAreManagedAlike(t *testing.T) {
 	root := newRoot("v", Streams{})
 	for _, noun := range []string{"group", "shared", "mailing-list"} {
 		for verb, args := range map[string][]string{"list": {"team"}, "add": {"team", "eva", "petr"}, "remove": {"team", "eva", "petr"}} {
-			if c := subcommand(root, []string{noun, "member", verb}); c.Args(c, args) != nil || c.Flags().Lookup("json") == nil {
+			c, rest, _ := root.Find([]string{noun, "member", verb})
+			if len(rest) > 0 || c.Args(c, args) != nil || c.Flags().Lookup("json") == nil {
 				t.Errorf("%s does not accept %v --json", c.CommandPath(), args)
 			}
 		}
@@ -116,7 +117,7 @@ func TestFlagsUseTheStandardNames(t *testing.T) {
 			isPeriod := f.Name == "since" || f.Name == "until"
 			_, isShared := f.Value.(*timeFlag)
 			switch {
-			case f.Hidden || slices.Contains(exceptions, name):
+			case slices.Contains(exceptions, name):
 			case instead[f.Name] != "":
 				t.Errorf("%s: call it %s", name, instead[f.Name])
 			case namesOffice.MatchString(f.Usage) && f.Name != "office":

@@ -46,7 +46,7 @@ Get details:       posthouse COMMAND --help
 
 Objects have the commands list, show, add, set and remove; features have on, off and
 status. --office selects an office, and --since and --until select a period. Every command
-that lists something prints JSON with --json. Names from earlier versions keep working.
+that lists something prints JSON with --json.
 
 Commands connect to Posthouse on this machine through its control socket. The socket
 path is taken from --socket, POSTHOUSE_SOCKET or the configuration file, in that order.
@@ -66,7 +66,7 @@ Some checks also use these exit codes:
       an error, or status --check found a warning
    2  status --check found a problem, or Posthouse is not responding`
 
-// setHelp groups the commands in the root's help, and keeps old names out of all help.
+// setHelp groups the commands in the root's help.
 func setHelp(root *cobra.Command) {
 	standard := root.HelpFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
@@ -74,8 +74,6 @@ func setHelp(root *cobra.Command) {
 		defer restore()
 
 		if c != root {
-			defer func(oldNames []string) { c.Aliases = oldNames }(c.Aliases)
-			c.Aliases = nil
 			standard(c, args)
 			return
 		}
@@ -114,9 +112,10 @@ func hideSwitchValues(c *cobra.Command) (restore func()) {
 	}
 }
 
-// synonyms maps other programs' verbs to commands, the likeliest first.
+// synonyms maps other programs' words to commands, the likeliest first.
 var synonyms = map[string][]string{
-	"create": {"add"}, "new": {"add"}, "make": {"add"}, "rm": {"remove"}, "revoke": {"remove"}, "change": {"set"}, "edit": {"set"},
+	"create": {"add"}, "new": {"add"}, "make": {"add"}, "change": {"set"}, "edit": {"set"},
+	"rm": {"remove"}, "delete": {"remove"}, "revoke": {"remove"}, "node": {"office"},
 	"ls": {"list"}, "password": {"passwd"}, "enable": {"on"}, "disable": {"off"}, "on": {"enable"}, "off": {"disable"},
 	"show": {"status", "list"}, "status": {"show", "list"}, "list": {"status", "show"},
 }
@@ -130,7 +129,7 @@ func unknownCommand(c *cobra.Command, word string) error {
 	return &ExitError{exUsage, fmt.Errorf("%s\nFor a list of commands, see %s --help", text, c.CommandPath())}
 }
 
-// suggestCommand returns the current name of the subcommand that word most likely means, or "".
+// suggestCommand returns the name of the subcommand that word most likely means, or "".
 func suggestCommand(c *cobra.Command, word string) (best string) {
 	visible := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return sub.Hidden })
 	for _, name := range synonyms[word] {
@@ -141,14 +140,13 @@ func suggestCommand(c *cobra.Command, word string) (best string) {
 	const maxTypos = 2
 	fewest := maxTypos + 1
 	for _, sub := range visible {
-		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
-			typos := spelling.Distance(word, name, maxTypos)
-			if strings.HasPrefix(name, word) {
-				typos = min(typos, 1)
-			}
-			if typos < fewest {
-				best, fewest = sub.Name(), typos
-			}
+		name := sub.Name()
+		typos := spelling.Distance(word, name, maxTypos)
+		if strings.HasPrefix(name, word) {
+			typos = min(typos, 1)
+		}
+		if typos < fewest {
+			best, fewest = name, typos
 		}
 	}
 	return best

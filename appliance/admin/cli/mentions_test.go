@@ -24,15 +24,15 @@ var (
 	commandWord = regexp.MustCompile(`^[a-z][a-z-]*$`)
 )
 
-// checkMention returns an error unless words name a visible command and its visible flags.
+// checkMention returns an error unless words name a visible command and its flags.
 func checkMention(root *cobra.Command, words []string) error {
 	c := root
 	for ; len(words) > 0 && c.HasSubCommands() && commandWord.MatchString(words[0]); words = words[1:] {
 		sub, rest, _ := c.Find(words[:1])
 		if len(rest) > 0 {
 			return fmt.Errorf("%s has no command %s", c.CommandPath(), words[0])
-		} else if sub.Hidden || sub.Name() != words[0] {
-			return fmt.Errorf("%s is an old name", words[0])
+		} else if sub.Hidden {
+			return fmt.Errorf("%s is hidden", words[0])
 		}
 		c = sub
 	}
@@ -44,8 +44,8 @@ func checkMention(root *cobra.Command, words []string) error {
 		if name, _, _ = strings.Cut(name, "="); !isFlag || !commandWord.MatchString(name) || name == "help" || name == "version" {
 			continue
 		}
-		if f := c.Flag(name); f == nil || f.Hidden || f.Name != name {
-			return fmt.Errorf("%s has no current flag --%s", c.CommandPath(), name)
+		if c.Flag(name) == nil {
+			return fmt.Errorf("%s has no flag --%s", c.CommandPath(), name)
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func TestCheckMention(t *testing.T) {
 	for line, isValid := range map[string]bool{
 		"office list --json": true, "user COMMAND": true, "status shows --socket=x": true,
 		"node list": false, "user delete eva": false, "group add-member": false, "user frob": false, "queue list --at hq": false,
-		"token add --hours 2": false, "status --frob": false,
+		"token add --hours 2": false, "update all": false, "status --frob": false,
 	} {
 		if err := checkMention(root, strings.Fields(line)); (err == nil) != isValid {
 			t.Errorf("%s: %v", line, err)
@@ -64,12 +64,12 @@ func TestCheckMention(t *testing.T) {
 	}
 }
 
-// The manual, the pages and the messages must teach only commands that exist, by their current names.
+// The manual, the pages and the messages must teach only commands that exist.
 func TestMentionedCommandsExist(t *testing.T) {
 	const top = "../../../"
 	// update all is in a sentence that is replicated. The settings disk's script runs a hidden command.
 	oldOnPurpose := regexp.MustCompile(`remaining offices: posthouse update all|! posthouse installer is-new`)
-	skipped := []string{"oldnames.go", "reworded.toml", "testdata", "node_modules"}
+	skipped := []string{"reworded.toml", "testdata", "node_modules"}
 	root, found := newRoot("v", Streams{}), 0
 	root.InitDefaultHelpCmd()
 	check := func(path string, d fs.DirEntry, err error) error {

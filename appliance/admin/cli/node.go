@@ -196,8 +196,7 @@ func (a *app) askForCode(ctx context.Context, n *api.Client, at string) (string,
 	}
 
 	typed, err := a.ask(d.Address + " responded. Its Add office page and \"posthouse status\" there show its code.\nCode of that office: ")
-	isOlderScript := !isTerminal(a.In) && strings.EqualFold(strings.TrimSpace(typed), "yes") // the answer up to release 1.4
-	if err == nil && !isOlderScript && !identity.SameCode(typed, d.Code) {
+	if err == nil && !identity.SameCode(typed, d.Code) {
 		err = &ExitError{exDenied, errors.New("the password was not sent, because the office that responded has another code")}
 	}
 	return d.Code, err

@@ -415,7 +415,7 @@ func (a *app) token() *cobra.Command {
 one office and one day. It is shown only once.`,
 		Example: `  posthouse token add
   posthouse token list`}
-	var r apitypes.TokenRequest
+	r := apitypes.TokenRequest{Hours: 24}
 	add := a.listing(&cobra.Command{Use: "add", Short: "Create a join token for a new office", Args: usage(cobra.NoArgs),
 		Long: `Creates a token and prints the join command to run at the new office.
 The token will not be shown again.
@@ -466,8 +466,6 @@ mailboxes, replicas, archive copies or backups. All offices must be updated firs
 	add.Flags().StringVar(&r.ConnectTo, "connect-to", "",
 		"host name or IP address of the new server; this office connects to it, so no office needs an open port")
 	add.Flags().BoolVar(&r.Reusable, "reusable", false, "allow several offices to use the token")
-	add.Flags().IntVar(&r.Hours, "hours", 24, "the old name of --valid-for, in hours")
-	add.Flags().MarkHidden("hours")
 	add.Flags().Var(validity{&r.Hours, 1}, "valid-for", "time until the token expires, such as 2h or 7d; at most 30d")
 	add.Flags().StringVar(&r.Name, "name", "", "allow only the office with this name to use the token")
 	add.Flags().BoolVar(&r.Candidate, "candidate", false,

@@ -53,7 +53,7 @@ send from the shared address. Readers can only read the mail.`,
 	// change reads the flags.
 	change := func(c *cobra.Command, address string) error {
 		r.Address = address
-		for _, all := range [][]string{members, reader, r.Add, r.Remove} {
+		for _, all := range [][]string{members, reader} {
 			for i := range all {
 				if err := a.complete(c, &all[i]); err != nil {
 					return err
@@ -98,10 +98,6 @@ Removed members lose access immediately, even in mail clients that are already c
 			}
 			return err
 		})})
-	set.Flags().StringSliceVar(&r.Add, "add", nil, "members to add")
-	set.Flags().StringSliceVar(&r.Remove, "remove", nil, "members and readers to remove")
-	set.Flags().MarkHidden("add") // the old names of "member add" and "member remove"
-	set.Flags().MarkHidden("remove")
 	c.AddCommand(a.asks(add), set, a.sharedMembers())
 	c.AddCommand(a.asks(withHelp(a.remove("ADDRESS", "Delete a shared mailbox (can be undone for 30 days)",
 		"Deleted %[1]s.\nTo undo this within 30 days: posthouse user restore %[1]s\n", api.DeleteUser.Do),

@@ -15,7 +15,7 @@ import (
 
 // trace finds out where a message is.
 func (a *app) trace() *cobra.Command {
-	var r apitypes.TraceRequest
+	r := apitypes.TraceRequest{Days: 3}
 	c := a.listing(&cobra.Command{Use: "trace [WORD...]", Short: "Show the delivery history of a message",
 		Long: `Shows the delivery history of matching messages: when they were accepted, where they
 were sent, and how other servers replied. Searches the envelope sender, the From address
@@ -59,8 +59,6 @@ temporarily rejected, and sent on means forwarded.`,
 	f.StringVar(&r.Recipient, "recipient", "", "part of a recipient's address or name")
 	f.StringVar((*string)(&r.Status), "status", "", "delivered, waiting, rejected, failed, quarantined or junk")
 	f.StringVar(&r.Office, "office", "", "only mail from or to the users of this office")
-	f.IntVar(&r.Days, "days", 3, "number of days to search, at most 30")
-	f.Lookup("days").Hidden = true
 	return c
 }
 

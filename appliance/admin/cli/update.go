@@ -110,6 +110,7 @@ The process stops at the first failure and reports the office and the reason.`,
 			return a.updateOffice(c.Context(), n, append(args, s.Node)[0])
 		})}
 	now.Flags().BoolVar(&isAll, "all", false, "update every office, one at a time")
+	// The advice after a stopped update is stored with this name, which 1.6 prints.
 	all := &cobra.Command{Use: "all", Hidden: true, Short: "The old name of posthouse update now --all", Args: usage(cobra.NoArgs),
 		RunE: a.on(updateAll)}
 	schedule := &cobra.Command{Use: "schedule HOUR|off", Short: "Schedule or turn off nightly updates",

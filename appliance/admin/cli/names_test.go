@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -42,7 +41,7 @@ func TestReleasedNamesStillResolve(t *testing.T) {
 			}
 		}
 	}
-	if commands < 419 {
+	if commands < 364 {
 		t.Errorf("only %d commands are listed", commands)
 	}
 }
@@ -71,7 +70,7 @@ func record[Q, R any](op api.Op[Q, R], requests chan<- string) api.Route {
 	})
 }
 
-func TestOldNamesSendAndPrintTheSame(t *testing.T) {
+func TestCommandsSendTheirRequests(t *testing.T) {
 	requests := make(chan string, 1)
 	socket := serveAPI(t, api.Handler([]api.Route{
 		api.Status.Handle(func(context.Context) (apitypes.Status, error) { return apitypes.Status{Domain: "company.test"}, nil }),
@@ -80,61 +79,63 @@ func TestOldNamesSendAndPrintTheSame(t *testing.T) {
 		record(api.CreateToken, requests), record(api.CreateAPIToken, requests), record(api.FreeBusy, requests),
 		record(api.ApproveJoin, requests), record(api.ChangeFilter, requests),
 	}, nil))
-	for _, c := range []struct{ old, current, request string }{
-		{"group add-member sales eva", "group member add sales eva", `"add":["eva@company.test"]`},
-		{"group remove-member sales eva", "group member remove sales eva", `"remove":["eva@company.test"]`},
-		{"shared set info --add eva,petr", "shared member add info eva petr", `"add":["eva@company.test","petr@company.test"]`},
-		{"shared set info --remove eva", "shared member remove info eva", `"remove":["eva@company.test"]`},
-		{"update all", "update now --all", `"now":true`},
-		{"update night 3", "update schedule 3", `"hour":3`},
-		{"token add --hours 48 --member", "token add --valid-for 2d --branch-only", `"hours":48`},
-		{"admin token add anna hr --days 90", "admin token add anna hr --valid-for 90d", `"days":90`},
-		{"freebusy eva --from 2027-01-11 --to 2027-01-11", "freebusy eva --since 2027-01-11 --until 2027-01-11", `"to":"2027-01-12T00:00`},
-		{"node approve plzen --can-lead", "office approve plzen --candidate", `"candidate":true`},
-		{"filter set --check yes --force --json", "filter on --force --json", `"check":"yes"`},
-		{"filter set --check no --json", "filter off --json", `"check":"no"`},
+	for _, c := range []struct{ line, request string }{
+		{"group member add sales eva", `"add":["eva@company.test"]`},
+		{"group member remove sales eva", `"remove":["eva@company.test"]`},
+		{"shared member add info eva petr", `"add":["eva@company.test","petr@company.test"]`},
+		{"shared member remove info eva", `"remove":["eva@company.test"]`},
+		{"update all", `"now":true`},
+		{"update now --all", `"now":true`},
+		{"update schedule 3", `"hour":3`},
+		{"token add", `"hours":24`},
+		{"token add --valid-for 2d --branch-only", `"hours":48`},
+		{"admin token add anna hr --valid-for 90d", `"days":90`},
+		{"freebusy eva --since 2027-01-11 --until 2027-01-11", `"to":"2027-01-12T00:00`},
+		{"office approve plzen --candidate", `"candidate":true`},
+		{"filter set --check yes --force --json", `"check":"yes"`},
+		{"filter on --force --json", `"check":"yes"`},
+		{"filter set --check no --json", `"check":"no"`},
+		{"filter off --json", `"check":"no"`},
 	} {
-		var results []string
-		for _, line := range []string{c.old, c.current} {
-			code, stdout, stderr := runLine(t, socket, line)
-			if code != exOK || stderr != "" {
-				t.Fatalf("%s: exit code %d: %s", line, code, stderr)
-			}
-			results = append(results, fmt.Sprintln(<-requests, stdout))
+		code, _, stderr := runLine(t, socket, c.line)
+		if code != exOK || stderr != "" {
+			t.Fatalf("%s: exit code %d: %s", c.line, code, stderr)
 		}
-		if results[0] != results[1] || !strings.Contains(results[0], c.request) {
-			t.Errorf("want %s twice\n%s: %s%s: %s", c.request, c.old, results[0], c.current, results[1])
+		if request := <-requests; !strings.Contains(request, c.request) {
+			t.Errorf("%s: want %s in %s", c.line, c.request, request)
 		}
 	}
 }
 
-func TestOnlyCurrentNamesAreOffered(t *testing.T) {
-	for _, c := range []struct{ line, want, old string }{
-		{"nodes", `did you mean "office"?`, ""},
-		{"user leave", `did you mean "offboard"?`, ""},
-		{"user delte", `did you mean "remove"?`, ""},
-		{"filter enable", `did you mean "on"?`, ""},
-		{"__complete us", "user\t", ""},
-		{"__complete no", ":4", "node"},
-		{"__complete group add", "add\t", "add-member"},
-		{"__complete token add --", "--valid-for\t", "--hours"},
-		{"__complete queue list --", "--office\t", "--at"},
-		{"node --help", "posthouse office [command]", "node"},
-		{"user leaves --help", "posthouse user offboard ADDRESS", "leaves"},
-		{"group add-member --help", "posthouse group member add ADDRESS", "add-member"},
+func TestUnknownNamesAreRefused(t *testing.T) {
+	for line, want := range map[string]string{
+		"node list":                  `did you mean "office"?`,
+		"user delete eva":            `did you mean "remove"?`,
+		"filter enable":              `did you mean "on"?`,
+		"group add-member sales eva": `has no command "add-member"`,
+		"user leaves eva":            `has no command "leaves"`,
+		"queue remove --at hq --all": "unknown flag: --at",
+		"token add --member":         "unknown flag: --member",
 	} {
-		_, stdout, stderr := runLine(t, "", c.line)
-		if got := stdout + stderr; !strings.Contains(got, c.want) || c.old != "" && strings.Contains(got, c.old) {
-			t.Errorf("%s: want %q and not %q in:\n%s", c.line, c.want, c.old, got)
+		if code, _, stderr := runLine(t, "", line); code != exUsage || !strings.Contains(stderr, want) {
+			t.Errorf("%s: want %q, got exit code %d: %s", line, want, code, stderr)
 		}
 	}
 }
 
-func TestNoOldNameHidesACommand(t *testing.T) {
+func TestNamesAreCompleted(t *testing.T) {
+	for line, want := range map[string]string{"us": "user\t", "group add": "add\t", "token add --": "--valid-for\t"} {
+		if _, stdout, _ := runLine(t, "", "__complete "+line); !strings.Contains(stdout, want) {
+			t.Errorf("%s: want %q in:\n%s", line, want, stdout)
+		}
+	}
+}
+
+func TestNoCommandHidesAnother(t *testing.T) {
 	walk(newRoot("v", Streams{}), func(c *cobra.Command) {
 		var names []string
 		for _, sub := range c.Commands() {
-			names = append(append(names, sub.Name()), sub.Aliases...)
+			names = append(names, sub.Name())
 		}
 		if slices.Sort(names); len(slices.Compact(slices.Clone(names))) != len(names) {
 			t.Errorf("%s has a name twice: %v", c.CommandPath(), names)
