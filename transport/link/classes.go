@@ -27,7 +27,6 @@ func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session,
 	if err != nil || class == Control {
 		return control, err
 	}
-	class = control.features.supported(class)
 	e.mu.Lock()
 	if s := p.current(class); s != nil && !s.isExpiring() && !s.predatesOutage(control) && (s.socket == nil || control.socket != nil) {
 		e.mu.Unlock()
@@ -114,8 +113,7 @@ func (s *session) dial(class Class, mayCallBack bool) *classDial {
 }
 
 // askIfSlow asks the peer to dial this node for class, unless the attempt ends soon. The peer's router may block
-// unsolicited packets, or may have assigned an address that the control connection s has not seen yet. Older nodes
-// reject the request.
+// unsolicited packets, or may have assigned an address that the control connection s has not seen yet.
 func (s *session) askIfSlow(attempt context.Context, class Class) {
 	half := s.dialTime() / 2
 	if !sleep(attempt, half) {

@@ -21,14 +21,12 @@ type refusal struct{ error }
 // ourHello returns this node's hello for a connection of the class.
 func (e *Endpoint) ourHello(p *peer, class Class, seq uint64) *hello {
 	e.mu.Lock()
-	h := &hello{Version: helloVersion, Node: e.self, Class: class, Nonce: e.nonce[:], Seq: seq, Features: e.features}
-	if e.features&featureCopies != 0 {
-		h.Era = p.era
-		h.OwnTwins = e.twinsExcept(p)
-		h.IsFenced = p.isFenced()
-		h.Proof = e.proofFor(p)
-		h.YourProofs = p.proofs()
-	}
+	h := &hello{Version: helloVersion, Node: e.self, Class: class, Nonce: e.nonce[:], Seq: seq, Features: allFeatures}
+	h.Era = p.era
+	h.OwnTwins = e.twinsExcept(p)
+	h.IsFenced = p.isFenced()
+	h.Proof = e.proofFor(p)
+	h.YourProofs = p.proofs()
 	e.mu.Unlock()
 	if e.deps.Facts != nil {
 		f := e.deps.Facts(p.id)
@@ -142,7 +140,7 @@ func (e *Endpoint) greetIncoming(ctx context.Context, conn *quic.Conn) error {
 		return err
 	}
 	st.Close()
-	if s.features&featureCopies != 0 && ours.Seen != (Mark{}) {
+	if ours.Seen != (Mark{}) {
 		if theirs.Lacks, err = readLacks(st); err != nil {
 			return err
 		}
@@ -198,7 +196,7 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 		return nil, e.takeTwinMessage(p, theirs.Message)
 	}
 	s := e.newSession(p, conn, theirs, ours.Node, ours.Seq)
-	if s.features&featureCopies != 0 && theirs.Seen != (Mark{}) {
+	if theirs.Seen != (Mark{}) {
 		if err := writeLacks(st, e.lacks(theirs.Seen)); err != nil {
 			return nil, err
 		}

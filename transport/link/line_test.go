@@ -108,8 +108,8 @@ type site struct {
 	senders []*node
 }
 
-// behindLine runs f with connected nodes. prepare, if given, changes them before they start.
-func behindLine(t *testing.T, l *line, senders int, f func(*site), prepare ...func(*site)) {
+// behindLine runs f with connected nodes.
+func behindLine(t *testing.T, l *line, senders int, f func(*site)) {
 	l.random = rand.New(rand.NewPCG(1, 2))
 	run(t, senders+1, func(t *testing.T, w *world) {
 		for i, n := range w.nodes {
@@ -122,9 +122,6 @@ func behindLine(t *testing.T, l *line, senders int, f func(*site), prepare ...fu
 		w.router = func(p *simnet.Packet) bool { return !l.carries(*p) || !l.drops() }
 		for _, n := range w.nodes {
 			n.SetPeers(n.id, w.peers())
-		}
-		for _, p := range prepare {
-			p(s)
 		}
 		for _, n := range w.nodes {
 			go discard(t.Context(), n.listen("sink/1"))

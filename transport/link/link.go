@@ -59,11 +59,11 @@ const (
 	// flow-control window, and a client that stops reading must not block mail.
 	Client Class = 3
 	// Copy is for replicas, backups and other transfers that no user waits for. It yields to all other traffic but keeps
-	// moving, and obeys SetCopyLimits. With an older peer, its streams use the Bulk connection.
+	// moving, and obeys SetCopyLimits.
 	Copy Class = 4
 
 	// Compressed may be added to the class in Dial, as in Bulk|Compressed. Both ends then compress each Write separately
-	// if the peer supports it and the line is slow enough. Write a message in as few pieces as possible, and never together
+	// if the line is slow enough. Write a message in as few pieces as possible, and never together
 	// with another, because the compressed size would reveal what they have in common.
 	Compressed Class = 0x80
 
@@ -229,10 +229,8 @@ type Endpoint struct {
 	nonce  [16]byte // of this boot
 	codec  *codec
 	repair *repair.Layer
-	// features is allFeatures, except in tests of older nodes.
-	features features
-	uplink   uplink
-	copies   throttle // of everything that this node sends in class Copy
+	uplink uplink
+	copies throttle // of everything that this node sends in class Copy
 
 	seq      atomic.Uint64 // numbers the outgoing connections
 	halfOpen atomic.Int64  // incoming handshakes in progress over UDP
@@ -281,7 +279,7 @@ func New(cfg Config, deps Deps) (*Endpoint, error) {
 		return nil, errors.New("link: Conn, Identity and Random are needed")
 	}
 	e := &Endpoint{
-		cfg: cfg, deps: deps, log: deps.Log, features: allFeatures,
+		cfg: cfg, deps: deps, log: deps.Log,
 		peers: map[mesh.NodeID]*peer{}, byKey: map[mesh.KeyHash]*peer{}, services: map[string]*Listener{},
 		splices: map[mesh.NodeID]int{}, routes: map[mesh.NodeID]routeAnswer{}, witnesses: map[*peer]witness{},
 		datagrams: make(chan Datagram, datagramBacklog), joins: make(chan *JoinConn, cfg.Joins),

@@ -9,9 +9,6 @@ func farLine(loss float64) *line {
 	return &line{rate: 20 * mbit, rtt: 150 * time.Millisecond, buffer: 400 * time.Millisecond, loss: loss}
 }
 
-// withoutRepair makes the sink a node of an earlier release.
-func withoutRepair(s *site) { s.sink.features &^= featureRepair }
-
 // sendCounting returns the time and the bytes on the line per byte of data.
 func (s *site) sendCounting(size int) (took time.Duration, cost float64) {
 	before := s.carried()
@@ -35,18 +32,14 @@ func TestRandomLossDoesNotSlowALongLine(t *testing.T) {
 }
 
 func TestParityIsSentOnlyWhereItHelps(t *testing.T) {
-	for name, c := range map[string]struct {
-		line    *line
-		prepare []func(*site)
-	}{
-		"no loss":          {line: farLine(0)},
-		"an older peer":    {line: farLine(0.01), prepare: []func(*site){withoutRepair}},
-		"our own overflow": {line: &line{rate: 2 * mbit, rtt: 30 * time.Millisecond, buffer: 100 * time.Millisecond}},
+	for name, l := range map[string]*line{
+		"no loss":          farLine(0),
+		"our own overflow": {rate: 2 * mbit, rtt: 30 * time.Millisecond, buffer: 100 * time.Millisecond},
 	} {
-		behindLine(t, c.line, 1, func(s *site) {
+		behindLine(t, l, 1, func(s *site) {
 			if _, cost := s.sendCounting(2e6); cost > maxPlainCost {
 				t.Errorf("%s: the line carried %.3f times the data", name, cost)
 			}
-		}, c.prepare...)
+		})
 	}
 }

@@ -57,7 +57,7 @@ func readLacks(r io.Reader) (bool, error) {
 	return b[0] != 0, nil
 }
 
-// AnnounceMark passes a mark to a peer's Deps.Marked. It needs a direct connection, and does nothing for an older peer.
+// AnnounceMark passes a mark to a peer's Deps.Marked. It needs a direct connection.
 func (e *Endpoint) AnnounceMark(ctx context.Context, node mesh.NodeID, m Mark) error {
 	var s *session
 	e.mu.Lock()
@@ -68,16 +68,8 @@ func (e *Endpoint) AnnounceMark(ctx context.Context, node mesh.NodeID, m Mark) e
 	if s == nil {
 		return ErrUnreachable
 	}
-	if s.features&featureCopies == 0 {
-		return nil
-	}
 
-	h := header{kind: kindMark, class: Control, name: string(m.encode())}
-	if s.features&featureMarkChain == 0 {
-		return s.request(ctx, h)
-	}
-
-	c, err := s.openStream(ctx, h)
+	c, err := s.openStream(ctx, header{kind: kindMark, class: Control, name: string(m.encode())})
 	if err != nil {
 		return err
 	}
@@ -113,7 +105,7 @@ func (e *Endpoint) proveHistory(c *Conn, next Mark) error {
 // receiveMark handles kindMark.
 func (e *Endpoint) receiveMark(c *Conn, h header) {
 	defer c.Close()
-	if c.s.features&featureMarkChain != 0 && !e.checkHistory(c) {
+	if !e.checkHistory(c) {
 		c.Reset()
 		return
 	}

@@ -123,8 +123,7 @@ func (s *session) isCongested() bool {
 func (s *session) protectHandshake() {
 	rtt := s.conn.ConnectionStats().MinRTT
 	hasRoom := s.peer.times.isWide(rtt, minHandshakeCost) && !s.isCongested() && !s.peer.isMetered
-	canRepair := s.socket == nil && s.features&featureRepair != 0
-	if hasRoom && canRepair && rtt >= repair.LongRoundTrip {
+	if hasRoom && s.socket == nil && rtt >= repair.LongRoundTrip {
 		s.e.repair.ProtectHandshake(s.conn.RemoteAddr(), s.dialTime())
 	}
 }

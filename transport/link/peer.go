@@ -161,21 +161,19 @@ func (p *peer) markTried() {
 
 // session is a connection that has completed the hello. The fields above the separator are immutable.
 type session struct {
-	e        *Endpoint
-	peer     *peer
-	conn     *quic.Conn
-	socket   *tunnel.Socket // nil over UDP
-	class    Class
-	dialer   mesh.NodeID
-	seq      uint64
-	nonce    [16]byte // of the peer's start
-	machine  uint64   // see hello.machine
-	since    time.Time
-	out      *datagramQueue // control only
-	check    chan struct{}  // control only; see requestCheck
-	features features       // that both ends support
-	// pacers has one for the connection's class, unless that is Control. A Bulk connection to an older peer also has one for Copy.
-	pacers [classes]*pacer
+	e       *Endpoint
+	peer    *peer
+	conn    *quic.Conn
+	socket  *tunnel.Socket // nil over UDP
+	class   Class
+	dialer  mesh.NodeID
+	seq     uint64
+	nonce   [16]byte // of the peer's start
+	machine uint64   // see hello.Era
+	since   time.Time
+	out     *datagramQueue // control only
+	check   chan struct{}  // control only; see requestCheck
+	pacer   *pacer         // nil for Control
 	// --
 	streams  atomic.Int64
 	lastUsed atomic.Int64        // when a stream last began or ended, as a time.Duration after since
@@ -226,8 +224,8 @@ func (s *session) used(delta int64) {
 }
 
 func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.NodeID, seq uint64) *session {
-	s := &session{e: e, peer: p, conn: conn, class: h.Class, features: e.features & h.Features, dialer: dialer, seq: seq,
-		nonce: [16]byte(h.Nonce), machine: h.machine(), since: time.Now(), poke: make(chan struct{}, 1)}
+	s := &session{e: e, peer: p, conn: conn, class: h.Class, dialer: dialer, seq: seq,
+		nonce: [16]byte(h.Nonce), machine: h.Era, since: time.Now(), poke: make(chan struct{}, 1)}
 	if s.class == Control {
 		s.out, s.check = newDatagramQueue(), make(chan struct{}, 1)
 	}
@@ -241,11 +239,9 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.No
 	if control := p.current(Control); control != nil {
 		rtt = min(rtt, control.conn.ConnectionStats().MinRTT)
 	}
-	for class := Bulk; class < classes; class++ {
-		if s.features.supported(class) == s.class {
-			s.pacers[class] = newPacer(class.priority(), conn.ConnectionStats, &e.uplink, rtt, p.windows[class])
-			s.pacers[class].times = p.times
-		}
+	if s.class != Control {
+		s.pacer = newPacer(s.class.priority(), conn.ConnectionStats, &e.uplink, rtt, p.windows[s.class])
+		s.pacer.times = p.times
 	}
 	return s
 }
@@ -350,10 +346,8 @@ func (e *Endpoint) forget(s *session) {
 	e.pastTraffic[s.class] = e.pastTraffic[s.class].plus(s)
 	p.times.observeRTT(s)
 	e.observeClose(s)
-	for class, pace := range s.pacers {
-		if pace != nil {
-			p.windows[class] = cmp.Or(pace.learnedWindow(), p.windows[class])
-		}
+	if s.pacer != nil {
+		p.windows[s.class] = cmp.Or(s.pacer.learnedWindow(), p.windows[s.class])
 	}
 	list := p.sessions[s.class]
 	i := slices.Index(list, s)
@@ -399,11 +393,11 @@ func (s *session) serve(ctx context.Context) {
 		e.spawn(func(context.Context) { s.receiveLargeDatagrams() })
 		if s.socket != nil {
 			e.spawn(s.seekUDP)
-		} else if s.features&featureTunnel != 0 && e.deps.Tunnels != nil {
+		} else if e.deps.Tunnels != nil {
 			e.spawn(func(context.Context) { s.watchUDP() })
 		}
 	}
-	if s.class != Control && s.features&featureRepair != 0 {
+	if s.class != Control {
 		remove := e.repair.Add(s.conn)
 		defer remove()
 	}

@@ -77,7 +77,7 @@ func TestOnlyCongestionControlLimitsMessagesAfterARiseOfTheRoundTrip(t *testing.
 			took := s.send(from, Bulk, message)
 			sessions := from.sessions(s.sink.id)
 			bulk := sessions[len(sessions)-1]
-			window, congestion := bulk.pacers[Bulk].learnedWindow(), bulk.conn.ConnectionStats().CongestionWindow
+			window, congestion := bulk.pacer.learnedWindow(), bulk.conn.ConnectionStats().CongestionWindow
 			if window < float64(congestion) {
 				t.Errorf("200 kB took %v; the pacer allows %.0f bytes in flight, and QUIC %d", took, window, congestion)
 			}
@@ -159,14 +159,12 @@ func TestACopyFillsAnIdleLineWithLittleDelay(t *testing.T) {
 
 func TestACopyYieldsButDoesNotStarve(t *testing.T) {
 	for _, tc := range []struct {
-		name    string
-		sender  int
-		class   Class
-		isOlder bool
+		name   string
+		sender int
+		class  Class
 	}{
-		{"own mail", 0, Bulk, false},
-		{"own mail to an older node", 0, Bulk, true},
-		{"other traffic", 1, Control, false},
+		{"own mail", 0, Bulk},
+		{"other traffic", 1, Control},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			behindLine(t, bloated(), 2, func(s *site) {
@@ -180,10 +178,6 @@ func TestACopyYieldsButDoesNotStarve(t *testing.T) {
 				t.Logf("shares %.2f, then %.2f", beside, after)
 				if beside[0] > 0.15 || beside[0] < 0.01 || beside[1] < 0.7 || after < 0.8 {
 					t.Error("the copy does not yield, starves, or does not resume")
-				}
-			}, func(s *site) {
-				if tc.isOlder {
-					s.sink.features = 0
 				}
 			})
 		})

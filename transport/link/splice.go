@@ -179,14 +179,10 @@ func (e *Endpoint) spliceThrough(ctx context.Context, m, p *peer, service string
 			return ErrNotAdmitted
 		}
 		return nil
-	}, e.features.spliceProtocols()...)
+	}, alpnSplice)
 	t := tls.Client(under, config)
 	err = t.HandshakeContext(ctx)
-	var far features // the far end does not need the class, because the connection determines its pacing
-	if err == nil && t.ConnectionState().NegotiatedProtocol == alpnSpliceZstd {
-		far = featureZstd
-	}
-	inner := header{kind: kindService, class: far.supported(class), name: service}
+	inner := header{kind: kindService, class: class, name: service}
 	if err == nil {
 		// The handshake's context no longer applies, so the header needs a deadline of its own.
 		under.SetWriteDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
@@ -242,7 +238,7 @@ func (c *Conn) untrackSplice() {
 func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 	ctx, cancel := context.WithTimeout(ctx, headerWait)
 	defer cancel()
-	t := tls.Server(under, e.deps.Identity.ServerTLS(e.check, e.features.spliceProtocols()...))
+	t := tls.Server(under, e.deps.Identity.ServerTLS(e.check, alpnSplice))
 	if err := t.HandshakeContext(ctx); err != nil {
 		e.log.Info("spliced stream refused", "peer", h.node.String(), "via", under.peer.id.String(), "err", err)
 		under.reset(streamRefused)

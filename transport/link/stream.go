@@ -29,7 +29,6 @@ type Conn struct {
 	tls    *tls.Conn // for a spliced stream, TLS with the peer over under; otherwise nil
 	under  *Conn
 	peer   *peer
-	class  Class        // selects the pacer and the limits; without Compressed
 	blocks *blockReader // nil unless the stream is compressed
 
 	stall   atomic.Int64 // a time.Duration; see SetStallTimeout
@@ -45,7 +44,7 @@ var _ net.Conn = (*Conn)(nil)
 
 // newConn wraps a stream that the caller has counted with session.used.
 func newConn(s *session, st *quic.Stream) *Conn {
-	return &Conn{s: s, st: st, peer: s.peer, class: s.class, payload: s.e.payloadCounter(purposeLink)}
+	return &Conn{s: s, st: st, peer: s.peer, payload: s.e.payloadCounter(purposeLink)}
 }
 
 // applyHeader turns on compression if the stream's header asks for it.
@@ -141,7 +140,7 @@ func (c *Conn) write(p []byte) (written int, err error) {
 		return c.tls.Write(p)
 	}
 	ctx := c.st.Context() // once it has ended, the stream's Write returns the reason
-	pace, throttles := c.s.pacers[c.class], c.throttles()
+	pace, throttles := c.s.pacer, c.throttles()
 	for {
 		n := len(p) - written
 		for _, t := range throttles {
@@ -171,7 +170,7 @@ func (c *Conn) write(p []byte) (written int, err error) {
 }
 
 func (c *Conn) throttles() []*throttle {
-	if c.class != Copy {
+	if c.s.class != Copy {
 		return nil
 	}
 	return []*throttle{&c.peer.copies, &c.s.e.copies}
@@ -179,7 +178,7 @@ func (c *Conn) throttles() []*throttle {
 
 // isSlow reports whether compression would make the stream faster.
 func (c *Conn) isSlow() bool {
-	pace := c.s.pacers[c.class]
+	pace := c.s.pacer
 	return pace == nil || !pace.isFasterThan(compressorRate) ||
 		slices.ContainsFunc(c.throttles(), func(t *throttle) bool { return t.isBelow(compressorRate) })
 }
@@ -427,10 +426,6 @@ func (s *session) openStream(ctx context.Context, h header) (*Conn, error) {
 		return nil, wireError(err)
 	}
 	c := newConn(s, st)
-	if s.class != Control {
-		c.class = h.class &^ Compressed
-	}
-	h.class = s.features.supported(h.class)
 	c.applyHeader(h)
 	// The header is small, so this does not block, and it is sent together with the next write.
 	if _, err := st.Write(h.encode()); err != nil {

@@ -235,7 +235,7 @@ func (s *session) answers(ctx context.Context) bool {
 	return isStarted && s.await(ctx, d) == nil
 }
 
-// probe makes a request that every version answers.
+// probe makes a request that has no side effects.
 func (s *session) probe(ctx context.Context) error {
 	c, err := s.openStream(ctx, header{kind: kindPeers, class: Control})
 	if err != nil {
@@ -397,7 +397,7 @@ func (e *Endpoint) observeTwins(p *peer, conn *quic.Conn, h *hello) {
 	wasFenced := e.isFenced(p)
 	if p.isFenced() || len(h.OwnTwins) > 0 {
 		p.sight(sighting{
-			machine:  h.machine(),
+			machine:  h.Era,
 			address:  twinAddress(conn),
 			heard:    time.Now(),
 			isTwin:   len(h.OwnTwins) > 0,
@@ -486,14 +486,11 @@ func (e *Endpoint) disconnectFenced() {
 
 // answerTwin finishes an incoming hello that either end refuses. It always returns an error.
 func (e *Endpoint) answerTwin(p *peer, conn *quic.Conn, st *quic.Stream, ours, theirs *hello) error {
-	if theirs.Features&featureCopies == 0 { // it would take an answer for acceptance
-		return refusal{errTwins}
-	}
 	ours.YourTwins = e.twinsSeenFrom(p, conn)
 	e.mu.Lock()
 	message := p.message
 	isMeant := message != nil && slices.ContainsFunc(p.sightings, func(x sighting) bool {
-		return x.machine == theirs.machine() && x.address == message.address
+		return x.machine == theirs.Era && x.address == message.address
 	})
 	e.mu.Unlock()
 	if isMeant {
@@ -527,7 +524,7 @@ func (e *Endpoint) takeTwinMessage(p *peer, message []byte) error {
 }
 
 // SendToTwin passes up to 512 bytes to Deps.TwinMessage at the machine with one of the addresses in PeerInfo.Twins.
-// It returns when that machine has dialed this node and confirmed them, or when ctx ends. An older node never does.
+// It returns when that machine has dialed this node and confirmed them, or when ctx ends.
 func (e *Endpoint) SendToTwin(ctx context.Context, node mesh.NodeID, address string, message []byte) error {
 	if len(message) == 0 || len(message) > maxTwinMessage {
 		return fmt.Errorf("message of %d bytes, want 1 to %d", len(message), maxTwinMessage)

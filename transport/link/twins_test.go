@@ -35,10 +35,6 @@ func TestTwinsAreRefusedUntilOneIsLeft(t *testing.T) {
 	for name, prepare := range map[string]func(original, clone *node){
 		"a copy of the disk":   func(_, _ *node) {},
 		"a copy of the memory": func(original, clone *node) { clone.nonce = original.nonce },
-		"an older version": func(original, clone *node) {
-			original.features &^= featureCopies
-			clone.features &^= featureCopies
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, 3, func(t *testing.T, w *world) {
@@ -60,7 +56,7 @@ func TestTwinsAreRefusedUntilOneIsLeft(t *testing.T) {
 				}
 				_, _, err := a.call(c.id, "echo/1", Bulk, "x")
 				wantErr(t, err, ErrUnreachable)
-				if got := clone.OwnTwins(); name != "an older version" && !slices.Equal(got, []string{want[1], want[0]}) {
+				if got := clone.OwnTwins(); !slices.Equal(got, []string{want[1], want[0]}) {
 					t.Errorf("the clone is told %v", got)
 				}
 				clone.stop()

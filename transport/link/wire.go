@@ -18,44 +18,14 @@ import (
 const (
 	alpnMesh   = "posthouse-mesh/1"
 	alpnJoin   = "posthouse-join/1"
-	alpnSplice = "posthouse-splice/1"
-	// alpnSpliceZstd is alpnSplice between nodes that support featureZstd. A spliced stream has no hello.
-	alpnSpliceZstd = "posthouse-splice/2"
+	alpnSplice = "posthouse-splice/2"
 )
 
-// features is the set of optional capabilities that a node announces in each hello. They are never stored, so a node
-// can roll back to an older version at any time.
+// features is the set of optional capabilities that a node announces in each hello.
 type features uint64
 
-const (
-	featureCopy      features = 1 << iota // the class Copy
-	featureZstd                           // the flag Compressed
-	featureTunnel                         // tunnels, kindEcho and codeSizeLimited
-	featureCopies                         // marks, kindMark, and the fields of the hello that concern twins
-	featureRepair                         // the packets of package repair
-	featureMarkChain                      // kindMark also proves the previous mark
-
-	allFeatures = featureCopy | featureZstd | featureTunnel | featureCopies | featureRepair | featureMarkChain
-)
-
-// supported returns the nearest class that a node with these features understands.
-func (f features) supported(c Class) Class {
-	if f&featureZstd == 0 {
-		c &^= Compressed
-	}
-	if f&featureCopy == 0 && c&^Compressed == Copy {
-		c = Bulk | c&Compressed
-	}
-	return c
-}
-
-// spliceProtocols returns the protocols of a node with these features inside a spliced stream, preferred first.
-func (f features) spliceProtocols() []string {
-	if f&featureZstd == 0 {
-		return []string{alpnSplice}
-	}
-	return []string{alpnSpliceZstd, alpnSplice}
-}
+// allFeatures has the six bits that DESIGN.md lists. Every supported peer has them, but 1.6 uses a capability only if it is announced.
+const allFeatures features = 1<<6 - 1
 
 // Codes with which connections are closed.
 const (
@@ -101,12 +71,12 @@ type hello struct {
 	Lineage   []byte      `cbor:"8,keyasint"`
 	Features  features    `cbor:"9,keyasint,omitempty"`
 
-	// The rest needs featureCopies. Mark and Seen are those of Facts.
+	// Mark and Seen are those of Facts.
 	Mark Mark `cbor:"10,keyasint,omitzero"`
 	Seen Mark `cbor:"11,keyasint,omitzero"`
 	// Lacks answers the dialer's Seen. The dialer answers the acceptor's with one byte after its hello.
 	Lacks bool   `cbor:"12,keyasint,omitempty"`
-	Era   uint64 `cbor:"13,keyasint,omitempty"` // see twins.era
+	Era   uint64 `cbor:"13,keyasint,omitempty"` // differs between two machines with one key; see holdEra
 	// IsFenced means that the sender refuses the receiver's key. YourTwins is set if it has itself seen two machines with it.
 	IsFenced  bool     `cbor:"14,keyasint,omitempty"`
 	YourTwins []string `cbor:"15,keyasint,omitempty"`
@@ -120,14 +90,6 @@ type hello struct {
 
 // refuses reports whether the sender will not use the connection.
 func (h *hello) refuses() bool { return h.IsFenced || len(h.OwnTwins) > 0 }
-
-// machine returns a number that differs between two machines with one key.
-func (h *hello) machine() uint64 {
-	if h.Era != 0 {
-		return h.Era
-	}
-	return binary.BigEndian.Uint64(h.Nonce)
-}
 
 // helloDecoding limits the resources that untrusted input can consume.
 var helloDecoding = func() cbor.DecMode {
@@ -197,15 +159,15 @@ const (
 	kindVia     kind = 2 // forward the rest of this stream to node
 	kindSpliced kind = 3 // forwarded from node; TLS follows, with another header inside
 	kindPeers   kind = 4 // request for the receiver's connected peers
-	// kindCallBack asks the receiver to dial the sender for class, which is not Control. Releases before 1.1 refuse it.
+	// kindCallBack asks the receiver to dial the sender for class, which is not Control.
 	kindCallBack kind = 5
 	// kindIntroduce asks the receiver to send kindSeenAt to both the sender and node. kindSeenAt asks the receiver to
-	// dial node now at the address in name. Releases before 1.1 refuse both.
+	// dial node now at the address in name.
 	kindIntroduce kind = 6
 	kindSeenAt    kind = 7
-	// kindEcho asks the receiver to send back the echoBytes that follow. It needs featureTunnel.
+	// kindEcho asks the receiver to send back the echoBytes that follow.
 	kindEcho kind = 8
-	// kindMark announces the Mark in name. It needs featureCopies.
+	// kindMark announces the Mark in name.
 	kindMark kind = 9
 )
 

@@ -161,7 +161,7 @@ func TestPacketsAreDroppedWhileTheOtherEndDoesNotRead(t *testing.T) {
 	})
 }
 
-// An older node answers with an error page or a redirect to its sign-in page.
+// Another web server answers with an error page or a redirect to its sign-in page.
 func TestDialFailsAtAPortWithoutTunnels(t *testing.T) {
 	for _, handler := range []http.Handler{http.NotFoundHandler(), http.RedirectHandler("https://other.example/", http.StatusFound)} {
 		synctest.Test(t, func(t *testing.T) {
