@@ -116,7 +116,7 @@ type Envelope struct {
 	// collected. IsRead is its state there.
 	ReceivedUnix int64 `cbor:"25,keyasint,omitempty"`
 	IsRead       bool  `cbor:"26,keyasint,omitempty"`
-	// Digest identifies the content of a collected message. It is "" if the recipient's home runs release 1.4.
+	// Digest identifies the content of a collected message. It is "" in mail that was queued by or for release 1.4.
 	Digest string `cbor:"27,keyasint,omitempty"`
 	// MayBeRepeat is set by a home that may have acted on the message before, and lost the record of that in a revert or a
 	// restore. The mail that it causes inherits the mark, and starts on hold for external recipients.

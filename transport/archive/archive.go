@@ -50,7 +50,7 @@ type Record struct {
 	Hash []byte `cbor:"10,keyasint,omitempty"`
 	Size int64  `cbor:"11,keyasint,omitempty"`
 
-	// Releases before 1.6 ignore these three. They precede Text, so that an envelopeReader finds them.
+	// Records from before 1.6 lack these three. They precede Text, so that an envelopeReader finds them.
 	Senders   []mesh.MailboxID `cbor:"16,keyasint,omitempty"` // of Login, and of From unless the sender is external
 	Mailboxes []mesh.MailboxID `cbor:"17,keyasint,omitempty"` // of the recipients in the company, or the one that is held
 	Held      *Held            `cbor:"18,keyasint,omitempty"`

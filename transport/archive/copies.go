@@ -22,7 +22,7 @@ import (
 // Other nodes copy an archive's files incrementally. A request is one line: "list", or a file name and an offset. The
 // response to "list" is a line with the name and size of each file, then an empty line. The response for a file is its
 // bytes from the offset on. A copy ends with the hash of its last record, which is compared first because it covers all
-// earlier records. The response to "digest" is the SHA-256 of the list, or nothing from an older node.
+// earlier records. The response to "digest" is the SHA-256 of the list.
 
 // Service is the name under which streams are opened.
 const Service = "archive/1"
@@ -67,7 +67,7 @@ func serve(c net.Conn, fs log.FS, dir string, contents func() ([]string, int64, 
 	return err
 }
 
-// Digest returns a short value that changes with the names and sizes of an archive's files, or "" if its node is too old.
+// Digest returns a short value that changes with the names and sizes of an archive's files.
 func Digest(ctx context.Context, dial Dial) (digest string, err error) {
 	err = ask(ctx, dial, "digest", func(r io.Reader) error {
 		b, err := io.ReadAll(io.LimitReader(r, sha256.Size))

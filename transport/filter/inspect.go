@@ -45,7 +45,7 @@ const (
 )
 
 // withHold adds a reason for quarantine to a verdict. The stored reason starts with unscannedPrefix, so that only
-// administrators can release the message, even at an office that has been rolled back.
+// administrators can release the message.
 func withHold(v transport.Verdict, reason string) transport.Verdict {
 	if reason != "" {
 		v.Quarantine = strings.TrimSuffix(unscannedPrefix+reason+"; "+v.Quarantine, "; ")

@@ -203,7 +203,7 @@ func (b *Board) keepStream(ctx context.Context, peer mesh.NodeID, up <-chan stru
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > retry { // the peer did not refuse the service, as an older version would
+		if time.Since(began) > retry { // the peer did not refuse the service
 			left = retries
 		}
 		b.d.Logger.Debug("notices end", "peer", b.d.Name(peer), "err", err)

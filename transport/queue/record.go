@@ -39,9 +39,9 @@ type acceptMeta struct {
 	OfferedBy  mesh.NodeID    `cbor:"7,keyasint,omitempty"` // the origin, if this gateway sends for another node
 	Expands    []expandedRcpt `cbor:"8,keyasint,omitempty"`
 	Quarantine string         `cbor:"9,keyasint,omitempty"`  // transport.Verdict.Quarantine
-	Held       []string       `cbor:"10,keyasint,omitempty"` // Message.Held; ignored before 1.4
-	Released   []string       `cbor:"11,keyasint,omitempty"` // Transfer.Released; ignored before 1.6
-	IsCopy     bool           `cbor:"12,keyasint,omitempty"` // accepted by TakeOver; ignored before 1.6
+	Held       []string       `cbor:"10,keyasint,omitempty"` // Message.Held
+	Released   []string       `cbor:"11,keyasint,omitempty"` // Transfer.Released
+	IsCopy     bool           `cbor:"12,keyasint,omitempty"` // accepted by TakeOver
 
 	Routes uint64 `cbor:"-"` // Queue.Routes when the message was routed
 }

@@ -78,7 +78,7 @@ type Offer struct {
 	Peer       mesh.NodeID
 	Envelope   *transport.Envelope
 	Recipients []transport.Recipient
-	// StateIndex is the peer's Deps.StateIndex. It is 0 if the envelope has none, or the peer is older than 1.5.
+	// StateIndex is the peer's Deps.StateIndex. It is 0 if the envelope has none.
 	StateIndex uint64
 }
 
