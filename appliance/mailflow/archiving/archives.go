@@ -67,7 +67,6 @@ type Archives struct {
 
 	starting           sync.Mutex // held while a verification is started
 	verificationWanted task.Signal
-	olderCallers       atomic.Int32 // the calls of verifyHere that are waiting
 
 	exports      exports
 	pauseChanged task.Signal
@@ -102,10 +101,10 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 			api.Archive.Handle(a.status), api.OfficeArchive.Handle(a.here), api.OfficeArchiveExpiry.Handle(a.expiryHere),
 			api.ChangeArchive.HandleWithConfirmation(a.confirmUnlessPaused(confirmReduction), a.change),
 			api.SearchArchive.Handle(a.auditedSearch), api.SearchOfficeArchive.Handle(a.searchHere),
-			api.SearchOfficeArchivePage.Handle(a.serveSearch), api.SearchOfficeArchiveExactly.Handle(a.serveSearch),
+			api.SearchOfficeArchiveExactly.Handle(a.serveSearch),
 			api.ShowArchived.Handle(a.auditedText), api.ShowOfficeArchived.Handle(a.serveText),
 			api.StartArchiveExport.HandleWithConfirmation(a.confirmExport, a.startExport), api.ReadArchiveExport.Handle(a.readExport),
-			api.VerifyArchive.Handle(a.verify), api.VerifyOfficeArchive.Handle(a.verifyHere),
+			api.VerifyArchive.Handle(a.verify),
 			api.ArchiveVerification.Handle(a.check), api.OfficeArchiveVerification.Handle(a.checkHere),
 		},
 		Services: []part.Service{{Name: archive.Service, Serve: func(_ context.Context, c *link.Conn) error {
@@ -313,7 +312,7 @@ func (a *Archives) fetchIfChanged(ctx context.Context, x *domain.Node) {
 		ours, err := a.Env.Disk.ReadDir(a.copyDir(x.ID))
 		return sha256.Sum256(fmt.Append(nil, theirs, ours, err))
 	}
-	if last, _ := a.fetched.Load(x.ID); err == nil && theirs != "" && last == bothSides() {
+	if last, _ := a.fetched.Load(x.ID); err == nil && last == bothSides() {
 		return
 	}
 
@@ -344,8 +343,7 @@ func (a *Archives) fetch(ctx context.Context, x *domain.Node, class link.Class) 
 
 // leaving implements part.Part.RemovalBlocker: an office may leave only when the copies of its archive are complete.
 func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
-	if x, ok := a.state.Node(node); ok && x.Level >= retrievalLevel &&
-		slices.ContainsFunc(a.pendingRetrievals(), func(r retrieval) bool { return r.from == node }) {
+	if slices.ContainsFunc(a.pendingRetrievals(), func(r retrieval) bool { return r.from == node }) {
 		return "archived mail that " + a.Offices.Name() + " has not retrieved yet", nil
 	}
 	if !a.settings().On {

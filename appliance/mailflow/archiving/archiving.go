@@ -72,7 +72,7 @@ func (f Results) Page(after Cursor, newestFirst bool, limit, perArchive int) (pa
 		ms := f[id]
 		slices.SortFunc(ms, func(a, b apitypes.ArchivedMessage) int { return sign * cmp.Compare(a.Number, b.Number) })
 		ms = slices.CompactFunc(ms, func(a, b apitypes.ArchivedMessage) bool { return a.Number == b.Number })
-		ms = slices.DeleteFunc(ms, func(m apitypes.ArchivedMessage) bool { // an older version ignores the cursor
+		ms = slices.DeleteFunc(ms, func(m apitypes.ArchivedMessage) bool { // a faulty office must not repeat a page
 			return after[id] > 0 && sign*cmp.Compare(m.Number, after[id]) <= 0
 		})
 		more[id], f[id] = len(ms) > perArchive, ms[:min(len(ms), perArchive)]
@@ -102,16 +102,4 @@ func (f Results) Page(after Cursor, newestFirst bool, limit, perArchive int) (pa
 		next = nil
 	}
 	return page, next
-}
-
-// IsTruncated reports whether ms contains at least limit messages from a single archive, in which
-// case that archive may have more matches.
-func IsTruncated(ms []apitypes.ArchivedMessage, limit int) bool {
-	count := map[string]int{}
-	for _, m := range ms {
-		if count[m.Copy]++; count[m.Copy] >= limit {
-			return true
-		}
-	}
-	return false
 }

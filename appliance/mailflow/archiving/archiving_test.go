@@ -79,7 +79,7 @@ func TestEachMessageIsOnOnePageInTheOrderOfTime(t *testing.T) {
 	}
 }
 
-// A request without paging gets a fixed number of messages from each office, as in older versions.
+// A request without paging gets a fixed number of messages from each office.
 func TestWithoutPagingEachArchiveHasItsOwnLimit(t *testing.T) {
 	f := Results{}
 	for id, ms := range offices() {

@@ -114,10 +114,10 @@ func (a *Archives) describeLimits(r apitypes.ArchiveSearch, since time.Time) (li
 
 func describeGaps(page apitypes.ArchiveSearchResult) (lines []string) {
 	for _, office := range page.Unreachable {
-		lines = append(lines, fmt.Sprintf("The office %s is unreachable or runs an older version, so archived mail is missing.", office))
+		lines = append(lines, fmt.Sprintf("The office %s is unreachable, so archived mail is missing.", office))
 	}
 	for _, office := range page.FromCopies {
-		lines = append(lines, fmt.Sprintf("The office %s is unreachable or runs an older version. "+
+		lines = append(lines, fmt.Sprintf("The office %s is unreachable. "+
 			"A copy of its archive was used, which may lack its latest mail.", office))
 	}
 	return lines

@@ -14,7 +14,7 @@ import (
 )
 
 // This file has what a legal hold needs from the archive. While a hold exists, the stored settings say that all mail is kept
-// forever, which older offices obey too.
+// forever.
 
 // pausedExpiry exists while a legal hold does. It holds the retention period that applies afterward, as JSON.
 var pausedExpiry = setting.Key[*pause]{Name: "archive.later", Codec: setting.JSON[*pause](),
@@ -29,7 +29,7 @@ func (a *Archives) isPaused() bool { return pausedExpiry.IsStored(a.state) }
 // RetentionDays returns the retention period that applies without a legal hold, or 0 for forever.
 func (a *Archives) RetentionDays() int {
 	state := setting.Snapshot(a.state)
-	if p := pausedExpiry.Get(state); p != nil && !archiveDays.IsStored(state) { // an older office may have set it since
+	if p := pausedExpiry.Get(state); p != nil && !archiveDays.IsStored(state) { // see enforcePause
 		return p.Days
 	}
 	return archiveDays.Get(state)
@@ -55,7 +55,7 @@ func (a *Archives) ResumeExpiry(changes map[string]string) {
 	pausedExpiry.Remove(changes)
 }
 
-// enforcePause undoes a change of the settings by an office that was rolled back, and so does not know of the hold.
+// enforcePause repairs the settings of a company in which release 1.5, which knows no holds, has changed them.
 func (a *Archives) enforcePause(ctx context.Context) error {
 	isChanged := !archiveOn.Get(a.state) || archiveOutside.Get(a.state) || archiveDays.IsStored(a.state)
 	if !a.isPaused() || !isChanged {

@@ -17,13 +17,9 @@ import (
 // that keep the archive of a former office complete their copies from each other. What no other office stores goes into
 // the backup.
 
-const (
-	// copyService serves this office's copy of an archive. A stream begins with the ID of the archive's office (8 bytes,
-	// big-endian) and continues as archive.Service does.
-	copyService = "archive-copy/1"
-	// retrievalLevel is the domain.Level from which an office has copyService.
-	retrievalLevel = 5
-)
+// copyService serves this office's copy of an archive. A stream begins with the ID of the archive's office (8 bytes,
+// big-endian) and continues as archive.Service does.
+const copyService = "archive-copy/1"
 
 // retrieval is the transfer of one archive's missing records from one candidate. It is needed once in each epoch.
 type retrieval struct {
@@ -65,7 +61,7 @@ func (a *Archives) pendingRetrievals() (pending []retrieval) {
 // retrieve performs the pending retrievals. One that is interrupted resumes at the same byte.
 func (a *Archives) retrieve(ctx context.Context) (next time.Duration, _ error) {
 	for _, r := range a.pendingRetrievals() {
-		if x, ok := a.state.Node(r.from); !ok || x.Level < retrievalLevel || !a.Offices.IsReachable(r.from) || a.Store.Journal().Full() {
+		if !a.Offices.IsReachable(r.from) || a.Store.Journal().Full() {
 			continue
 		}
 		if err := a.retrieveOne(ctx, r); err == nil {

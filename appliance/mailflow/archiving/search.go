@@ -2,7 +2,6 @@ package archiving
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,7 +44,7 @@ func (a *Archives) find(ctx context.Context, dir string, of mesh.NodeID, q apity
 	return out, err
 }
 
-// searchHere serves older offices, which have no paging, and callers that search one office.
+// searchHere implements api.SearchOfficeArchive, which searches one office without paging.
 func (a *Archives) searchHere(ctx context.Context, r apitypes.ArchiveSearch) ([]apitypes.ArchivedMessage, error) {
 	r.Limit = maxArchived
 	return a.serveSearch(ctx, apitypes.OfficeArchiveSearch{ArchiveSearch: r})
@@ -113,18 +112,14 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch, person 
 	q.User = ""
 	q.Addresses = nil
 	q.Page, q.Limit = "", each+1
-	found, older := Results{}, ""
+	found := Results{}
 	look := func() ([]string, error) {
-		return api.CallAll(ctx, a.Offices, searchLimit, func(ctx context.Context, c *api.Client) (officeMatches, error) {
-			return a.searchOffice(ctx, c, q)
-		}, func(ctx context.Context) (officeMatches, error) {
-			messages, err := a.lookHere(ctx, q)
-			return officeMatches{messages: messages}, err
-		}, func(office string, matches officeMatches) {
-			if matches.isTruncated {
-				older = office
-			}
-			a.addMatches(found, office, matches.messages, len(q.Copies) > 0)
+		return api.CallAll(ctx, a.Offices, searchLimit, func(ctx context.Context, c *api.Client) ([]apitypes.ArchivedMessage, error) {
+			return api.SearchOfficeArchiveExactly.Call(ctx, c, q)
+		}, func(ctx context.Context) ([]apitypes.ArchivedMessage, error) {
+			return a.lookHere(ctx, q)
+		}, func(office string, messages []apitypes.ArchivedMessage) {
+			a.addMatches(found, office, messages, len(q.Copies) > 0)
 		})
 	}
 	// An office that completes its archive during the search must count as incomplete, so this comes first.
@@ -161,11 +156,6 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch, person 
 		if _, err := look(); err != nil {
 			return out, err
 		}
-	}
-	if older != "" && r.Limit > 0 { // a request without paging gets the truncated result
-		return out, apitypes.Errorf(apitypes.Unavailable, "office.old",
-			"The search at the office %s matches more than %d messages, and the version of Posthouse there cannot show more.", older, maxArchived).
-			WithNext("Update Posthouse at %s, or search a shorter date range.", older)
 	}
 	page, next := found.Page(seen, r.NewestFirst, most, each)
 	if out.Messages = page; next != nil {
@@ -233,11 +223,7 @@ func (a *Archives) text(ctx context.Context, r apitypes.ArchivedRef) (apitypes.A
 		if err != nil {
 			return apitypes.ArchivedContent{}, err
 		}
-		content, err := api.ShowOfficeArchived.Call(ctx, a.Offices.APIClient(ctx, x), r)
-		if errors.Is(err, api.ErrUnknownPath) {
-			return api.ShowArchived.Call(ctx, a.Offices.APIClient(ctx, x), r)
-		}
-		return content, err
+		return api.ShowOfficeArchived.Call(ctx, a.Offices.APIClient(ctx, x), r)
 	}
 	if err := a.own.RecordAccess(apitypes.ActorFromContext(ctx).Name, fmt.Sprintf("read %s %d", r.Office, r.Number)); err != nil {
 		return apitypes.ArchivedContent{}, err

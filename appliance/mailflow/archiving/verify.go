@@ -2,7 +2,6 @@ package archiving
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,9 +79,7 @@ func (a *Archives) runVerification(ctx context.Context) (time.Duration, error) {
 	pause := func() error {
 		v.Percent = int(min(99, 100*(v.DoneBytes+v.Current.Bytes)/max(totalBytes, 1)))
 		verificationKey.Set(a.LastStatus, v)
-		if a.olderCallers.Load() == 0 {
-			sleep(ctx, min(time.Since(restedAt), maxRest))
-		}
+		sleep(ctx, min(time.Since(restedAt), maxRest))
 		restedAt = time.Now()
 		return ctx.Err()
 	}
@@ -167,25 +164,14 @@ func (a *Archives) checkHere(ctx context.Context, r apitypes.ArchiveCheckRequest
 
 // check implements api.ArchiveVerification.
 func (a *Archives) check(ctx context.Context, r apitypes.ArchiveCheckRequest) (out apitypes.ArchiveCheck, err error) {
-	callRemote := func(ctx context.Context, c *api.Client) (*apitypes.OfficeArchiveCheck, error) {
-		check, err := api.OfficeArchiveVerification.Call(ctx, c, r)
-		if errors.Is(err, api.ErrUnknownPath) {
-			return nil, nil
-		}
-		return &check, err
+	callRemote := func(ctx context.Context, c *api.Client) (apitypes.OfficeArchiveCheck, error) {
+		return api.OfficeArchiveVerification.Call(ctx, c, r)
 	}
-	runLocal := func(ctx context.Context) (*apitypes.OfficeArchiveCheck, error) {
-		check, err := a.checkHere(ctx, r)
-		return &check, err
-	}
+	runLocal := func(ctx context.Context) (apitypes.OfficeArchiveCheck, error) { return a.checkHere(ctx, r) }
 
 	out.Archives = []apitypes.VerifiedArchive{}
 	out.Unreachable, err = api.CallAll(ctx, a.Offices, api.OfficeTimeout+quickResult, callRemote, runLocal,
-		func(office string, check *apitypes.OfficeArchiveCheck) {
-			if check == nil {
-				out.Outdated = append(out.Outdated, office)
-				return
-			}
+		func(office string, check apitypes.OfficeArchiveCheck) {
 			out.Archives = append(out.Archives, check.Archives...)
 			if check.IsRunning {
 				out.Running = append(out.Running, apitypes.ArchiveProgress{Office: office, Percent: check.Percent})
@@ -200,7 +186,6 @@ func sortCheck(c *apitypes.ArchiveCheck) {
 		return strings.Compare(a.Office+a.StoredAt, b.Office+b.StoredAt)
 	})
 	slices.SortFunc(c.Running, func(a, b apitypes.ArchiveProgress) int { return strings.Compare(a.Office, b.Office) })
-	slices.Sort(c.Outdated)
 }
 
 // checkFunc calls api.OfficeArchiveVerification at one office.
@@ -227,17 +212,6 @@ func (call checkFunc) await(ctx context.Context, check apitypes.OfficeArchiveChe
 	return check.Archives, nil
 }
 
-// verifyHere implements api.VerifyOfficeArchive. Releases before 1.6 wait only 10 minutes for it, so the verification does not rest.
-func (a *Archives) verifyHere(ctx context.Context) ([]apitypes.VerifiedArchive, error) {
-	a.olderCallers.Add(1)
-	defer a.olderCallers.Add(-1)
-	check, err := a.checkHere(ctx, apitypes.ArchiveCheckRequest{Start: true})
-	if err != nil {
-		return nil, err
-	}
-	return checkFunc(a.checkHere).await(ctx, check)
-}
-
 func verifyOffice(ctx context.Context, c *api.Client) ([]apitypes.VerifiedArchive, error) {
 	call := checkFunc(func(ctx context.Context, r apitypes.ArchiveCheckRequest) (apitypes.OfficeArchiveCheck, error) {
 		ctx, cancel := context.WithTimeout(ctx, silenceLimit)
@@ -246,9 +220,6 @@ func verifyOffice(ctx context.Context, c *api.Client) ([]apitypes.VerifiedArchiv
 	})
 
 	check, err := call(ctx, apitypes.ArchiveCheckRequest{Start: true})
-	if errors.Is(err, api.ErrUnknownPath) {
-		return api.VerifyOfficeArchive.Call(ctx, c)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package archiving
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
@@ -60,13 +58,9 @@ func TestLongVerificationSurvivesARestartAndShowsItsProgress(t *testing.T) {
 		const files = 100
 		ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
 		office := parttest.NewOffice(t)
-		branch, older := office.AddOffice("plzen", false), office.AddOffice("zlin", false)
+		branch := office.AddOffice("plzen", false)
 		hq, disk := startVerifier(office, simfs.New()), newSlowDisk(t, files)
 		startVerifier(branch, disk)
-		older.Serve(part.Part{Ops: []api.Route{api.VerifyOfficeArchive.Handle(func(ctx context.Context) ([]apitypes.VerifiedArchive, error) {
-			sleep(ctx, time.Hour)
-			return []apitypes.VerifiedArchive{{Office: "zlin", StoredAt: "zlin", Records: 7}}, ctx.Err()
-		})}})
 
 		began, result := time.Now(), make(chan apitypes.ArchiveCheck)
 		go func() {
@@ -79,7 +73,7 @@ func TestLongVerificationSurvivesARestartAndShowsItsProgress(t *testing.T) {
 
 		time.Sleep(files / 2 * (time.Minute + maxRest))
 		status, err := hq.check(ctx, apitypes.ArchiveCheckRequest{})
-		if got := fmt.Sprint(status.Running, status.Outdated); err != nil || got != "[{plzen 50}] [zlin]" {
+		if got := fmt.Sprint(status.Running); err != nil || got != "[{plzen 50}]" {
 			t.Errorf("halfway: %s, %v", got, err)
 		}
 		branch.IsCutOff.Store(true)
@@ -96,7 +90,7 @@ func TestLongVerificationSurvivesARestartAndShowsItsProgress(t *testing.T) {
 				originals = append(originals, fmt.Sprint(a.Office, len(a.Problems)))
 			}
 		}
-		if fmt.Sprint(originals) != "[hq0 plzen1 zlin0]" || len(check.Unreachable) > 0 {
+		if fmt.Sprint(originals) != "[hq0 plzen1]" || len(check.Unreachable) > 0 {
 			t.Errorf("result: %+v", check)
 		}
 		if took := time.Since(began); disk.opens.Load() > files+1 || took < files*(time.Minute+maxRest) {
