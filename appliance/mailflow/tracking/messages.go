@@ -66,7 +66,7 @@ const (
 
 const chunkPrefix = "history/"
 
-// historyRows are the delivery history. The From headers follow in a second stream, which is ignored before 1.3.
+// historyRows are the delivery history. The From headers follow in a second stream, which rows from before 1.3 lack.
 var historyRows = setting.Row{Name: chunkPrefix}
 
 // Declared lists what the package stores.

@@ -85,7 +85,7 @@ func (h *History) Passed(m transport.Passed) {
 const shownEvents = 200
 
 // quiet are the routine commands that nodes issue themselves. The overview omits them.
-var quiet = []domain.Kind{domain.KindReportVersion, domain.KindReseal, domain.KindRenewNode}
+var quiet = []domain.Kind{domain.KindReportVersion, domain.KindReseal, domain.KindRenewNode, domain.KindFinalize}
 
 // overview implements api.Overview.
 func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {

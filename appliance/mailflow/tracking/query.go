@@ -86,23 +86,6 @@ func signedInUser(action, by string) string {
 	return by
 }
 
-// isNearMiss reports whether an older office has found m only because one of its addresses resembles one in r.
-func isNearMiss(r apitypes.TraceRequest, m *apitypes.TracedMessage) bool {
-	senders, others := []string{m.From, m.Author, m.AuthorName}, []string{m.Subject}
-	var recipients []string
-	for _, s := range m.Steps {
-		recipients = append(recipients, s.To...)
-		if s.Action == accepted {
-			others = append(others, s.Detail)
-			senders = append(senders, signedInUser(s.Action, s.By))
-		}
-	}
-
-	return textsearch.Words(r.Sender, plain).IsNearMiss(senders...) ||
-		textsearch.Words(r.Recipient, plain).IsNearMiss(recipients...) ||
-		textsearch.Words(r.Text, plain).IsNearMiss(slices.Concat(senders, recipients, others)...)
-}
-
 // match returns the newest messages whose steps, as each supplies them, satisfy q. It returns one more than
 // apitypes.MaxTraceMatches if there are that many.
 func (q Query) match(each func(func(*Step)) error) ([]string, error) {

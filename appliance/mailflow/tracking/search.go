@@ -22,31 +22,17 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		return t, err
 	}
 	var mu sync.Mutex
-	var older []apitypes.TracedMessage
 	found := map[string]*apitypes.TracedMessage{}
-	silent, err := api.CallAll(ctx, tr.Offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) (matches, error) {
-		ids, err := api.OfficeTraceMatches.Call(ctx, c, r)
-		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "request" && !r.DelayedUntil.IsZero() {
-			known := r
-			known.DelayedUntil = time.Time{} // release 1.3 refuses the field
-			ids, err = api.OfficeTraceMatches.Call(ctx, c, known)
-		}
-		if errors.Is(err, api.ErrUnknownPath) {
-			return tr.searchOlder(ctx, c, r)
-		}
-		return matches{ids: ids}, err
-	}, func(ctx context.Context) (matches, error) {
-		ids, err := tr.matchesHere(ctx, r)
-		return matches{ids: ids}, err
-	}, func(office string, m matches) {
-		t.IsLimited = t.IsLimited || len(m.ids) > apitypes.MaxTraceMatches || len(m.older) == apitypes.MaxTraceMatches
-		for _, id := range m.ids[:min(len(m.ids), apitypes.MaxTraceMatches)] {
+	silent, err := api.CallAll(ctx, tr.Offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) ([]string, error) {
+		return api.OfficeTraceMatches.Call(ctx, c, r)
+	}, func(ctx context.Context) ([]string, error) {
+		return tr.matchesHere(ctx, r)
+	}, func(_ string, ids []string) {
+		t.IsLimited = t.IsLimited || len(ids) > apitypes.MaxTraceMatches
+		for _, id := range ids[:min(len(ids), apitypes.MaxTraceMatches)] {
 			if len(id) <= maxIDBytes {
 				found[id] = &apitypes.TracedMessage{ID: id}
 			}
-		}
-		if m.isOutdated {
-			t.Outdated, older = append(t.Outdated, office), append(older, recordedBy(office, m.older)...)
 		}
 	})
 	t.Since, t.Unreachable = r.Since, silent
@@ -58,9 +44,9 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 	if err != nil {
 		return t, err
 	}
-	merge(found, append(here, older...))
+	merge(found, here)
 	silent = tr.Offices.CallOthers(ctx, api.OfficeTimeout, func(ctx context.Context, office string, c *api.Client) error {
-		if slices.Contains(t.Unreachable, office) || slices.Contains(t.Outdated, office) {
+		if slices.Contains(t.Unreachable, office) {
 			return nil
 		}
 		messages, err := api.OfficeTraceSteps.Call(ctx, c, selection)
@@ -76,10 +62,6 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 	err = tr.addQueued(ctx, found)
 	for _, id := range selection.IDs {
 		m := found[id]
-		if isNearMiss(r, m) {
-			continue
-		}
-
 		m.Steps = SimplifySteps(m.Steps)
 		if !r.DelayedUntil.IsZero() && !wasDelayed(m, r.DelayedUntil) {
 			continue
@@ -106,13 +88,6 @@ func wasDelayed(m *apitypes.TracedMessage, until time.Time) bool {
 
 // maxIDBytes bounds the message IDs that another office can make this one pass on.
 const maxIDBytes = 64
-
-// matches is an office's response to a search.
-type matches struct {
-	ids        []string
-	isOutdated bool
-	older      []apitypes.TracedMessage // the steps, which an outdated office sends at once
-}
 
 // check validates a request and sets its Since. It restricts an office administrator's search to that office's users, so
 // that other mail does not use up the limit.
@@ -213,7 +188,7 @@ func (tr tracing) stepsHere(_ context.Context, r apitypes.TraceSelection) ([]api
 	return out, err
 }
 
-// here implements api.OfficeTrace, which older offices call.
+// here implements api.OfficeTrace.
 func (tr tracing) here(ctx context.Context, r apitypes.TraceRequest) ([]apitypes.TracedMessage, error) {
 	if err := cmp.Or(tr.Lifecycle.CheckStarted(), tr.check(ctx, &r)); err != nil {
 		return nil, err
@@ -223,25 +198,6 @@ func (tr tracing) here(ctx context.Context, r apitypes.TraceRequest) ([]apitypes
 		return nil, err
 	}
 	return tr.stepsHere(ctx, apitypes.TraceSelection{IDs: ids[:min(len(ids), apitypes.MaxTraceMatches)], Since: r.Since})
-}
-
-// searchOlder searches an office that accepts only words and days, and applies the other conditions to its response.
-func (tr tracing) searchOlder(ctx context.Context, c *api.Client, r apitypes.TraceRequest) (matches, error) {
-	words := cmp.Or(strings.TrimSpace(r.Text+" "+r.Sender+" "+r.Recipient), "@") // every address contains it
-	messages, err := api.OfficeTrace.Call(ctx, c, apitypes.TraceRequest{Text: words, Days: int(tr.h.now().Sub(r.Since).Hours()/24) + 1})
-	if err != nil {
-		return matches{}, err
-	}
-	r.Text, messages = "", messages[:min(len(messages), apitypes.MaxTraceMatches)]
-	ids, err := tr.query(r).match(func(f func(*Step)) error {
-		for _, m := range messages {
-			for _, s := range m.Steps {
-				f(&Step{MessageID: m.ID, At: s.At.Unix(), From: m.From, To: s.To})
-			}
-		}
-		return nil
-	})
-	return matches{ids: ids, isOutdated: true, older: messages}, err
 }
 
 // recordedBy names an office in the steps that it has sent, so that it cannot report in another's name.

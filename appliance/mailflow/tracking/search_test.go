@@ -15,7 +15,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/google/go-cmp/cmp"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
@@ -187,29 +186,6 @@ func TestTraceAcrossOffices(t *testing.T) {
 	}
 }
 
-func TestTraceSendsAnOlderOfficeOnlyTheFieldsThatItKnows(t *testing.T) {
-	office := parttest.NewOffice(t)
-	hq := newTracing(office)
-	var requests []apitypes.TraceRequest
-	message := func(subject, action, to string) apitypes.TracedMessage {
-		return apitypes.TracedMessage{ID: subject, Subject: subject, From: "joe@example.net",
-			Steps: []apitypes.TraceStep{{At: time.Now(), Action: action, To: []string{to}}}}
-	}
-	office.AddOffice("old", true).Open(part.Part{Ops: []api.Route{api.OfficeTrace.Handle(
-		func(_ context.Context, r apitypes.TraceRequest) ([]apitypes.TracedMessage, error) {
-			requests = append(requests, r)
-			return []apitypes.TracedMessage{message("a", ActionRejected, "ida@x"), message("b", delivered, "ida@x"),
-				message("c", ActionRejected, "jan@x")}, nil
-		})}})
-	got, found := outcomes(t.Context(), t, hq, apitypes.TraceRequest{Recipient: "ida", Status: "rejected", Since: time.Now().Add(-time.Hour)})
-	if got != "a rejected" || !slices.Equal(found.Outdated, []string{"old"}) || len(found.Unreachable) > 0 {
-		t.Errorf("got %q: %+v", got, found)
-	}
-	if want := []apitypes.TraceRequest{{Text: "ida", Days: 1}}; !slices.Equal(requests, want) { // the empty fields are not sent
-		t.Errorf("the older office received %+v", requests)
-	}
-}
-
 func TestARejectedMessageIsFoundByItsAuthor(t *testing.T) {
 	office := parttest.NewOffice(t)
 	tr := newTracing(office)
@@ -258,26 +234,18 @@ func TestQuarantineStepHasItsOwnTime(t *testing.T) {
 
 func TestWholeAddressTracesOnlyItsMail(t *testing.T) {
 	const anna, joanna = "anna@company.test", "joanna@company.test"
-	office := parttest.NewOffice(t)
-	olderOffice := office.AddOffice("older", true)
-	hq, older := newTracing(office), newTracing(olderOffice)
-	olderOffice.Serve(part.Part{Ops: []api.Route{
-		api.OfficeTraceMatches.Handle(func(context.Context, apitypes.TraceRequest) ([]string, error) { return []string{"c", "d"}, nil }),
-		api.OfficeTraceSteps.Handle(older.stepsHere),
-	}})
+	hq := newTracing(parttest.NewOffice(t))
 
-	deliver := func(tr tracing, id, address string) {
-		tr.h.Add(Step{MessageID: id, Subject: id, Action: delivered, From: address, Author: address, To: []string{address}})
+	deliver := func(id, address string) {
+		hq.h.Add(Step{MessageID: id, Subject: id, Action: delivered, From: address, Author: address, To: []string{address}})
 	}
-	deliver(hq, "a", anna)
+	deliver("a", anna)
 	for i := range apitypes.MaxTraceMatches {
-		deliver(hq, fmt.Sprint(i), joanna)
+		deliver(fmt.Sprint(i), joanna)
 	}
-	deliver(older, "c", anna)
-	deliver(older, "d", joanna)
 
 	for _, r := range []apitypes.TraceRequest{{Text: anna}, {Sender: anna}, {Recipient: anna}} {
-		if got, found := outcomes(t.Context(), t, hq, r); got != "a delivered; c delivered" || found.IsLimited {
+		if got, found := outcomes(t.Context(), t, hq, r); got != "a delivered" || found.IsLimited {
 			t.Errorf("%+v: got %.80q", r, got)
 		}
 	}
