@@ -1,7 +1,6 @@
 package collect
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -20,13 +19,9 @@ const (
 	skipped   byte = 's'
 )
 
-const (
-	// maxReplacements stops the copies of a message that the provider returns differently each time, and that could
-	// therefore never be deleted.
-	maxReplacements = 2
-	// maxRemembered is the number of digests above which a memory drops those of unlisted messages.
-	maxRemembered = 100_000
-)
+// maxReplacements stops the copies of a message that the provider returns differently each time, and that could
+// therefore never be deleted.
+const maxReplacements = 2
 
 var errIncomplete = errors.New("the response is incomplete")
 
@@ -51,9 +46,7 @@ type message struct {
 	state byte
 	// isKeyUsed is set if a message may have been accepted under key.
 	isKeyUsed bool
-	// rememberedDigest is the digest that belongs to last, if only the master has it.
-	rememberedDigest string
-	batch            batch
+	batch     batch
 }
 
 // memory is what a run leaves to the next one. Losing it loses no mail.
@@ -62,21 +55,12 @@ type memory struct {
 	failures map[string]int
 	// replacements counts the comparisons in a row that found new content, by UID.
 	replacements map[string]int
-	// remembered replaces the digest rows of a home that runs release 1.4, by UID.
-	remembered map[string]rememberedContent
 	// postponed is the batch for which the provider allowed no further session. The next run begins with it.
 	postponed batch
 }
 
-type rememberedContent struct {
-	id     transport.MessageID
-	digest string
-	// sizeBytes is unknownSize once the UID has left the provider.
-	sizeBytes int64
-}
-
 func newMemory() *memory {
-	return &memory{failures: map[string]int{}, replacements: map[string]int{}, remembered: map[string]rememberedContent{}}
+	return &memory{failures: map[string]int{}, replacements: map[string]int{}}
 }
 
 // forgetUnlisted updates the memory for the UIDs that have left the provider.
@@ -84,17 +68,6 @@ func (mem *memory) forgetUnlisted(listed map[string]*message) {
 	isUnlisted := func(uid string, _ int) bool { return listed[uid] == nil }
 	maps.DeleteFunc(mem.failures, isUnlisted)
 	maps.DeleteFunc(mem.replacements, isUnlisted)
-
-	for uid, content := range mem.remembered {
-		switch {
-		case listed[uid] != nil:
-		case len(mem.remembered) > maxRemembered:
-			delete(mem.remembered, uid)
-		default:
-			content.sizeBytes = unknownSize
-			mem.remembered[uid] = content
-		}
-	}
 }
 
 // classify decides what to do with each listed message. It reads the queue before it asks the home, so that it cannot miss a
@@ -115,18 +88,13 @@ func (r *run) classify(ctx context.Context) (err error) {
 		Account:     r.id(),
 		Quarantined: map[transport.MessageID]bool{},
 	}
-	var otherKeys []transport.MessageID // their receipts must stay for a master of release 1.4
 	for _, listed := range r.listed {
 		m := r.messages[listed.UID]
 		r.query.Listed = append(r.query.Listed, m.last.ID)
-		if m.last.ID != m.key {
-			otherKeys = append(otherKeys, m.key)
-		}
 		if r.queue[m.last.ID].IsQuarantined {
 			r.query.Quarantined[m.last.ID] = true
 		}
 	}
-	r.query.Listed = append(r.query.Listed, otherKeys...)
 	states, err := r.askForReceipts(ctx)
 	if err != nil {
 		return err
@@ -142,14 +110,11 @@ func (r *run) classify(ctx context.Context) (err error) {
 	return nil
 }
 
-// matchListing fills r.messages with what the home's digest rows, or else the master's memory, show.
+// matchListing fills r.messages with what the home's digest rows show.
 func (r *run) matchListing(ctx context.Context) error {
 	q := newMatchQuery(r.account, r.to.Mailbox, r.listed)
 	result, err := r.match(ctx, q)
-	r.isHomeOlder = errors.Is(err, peer.ErrOlder)
 	switch {
-	case r.isHomeOlder:
-		result.Matches = bytes.Repeat([]byte{noDigest}, len(q.Keys))
 	case err != nil:
 		return r.homeError(err)
 	case len(result.Matches) != len(q.Keys), result.Ages != nil && len(result.Ages) != len(q.Keys), result.NeedsOldListing:
@@ -164,17 +129,6 @@ func (r *run) matchListing(ctx context.Context) error {
 		}
 		m.last.ID = cmp.Or(result.IDs[i], m.key)
 		r.messages[listed.UID] = m
-
-		content, isRemembered := r.remembered[listed.UID]
-		if !isRemembered || m.match != noDigest {
-			continue
-		}
-		m.last.ID = content.id
-		m.rememberedDigest = content.digest
-		m.match = maybeReused
-		if content.sizeBytes == listed.SizeBytes {
-			m.match = stillListed
-		}
 	}
 	return nil
 }
@@ -241,19 +195,8 @@ func (r *run) identify(ctx context.Context, listed imapfetch.InboxMessage, m *me
 		SizeBytes: listed.SizeBytes,
 		IsKeyUsed: m.isKeyUsed,
 	}
-
-	var found identity
-	switch {
-	case digest == m.rememberedDigest:
-		found = m.last
-	case r.isHomeOlder:
-		found = identity{ID: q.newID(), State: noReceipt}
-	default:
-		found, err := identifyCall.Local(r.serveIdentify).Do(ctx, r.h.Offices, r.to.Home, q)
-		return found, r.homeError(err)
-	}
-	r.remembered[listed.UID] = rememberedContent{found.ID, digest, listed.SizeBytes}
-	return found, nil
+	found, err := identifyCall.Local(r.serveIdentify).Do(ctx, r.h.Offices, r.to.Home, q)
+	return found, r.homeError(err)
 }
 
 func (r *run) askForReceipts(ctx context.Context) ([]byte, error) {

@@ -25,9 +25,8 @@ import (
 )
 
 const (
-	requiredLevel = 6
-	maxAccounts   = 100
-	maxPieces     = 12
+	maxAccounts = 100
+	maxPieces   = 12
 	// workers is the number of mailboxes that are fetched at once, so that a silent server does not hold up the others.
 	workers = 4
 )
@@ -35,9 +34,9 @@ const (
 var (
 	// accountsKey holds the collected mailboxes as a JSON array.
 	accountsKey = setting.Key[[]account]{Name: "collect.mailboxes.", Codec: setting.JSON[[]account](), Pieces: setting.Numbered(maxPieces),
-		Level: requiredLevel, Label: setting.Label{Name: "collected mailboxes", IsSecondary: true}}
+		Label: setting.Label{Name: "collected mailboxes", IsSecondary: true}}
 	// passwords holds the password of a collected mailbox. The suffix is a hash of its protocol, host and user name.
-	passwords = setting.Secret{Name: "collect.password.", Owner: "collected mailbox", Level: requiredLevel,
+	passwords = setting.Secret{Name: "collect.password.", Owner: "collected mailbox",
 		Label: setting.Label{Name: "collected mailboxes", IsSecondary: true},
 		AfterTheft: setting.Advice{Subject: passwordOwner,
 			Text: "Change the password of the collected mailbox %s at its provider, and enter the new one in Posthouse."}}
@@ -130,7 +129,7 @@ func (s *Service) Part() part.Part {
 			api.AddCollectedMailbox.HandleWithConfirmation(s.confirmSaving, atMaster(s, api.AddCollectedMailbox, s.add)),
 			api.ChangeCollectedMailbox.HandleWithConfirmation(s.confirmSaving, atMaster(s, api.ChangeCollectedMailbox, s.change)),
 			api.RemoveCollectedMailbox.HandleWithConfirmation(s.confirmRemoval, api.NoResult(s.remove)),
-			api.CollectNow.Handle(s.routeCollectNow),
+			api.CollectNow.Handle(atMaster(s, api.CollectNow, api.NoResult(s.collectNow))),
 		},
 		Calls: []peer.Endpoint{
 			receiptsCall.Handle(s.h.Offices, s.serveReceipts),

@@ -12,13 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/peer"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
-	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
@@ -33,16 +31,6 @@ func TestAStoredPasswordNeverGoesToAnotherServer(t *testing.T) {
 		if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Code != "collect.login" {
 			t.Errorf("%+v: got %v", c, err)
 		}
-	}
-}
-
-func TestCollectingRequiresUpdatedOffices(t *testing.T) {
-	office := parttest.NewOffice(t)
-	office.Apply(&domain.ReportVersion{Node: office.ID, Version: "1.3", Level: requiredLevel - 1})
-	s := New(office.Host(), Deps{})
-	_, err := atMaster(s, api.AddCollectedMailbox, s.add)(t.Context(), apitypes.CollectedMailboxChange{})
-	if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Code != "collect.older" {
-		t.Errorf("got %v", err)
 	}
 }
 

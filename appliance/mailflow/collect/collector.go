@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
@@ -15,8 +14,8 @@ import (
 // standbyInterval is how often a candidate checks whether it must collect in the master's place.
 const standbyInterval = time.Minute
 
-// collector returns the office that fetches the mail, or 0. That is the master, unless its disk is full or its version
-// too old, and another candidate can do it. It does no harm if two offices briefly disagree.
+// collector returns the office that fetches the mail, or 0. That is the master, unless its disk is full and another
+// candidate can do it. It does no harm if two offices briefly disagree.
 func (s *Service) collector() mesh.NodeID {
 	master, hasMaster := s.state.Node(s.h.Offices.Master())
 	if !hasMaster {
@@ -31,15 +30,11 @@ func (s *Service) collector() mesh.NodeID {
 			return x.ID
 		}
 	}
-	if master.Level < requiredLevel {
-		return 0
-	}
 	return master.ID // its runs report the disk
 }
 
 func (s *Service) canCollect(x *domain.Node) bool {
-	isFull := s.d.IsDiskFull != nil && s.d.IsDiskFull(x.ID)
-	return x.Level >= requiredLevel && !isFull
+	return s.d.IsDiskFull == nil || !s.d.IsDiskFull(x.ID)
 }
 
 func (s *Service) isCollector() bool { return s.collector() == s.h.Offices.Self() }
@@ -75,20 +70,12 @@ func (s *Service) serveRuns(_ context.Context, _ peer.Caller, ref apitypes.Colle
 // addLastRuns completes the mailboxes at an office that does not collect. It adds nothing if the collector does not respond.
 func (s *Service) addLastRuns(ctx context.Context, all []apitypes.CollectedMailbox) {
 	collector := s.collector()
-	master := s.h.Offices.Master()
-	if collector == master || collector == s.h.Offices.Self() {
+	if collector == s.h.Offices.Master() || collector == s.h.Offices.Self() {
 		return
 	}
 
-	var runs map[string]*apitypes.CollectRun
-	if collector != 0 {
-		runs, _ = runsCall.Do(ctx, s.h.Offices, collector, apitypes.CollectedMailboxRef{})
-	}
+	runs, _ := runsCall.Do(ctx, s.h.Offices, collector, apitypes.CollectedMailboxRef{})
 	for i := range all {
 		all[i].LastRun = runs[all[i].Name]
-		if collector == 0 && !all[i].Disabled {
-			text := phrase.New("No mail is collected, because %s runs an older version of Posthouse.", s.state.NodeName(master))
-			all[i].LastRun = &apitypes.CollectRun{Error: text.String()}
-		}
 	}
 }

@@ -42,7 +42,7 @@ var (
 		Timeout: time.Minute}
 )
 
-// identityRows are the digest, size and message ID for each of a provider's IDs. Ignored before 1.5.
+// identityRows are the digest, size and message ID for each of a provider's IDs.
 var identityRows = setting.MailboxRow{Name: "collected/digests/"}
 
 // matchQuery asks a home to compare a provider's listing with its digest rows.
@@ -279,9 +279,6 @@ func (s *Service) serveIdentify(ctx context.Context, _ peer.Caller, q identifyQu
 	}
 	if state == delivered && string(receipt) != string(delivered) {
 		changes[receipts+row.ID.String()] = []byte{delivered}
-	}
-	if state == delivered && !q.IsKeyUsed { // a master of release 1.4 knows the message only by its key
-		changes[receipts+q.Key.String()] = []byte{delivered}
 	}
 	return identity{row.ID, state}, writeReceipts(ctx, s.h.Store.Rows(), q.Mailbox, changes)
 }

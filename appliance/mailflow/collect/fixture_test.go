@@ -15,7 +15,6 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/gate"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/mailflow/collect/providertest"
@@ -33,7 +32,6 @@ type fixture struct {
 	t            *testing.T
 	master, home *parttest.Office
 	service      *Service // at the master
-	homePart     part.Part
 	user         *domain.User
 	account      account
 
@@ -82,8 +80,8 @@ func newFixture(t *testing.T, scheme string, isDeleting bool) *fixture {
 	f.restartMaster()
 
 	f.home = f.master.AddOffice("plzen", false)
-	f.homePart = New(f.home.Host(), Deps{IsLive: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }}).Part()
-	f.home.Open(f.homePart)
+	homePart := New(f.home.Host(), Deps{IsLive: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }}).Part()
+	f.home.Open(homePart)
 	f.user = f.home.AddUser("eva")
 	f.must(f.home.Mail.Create(t.Context(), f.user.Mailbox, 0))
 
@@ -123,9 +121,6 @@ func (f *fixture) confirm(context.Context) error {
 	}
 	return nil
 }
-
-// rollBackHome makes the home serve only what release 1.4 serves.
-func (f *fixture) rollBackHome() { f.home.Serve(part.Part{Calls: f.homePart.Calls[:1]}) }
 
 func (f *fixture) checkSingle() error {
 	if f.isTwin {
@@ -239,7 +234,7 @@ func (f *fixture) run(count int) apitypes.CollectRun {
 	return apitypes.CollectRun{}
 }
 
-// runRelease14 does what a master of release 1.4 does without deletion, until the home has the receipts.
+// runRelease14 collects as release 1.4 did without deletion, which leaves receipts but no digests.
 func (f *fixture) runRelease14() {
 	q := receiptQuery{Mailbox: f.user.Mailbox, Account: f.account.id()}
 	for _, m := range f.Messages {

@@ -1,7 +1,6 @@
 package collect
 
 import (
-	"strings"
 	"testing"
 
 	"posthouse/appliance/core/part"
@@ -95,17 +94,10 @@ func TestAnotherCandidateCollectsWhileTheMasterCannot(t *testing.T) {
 		if got := f.service.collector(); got != f.master.ID {
 			f.t.Errorf("without another candidate, the collector is %v", got)
 		}
-		f.fullDisk = 0
-
-		f.master.Apply(&domain.ReportVersion{Node: f.master.ID, Version: "1.3", Level: requiredLevel - 1})
-		all, err := f.service.list(f.t.Context())
-		if err != nil || !strings.Contains(all[0].LastRun.Error, "hq runs an older version") {
-			f.t.Errorf("the list is %+v, %v", all[0].LastRun, err)
-		}
 
 		praha := f.master.AddOffice("praha", true)
 		if got := f.service.collector(); got != praha.ID {
-			f.t.Errorf("beside an older master, the collector is %v", got)
+			f.t.Errorf("beside a master with a full disk, the collector is %v", got)
 		}
 	})
 }

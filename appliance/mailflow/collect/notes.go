@@ -10,7 +10,7 @@ import (
 	"posthouse/transport"
 )
 
-// quarantineRows are the machines whose quarantines have collected messages. Ignored before 1.5.
+// quarantineRows are the machines whose quarantines have collected messages.
 var quarantineRows = setting.MailboxRow{Name: "collected/notes/"}
 
 // note is what the home knows about a quarantined message, which another master may fetch again. Its

@@ -30,7 +30,7 @@ const maxClockSkew = time.Hour
 var oldCall = peer.Call[oldListing, peer.None]{Path: "/offices/collect/old", From: peer.Candidates, MaxBytes: 96 << 20,
 	Timeout: 5 * time.Minute}
 
-// initialIDRows are the IDs that were at the provider when its mailbox was added. Ignored before 1.5.
+// initialIDRows are the IDs that were at the provider when its mailbox was added.
 var initialIDRows = setting.MailboxRow{Name: "collected/old/"}
 
 // oldListing replaces the old mail of an account.
@@ -85,7 +85,7 @@ func (s *Service) addAges(q matchQuery, digests map[string]digestRow, result *ma
 	if err != nil {
 		return err
 	}
-	// Release 1.4 drops Since from the accounts that it saves.
+	// An account that release 1.4 has saved has no Since.
 	result.NeedsOldListing = q.Since != 0 && string(since) != strconv.FormatInt(q.Since, 10)
 	if result.NeedsOldListing {
 		return nil

@@ -90,8 +90,8 @@ func TestOnlyNewMailCanBeCollected(t *testing.T) {
 		})
 	}
 
-	forEachProtocol(t, "not for an older home", false, func(f *fixture) {
-		f.rollBackHome()
+	forEachProtocol(t, "not for an unreachable home", false, func(f *fixture) {
+		f.home.IsCutOff.Store(true)
 		if _, err := f.addAgain(true); err == nil || !strings.Contains(err.Error(), "plzen must be reachable") {
 			f.t.Errorf("got %v", err)
 		}

@@ -12,7 +12,6 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/imapfetch"
 	"posthouse/mesh/domain"
@@ -28,9 +27,6 @@ const (
 // atMaster returns a handler that performs op at the master, which is the office that must reach the provider.
 func atMaster[Q, R any](s *Service, op api.Op[Q, R], perform func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (response R, _ error) {
-		if err := officelevel.Require(s.state.Members(), requiredLevel, "collect.older"); err != nil {
-			return response, err
-		}
 		isLocal, err := s.h.Offices.CallMaster(api.WithConfirmer(ctx, nil), func(ctx context.Context, master *api.Client) (err error) {
 			response, err = op.Call(ctx, master, q)
 			return err
@@ -278,16 +274,6 @@ func (s *Service) remove(ctx context.Context, ref apitypes.CollectedMailboxRef) 
 		s.audit(ctx, fmt.Sprintf("Removed the collected mailbox %s", ref.Name))
 	}
 	return err
-}
-
-// routeCollectNow goes directly to the collector where it can, so that an older office, even the master, does not prevent a run.
-func (s *Service) routeCollectNow(ctx context.Context, ref apitypes.CollectedMailboxRef) (api.None, error) {
-	collector := s.collector()
-	needsNoMaster := collector == s.h.Offices.Self() || collector != s.h.Offices.Master()
-	if collector != 0 && needsNoMaster && s.h.Offices.IsCandidate(s.h.Offices.Self()) {
-		return api.None{}, s.collectNow(ctx, ref)
-	}
-	return atMaster(s, api.CollectNow, api.NoResult(s.collectNow))(ctx, ref)
 }
 
 func (s *Service) collectNow(ctx context.Context, ref apitypes.CollectedMailboxRef) error {

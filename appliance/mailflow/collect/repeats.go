@@ -14,7 +14,7 @@ import (
 // A revert or a restore takes the receipts with the mail, so the mail is collected again. It also takes the records of what was
 // forwarded and answered. Any message in the first listing afterward may therefore have been acted on.
 
-// repeatRows are the IDs that were at the provider after the mailbox's last revert or restore. Ignored before 1.6.
+// repeatRows are the IDs that were at the provider after the mailbox's last revert or restore.
 var repeatRows = setting.MailboxRow{Name: "collected/repeats/"}
 
 // possibleRepeats is an account's row: the mailbox's epoch at the last listing, in big-endian order, and then the keys.

@@ -47,8 +47,6 @@ type run struct {
 	// queue has the messages in this office's queue and quarantine.
 	queue map[transport.MessageID]QueuedMessage
 	query receiptQuery
-	// isHomeOlder is set if the home runs release 1.4, and so stores no digests.
-	isHomeOlder bool
 
 	result apitypes.CollectRun
 	// unverified counts the messages that would be deleted if their content could be compared.
@@ -323,9 +321,7 @@ func (r *run) accept(ctx context.Context, found identity, listed imapfetch.Inbox
 		Collected: r.query.Account,
 		Helo:      r.inbox.Host(),
 		Body:      transport.Body8Bit,
-	}
-	if r.remembered[listed.UID].digest != text.digest { // otherwise the home has no digest row
-		env.Digest = text.digest
+		Digest:    text.digest,
 	}
 	r.markIfOld(env, listed, text)
 

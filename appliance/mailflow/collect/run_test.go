@@ -103,7 +103,6 @@ func TestAMessageIsNotCollectedTwice(t *testing.T) {
 		if last := f.run(2); last.Delivered != 4 {
 			f.t.Errorf("the last run is %+v", last)
 		}
-		f.runRelease14()
 		f.expect("a b b c", "a b b c")
 	})
 
@@ -148,7 +147,7 @@ func TestCollectingSurvivesARestartAfterEachStep(t *testing.T) {
 	})
 }
 
-func TestCollectingBesideRelease14(t *testing.T) {
+func TestCollectingAfterRelease14(t *testing.T) {
 	forEachProtocol(t, "a receipt without a digest deletes nothing", true, func(f *fixture) {
 		f.Put(1, "a")
 		f.runRelease14()
@@ -172,12 +171,11 @@ func TestCollectingBesideRelease14(t *testing.T) {
 		})
 	}
 
-	forEachProtocol(t, "masters take turns", false, func(f *fixture) {
+	forEachProtocol(t, "its messages are not collected again", false, func(f *fixture) {
 		f.Put(1, "a")
 		f.runRelease14()
 		f.Put(2, "b")
 		f.run(2)
-		f.runRelease14()
 
 		listed := f.Messages
 		f.Messages = nil
@@ -189,28 +187,8 @@ func TestCollectingBesideRelease14(t *testing.T) {
 		f.run(2)
 		f.home.ClockOffset.Add(int64(31 * 24 * time.Hour))
 		f.run(1)
-		f.runRelease14()
 		f.expect("a b cc", "a cc")
 		f.expectAlerts()
-	})
-
-	forEachProtocol(t, "the home is older", true, func(f *fixture) {
-		f.rollBackHome()
-		for _, subject := range []string{"a", "b"} {
-			f.Put(1, subject)
-			f.run(2)
-		}
-		f.expect("a b", "")
-
-		f.Put(2, "c")
-		f.run(1)
-		f.restartMaster()
-		f.Put(3, "d")
-		f.run(1)
-		f.home.Serve(f.homePart)
-		f.run(2)
-		f.expect("a b c d", "c")
-		f.expectAlerts(alerts.CollectionUnverified)
 	})
 }
 

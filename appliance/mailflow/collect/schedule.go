@@ -226,7 +226,7 @@ func (s *Service) lastRun(a account) *apitypes.CollectRun {
 	}
 
 	postponed := *cmp.Or(last, new(apitypes.CollectRun))
-	postponed.Error = reason // older offices show only this
+	postponed.Error = reason
 	postponed.PostponedUntil = s.h.Now().Add(max(time.Until(j.start()), 0))
 	return &postponed
 }
