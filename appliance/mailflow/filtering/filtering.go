@@ -62,7 +62,7 @@ var (
 	hourlyOption = setting.Key[string]{Name: "filter.hourly", Codec: setting.Text,
 		Label: setting.Label{Name: "hourly limit for external recipients"}}
 	// branchHourlyOption limits the external recipients per branch-only office and hour.
-	branchHourlyOption = setting.Key[string]{Name: "filter.branch-hourly", Codec: setting.Text, Level: branchLimitLevel,
+	branchHourlyOption = setting.Key[string]{Name: "filter.branch-hourly", Codec: setting.Text,
 		Label: setting.Label{Name: "hourly limit for branch-only offices"}}
 	// zipOption is "yes" if zip files are searched for blocked attachment types.
 	zipOption = setting.Key[string]{Name: "filter.inspect-zip", Codec: setting.Text,
@@ -80,7 +80,7 @@ var (
 		Label: setting.Label{Name: "score for definite spam"}}
 	// senderLists holds the allowed and blocked senders. Package filter formats the pieces, which have no brackets.
 	senderLists = setting.Key[string]{Name: filter.SendersKey, Codec: setting.Text, Pieces: setting.Numbered(filter.SenderValues),
-		Level: requiredLevel, Label: setting.Label{Name: "sender lists", IsSecondary: true}}
+		Label: setting.Label{Name: "sender lists", IsSecondary: true}}
 )
 
 // Declared lists what the package stores in the domain state.
@@ -292,6 +292,9 @@ func (f *Filter) status() apitypes.Filter {
 	return out
 }
 
+// sparseOptions are stored only if they differ from their defaults.
+var sparseOptions = []string{"inspect-zip", "encrypted-archives", "junk-score", "spam-score", "branch-hourly"}
+
 // change implements api.ChangeFilter.
 func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apitypes.Filter, error) {
 	stored, values := Declared.Values(f.state), map[string]string{}
@@ -304,13 +307,8 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 		if err := o.Validate(v); err != nil {
 			return apitypes.Filter{}, apitypes.Errorf(apitypes.Usage, "filter.setting", "%s: %v.", name, err)
 		}
-		if level, needsLevel := optionLevels[name]; needsLevel {
-			if v == o.Default {
-				v = ""
-			}
-			if err := f.checkLevel(level); err != nil && v != "" && v != stored[o.Key()] {
-				return apitypes.Filter{}, err
-			}
+		if v == o.Default && slices.Contains(sparseOptions, name) {
+			v = ""
 		}
 		if err := Declared.Put(values, o.Key(), v); err != nil {
 			return apitypes.Filter{}, err
@@ -329,7 +327,7 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 			return apitypes.Filter{}, err
 		}
 	}
-	err := f.explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
+	err := explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
 		c := &domain.SetSettings{Values: maps.Clone(values)}
 		for _, o := range filter.Options {
 			if edited, isSet := values[o.Key()]; isSet && slices.Contains([]string{"allow", "block", "attachments"}, o.Name) {

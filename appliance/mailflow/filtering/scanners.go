@@ -50,15 +50,11 @@ func (f *Filter) company(ctx context.Context) (out apitypes.CompanyFilter, err e
 // office queries only itself.
 func (f *Filter) everywhere(ctx context.Context, add func(apitypes.OfficeFilter)) (silent []string, err error) {
 	there := func(ctx context.Context, c *api.Client) (*apitypes.ScannerStatus, error) {
-		if x, err := api.Filter.Call(ctx, c); err != nil || x.Scanners != nil {
-			return x.Scanners, err
+		x, err := api.Filter.Call(ctx, c)
+		if err == nil && x.Scanners == nil {
+			err = errors.New("the response lacks the state of the scanners")
 		}
-		// An older office reveals only whether rspamd responds.
-		_, err := api.TestFilter.Call(ctx, c, apitypes.FilterTest{Text: []byte("Subject: Posthouse tests the filter\r\n\r\n")})
-		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "filter.down" {
-			return &apitypes.ScannerStatus{State: apitypes.ScannersUnavailable, Text: unanswered, NextStep: asRoot + "systemctl start rspamd"}, nil
-		}
-		return &apitypes.ScannerStatus{State: apitypes.ScannersWorking, Text: "rspamd is running"}, err
+		return x.Scanners, err
 	}
 	return api.CallAll(ctx, f.Offices, api.OfficeTimeout, there,
 		func(ctx context.Context) (*apitypes.ScannerStatus, error) { return f.programs(ctx), nil },

@@ -8,35 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/mesh/domain"
 	"posthouse/transport/filter"
 )
 
-const (
-	// requiredLevel is the domain.Level from which an office enforces the sender lists and levelOptions.
-	requiredLevel = 4
-	// editTimeout covers an election and the commit.
-	editTimeout = 20 * time.Second
-)
-
-// branchLimitLevel is the domain.Level from which a gateway applies branchHourlyOption.
-const branchLimitLevel = 8
-
-// optionLevels has the options that need a level at every office. Their defaults are not stored.
-var optionLevels = map[string]uint32{
-	"inspect-zip":        requiredLevel,
-	"encrypted-archives": requiredLevel,
-	"junk-score":         requiredLevel,
-	"spam-score":         requiredLevel,
-	"branch-hourly":      branchLimitLevel,
-}
-
-func (f *Filter) checkLevel(level uint32) error {
-	return officelevel.Require(f.state.Members(), level, "filter.older")
-}
+// editTimeout covers an election and the commit.
+const editTimeout = 20 * time.Second
 
 // listSenders implements api.Senders.
 func (f *Filter) listSenders(context.Context) (apitypes.SenderLists, error) {
@@ -52,46 +30,23 @@ func (f *Filter) listSenders(context.Context) (apitypes.SenderLists, error) {
 	return lists, nil
 }
 
-// changeSenders implements api.ChangeSenders. It leaves the change to the master, because an older
-// master would ignore the condition of a write from here, but does apply its own changes one at a time.
+var errNoMaster = apitypes.Errorf(apitypes.Unavailable, "senders.unavailable",
+	"The master office did not confirm the change to the sender lists. Try again later.")
+
+// changeSenders implements api.ChangeSenders.
 func (f *Filter) changeSenders(ctx context.Context, change apitypes.SenderChange) (result apitypes.SenderChangeResult, err error) {
 	wanted, err := parseSenderChange(change)
 	if err != nil {
 		return result, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, editTimeout)
-	defer cancel()
-	isMaster, err := f.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
-		result, err = api.ChangeSenders.Call(ctx, master, change)
-		return err
-	})
-	// If the master has been rolled back, entries can still be removed from here.
-	if !isMaster && !errors.Is(err, api.ErrUnknownPath) {
-		if _, isForUser := errors.AsType[*apitypes.Error](err); err != nil && !isForUser {
-			f.Log.Info("the master did not confirm a change of the sender lists", "err", err)
-			err = errNoMaster
-		}
-		return result, err
-	}
-	return f.storeSenders(ctx, wanted)
-}
 
-var errNoMaster = apitypes.Errorf(apitypes.Unavailable, "senders.unavailable",
-	"The master office did not confirm the change to the sender lists. Try again later.")
-
-// storeSenders applies a change to the current lists.
-func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (result apitypes.SenderChangeResult, err error) {
 	// A proposed change takes effect even if the caller hangs up, so its details must still reach the audit log.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
 	defer cancel()
-	err = f.explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
+	err = explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
 		senders := filter.Parse(Declared.Values(f.state)).Senders
 		result = applySenderChange(senders, wanted)
-		if len(result.Allowed)+len(result.Blocked) > 0 {
-			if err := f.checkLevel(requiredLevel); err != nil {
-				return nil, err
-			}
-		} else if len(result.Removed) == 0 {
+		if len(result.Allowed)+len(result.Blocked)+len(result.Removed) == 0 {
 			return nil, nil
 		}
 		values, err := senders.Encode()
@@ -123,10 +78,10 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (resul
 }
 
 // explainLimit returns the error of a change of the settings, with advice if they are full.
-func (f *Filter) explainLimit(result domain.Result, err error) error {
+func explainLimit(result domain.Result, err error) error {
 	if result.Code == domain.Limit {
-		return officelevel.SuggestFinalizing(f.state, apitypes.Errorf(apitypes.Conflict, "filter.full",
-			"There is not enough space in the company's settings for this change. Remove senders or other settings that you no longer need."))
+		return apitypes.Errorf(apitypes.Conflict, "filter.full",
+			"There is not enough space in the company's settings for this change. Remove senders or other settings that you no longer need.")
 	}
 	return err
 }

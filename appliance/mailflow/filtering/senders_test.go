@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh/domain"
-	"posthouse/transport/filter"
 )
 
 // interruptedCompany calls hangUp between the commit of a change and its confirmation.
@@ -31,7 +31,7 @@ func TestSenderChangeIsAuditedIfTheCallerHangsUp(t *testing.T) {
 	defer cancel()
 	h := o.Host()
 	h.Company = interruptedCompany{h.Company, cancel}
-	if _, err := New(h, Deps{}).storeSenders(ctx, filter.Senders{"spam.example": filter.Blocked}); err != nil {
+	if _, err := New(h, Deps{}).changeSenders(ctx, apitypes.SenderChange{Block: []string{"spam.example"}}); err != nil {
 		t.Fatal(err)
 	}
 	if audit := strings.Join(o.Audit(), "\n"); !strings.Contains(audit, "spam.example") {
