@@ -28,7 +28,7 @@ type Deps struct {
 	Store delivery.Store
 	// IsRolledBack reports whether an office is running from an older copy of its disk.
 	IsRolledBack func(mesh.NodeID) bool
-	// IsDowngraded reports whether an office is running a version that cannot read the company's data.
+	// IsDowngraded reports whether an office is running a version below domain.MinLevel.
 	IsDowngraded func(mesh.NodeID) bool
 	// IsDiskFull reports whether an office has announced that its disk is full.
 	IsDiskFull func(mesh.NodeID) bool
@@ -99,7 +99,7 @@ func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (rel
 		return nil, errors.New("the office is running from an older copy of its disk; mail is queued until it has resynchronized")
 	}
 	if s.d.IsDowngraded(to) {
-		return nil, errors.New("the office was rolled back after the update was finalized; mail is queued until it is updated")
+		return nil, errors.New("the office runs a version older than 1.6 and must be updated; mail is queued until then")
 	}
 	if s.d.IsDiskFull(to) {
 		return nil, errors.New("the office's disk is full; mail is queued until it reports free space")
