@@ -49,7 +49,7 @@ func LoadIndex(ctx context.Context, mail access.Mail, m *access.Message) (*Conte
 
 func load(ctx context.Context, mail access.Mail, m *access.Message, references func(string) []string) (*Content, error) {
 	s := newSource(ctx, mail, m)
-	if !s.hasOffsets && m.Size <= maxReparsedBytes {
+	if s.structure == nil {
 		if err := s.reparse(); err != nil {
 			s.close()
 			return nil, err

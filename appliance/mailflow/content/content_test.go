@@ -58,24 +58,6 @@ func connect(mail access.Mail) (access.Mail, *office) {
 	return access.NewClient("brno", access.Path, mesh.MailboxID{0: 1}, o), o
 }
 
-// releasedMail reports only the fields of Part that the released version has.
-type releasedMail struct{ access.Mail }
-
-func (r releasedMail) Message(ctx context.Context, id access.ID) (*access.Message, error) {
-	var strip func(p *access.Part)
-	strip = func(p *access.Part) {
-		p.Params, p.Disposition, p.Encoding, p.Start, p.End, p.IsCut = nil, "", "", 0, 0, false
-		for i := range p.Parts {
-			strip(&p.Parts[i])
-		}
-	}
-	m, err := r.Mail.Message(ctx, id)
-	if err == nil {
-		strip(m.Body)
-	}
-	return m, err
-}
-
 func store(t *testing.T, mail access.Mail, parts ...string) *access.Message {
 	raw := "Content-Type: multipart/related; boundary=b\r\n\r\n--b\r\n" + strings.Join(parts, "\r\n--b\r\n") + "\r\n--b--\r\n"
 	id, err := mail.Add(t.Context(), "INBOX", access.NewMessage{Content: strings.NewReader(raw)})
@@ -111,39 +93,27 @@ func readAll(p *Part) (string, error) {
 func TestLoadAtAnyOffice(t *testing.T) {
 	local := newMailbox(t)
 	remote, _ := connect(local)
-	released, _ := connect(releasedMail{local})
 	const want = `1 text/html; charset=utf-8 "<img src=cid:a><svg><img src=cid:b>" | 2 image/png "a" | 3 image/png "b"` +
-		` 4 text/csv; charset=windows-1250%s "\x8aroub" 5 application/zip "begin 644 a"`
-	for _, c := range []struct {
-		name    string
-		mail    access.Mail
-		padding int
-		params  string
-	}{
-		{"local", local, 0, "; header=present"},
-		{"remote", remote, 0, "; header=present"},
-		{"released", released, 0, "; header=present"},
-		{"released, large", released, maxReparsedBytes, ""},
-	} {
-		got := mustLoad(t, c.mail, store(t, c.mail,
+		` 4 text/csv; charset=windows-1250; header=present "\x8aroub" 5 application/zip "begin 644 a" |`
+	for name, mail := range map[string]access.Mail{"local": local, "remote": remote} {
+		got := mustLoad(t, mail, store(t, mail,
 			"Content-Type: text/html; charset=utf-8\r\n\r\n<img src=cid:a><svg><img src=cid:b>",
 			"Content-Type: image/png\r\nContent-ID: <a>\r\n\r\na", "Content-Type: image/png\r\nContent-ID: <b>\r\n\r\nb",
-			"Content-Type: text/csv; charset=windows-1250; header=present; name=a.csv\r\nContent-Transfer-Encoding: base64\r\n\r\ninJvdWI="+
-				strings.Repeat(" ", c.padding),
+			"Content-Type: text/csv; charset=windows-1250; header=present; name=a.csv\r\nContent-Transfer-Encoding: base64\r\n\r\ninJvdWI=",
 			"Content-Type: application/zip\r\nContent-Transfer-Encoding: x-uuencode\r\n\r\nbegin 644 a"))
 		var words []string
 		for _, parts := range [][]*Part{got.Texts, got.Images, got.Attachments} {
 			for _, p := range parts {
 				data, err := readAll(p)
 				if err != nil {
-					t.Fatalf("%s: %v", c.name, err)
+					t.Fatalf("%s: %v", name, err)
 				}
 				words = append(words, fmt.Sprintf("%s %s %q", p.ID, p.ContentType(), data))
 			}
 			words = append(words, "|")
 		}
-		if got, want := strings.Join(words, " "), fmt.Sprintf(want, c.params)+" |"; got != want {
-			t.Errorf("%s:\ngot  %s\nwant %s", c.name, got, want)
+		if got := strings.Join(words, " "); got != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", name, got, want)
 		}
 	}
 }
@@ -155,17 +125,15 @@ func TestReadingAllPartsTakesFewRequests(t *testing.T) {
 	for i := range 900 {
 		parts = append(parts, "Content-Type: application/zip\r\n\r\n"+body(i))
 	}
-	for name, mail := range map[string]access.Mail{"current": local, "released": releasedMail{local}} {
-		client, office := connect(mail)
-		c := mustLoad(t, client, store(t, client, parts...))
-		for i, p := range c.Attachments {
-			if got, err := readAll(p); got != body(i) || err != nil {
-				t.Fatalf("%s: part %s is %.20q, %v", name, p.ID, got, err)
-			}
+	client, office := connect(local)
+	c := mustLoad(t, client, store(t, client, parts...))
+	for i, p := range c.Attachments {
+		if got, err := readAll(p); got != body(i) || err != nil {
+			t.Fatalf("part %s is %.20q, %v", p.ID, got, err)
 		}
-		if len(c.Attachments) != len(parts) || office.requests > 2*maxSingleOpens {
-			t.Errorf("%s: %d requests for %d attachments", name, office.requests, len(c.Attachments))
-		}
+	}
+	if len(c.Attachments) != len(parts) || office.requests > 2*maxSingleOpens {
+		t.Errorf("%d requests for %d attachments", office.requests, len(c.Attachments))
 	}
 }
 

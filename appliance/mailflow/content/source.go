@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"
@@ -18,9 +16,6 @@ const (
 	// maxSingleOpens is how many parts are requested one by one. Each request decodes the message's
 	// whole structure, so further parts are read from the raw message instead.
 	maxSingleOpens = 8
-	// maxReparsedBytes is the size up to which a message from an older office is fetched and parsed
-	// here, because that office reports only some Content-Type parameters.
-	maxReparsedBytes = 1 << 20
 	// maxSkippedBytes is the longest gap that is read rather than skipped by seeking, which costs a
 	// request if the mailbox is at another office.
 	maxSkippedBytes = 256 << 10
@@ -35,8 +30,6 @@ type source struct {
 	id         access.ID
 	size       int64
 	structure  *mime.Structure
-	hasOffsets bool // structure locates the parts within raw
-	isReparsed bool
 	hasCRLines bool // the message's lines end in CR alone, which ReadAt turns into LF
 	opens      int
 
@@ -46,11 +39,9 @@ type source struct {
 
 func newSource(ctx context.Context, mail access.Mail, m *access.Message) *source {
 	s := &source{ctx: ctx, mail: mail, id: m.ID, size: m.Size}
-	body := m.Body
-	if body == nil {
-		body = &access.Part{Type: "text/plain"}
+	if m.Body != nil {
+		s.structure = &mime.Structure{Envelope: m.Envelope, Root: m.Body.Tree(), Cut: m.Body.IsCut}
 	}
-	s.structure, s.hasOffsets = &mime.Structure{Envelope: m.Envelope, Root: body.Tree(), Cut: body.IsCut}, body.HasOffsets()
 	return s
 }
 
@@ -58,20 +49,20 @@ func (s *source) message() display.Message {
 	return display.Message{Structure: s.structure, Size: s.size, Open: s.open}
 }
 
-// reparse replaces the structure that an older office reported.
+// reparse reads the structure from the raw message.
 func (s *source) reparse() error {
 	structure, err := mime.Parse(s, s.size)
 	if err != nil {
 		return fmt.Errorf("read message %s: %w", s.id, err)
 	}
-	s.structure, s.hasOffsets, s.isReparsed = structure, true, true
+	s.structure = structure
 	return nil
 }
 
 // repairLineEnds parses the message again if its lines end in CR alone, as on the classic Mac OS. It
 // was stored as one header line without a body.
 func (s *source) repairLineEnds() error {
-	if root := s.structure.Root; len(root.Children) > 0 || root.End > root.Body || !s.hasOffsets {
+	if root := s.structure.Root; len(root.Children) > 0 || root.End > root.Body {
 		return nil
 	}
 	start := make([]byte, min(s.size, maxLineBytes))
@@ -91,21 +82,6 @@ func (s *source) open(number string, p *mime.Part) (io.ReadSeekCloser, error) {
 		// A part in an unknown encoding can still be read from the raw message.
 		if r, err := s.mail.Open(s.ctx, s.id, number); !errors.Is(err, access.ErrUnknownEncoding) {
 			return r, err
-		}
-	}
-	if !s.hasOffsets {
-		if err := s.reparse(); err != nil {
-			return nil, err
-		}
-	}
-	if s.isReparsed { // p may be from the earlier structure
-		var path []int
-		for level := range strings.SplitSeq(number, ".") {
-			n, _ := strconv.Atoi(level)
-			path = append(path, n)
-		}
-		if p = access.FindPart(s.structure.Root, path); p == nil {
-			return nil, access.ErrNoPart
 		}
 	}
 	return display.ReaderSource(s)(number, p)
