@@ -24,14 +24,13 @@ import (
 )
 
 const (
-	requiredLevel = 6
-	maxRules      = 200
-	maxPieces     = 24
+	maxRules  = 200
+	maxPieces = 24
 )
 
 // rulesKey holds all rules as a JSON array.
 var rulesKey = setting.Key[[]storedRule]{Name: "mail-rules.", Codec: setting.JSON[[]storedRule](), Pieces: setting.Numbered(maxPieces),
-	Level: requiredLevel, Label: setting.Label{Name: "company mail rules", IsSecondary: true},
+	Label:     setting.Label{Name: "company mail rules", IsSecondary: true},
 	MergeNote: "The company's mail rules will apply."}
 
 // Declared lists what the package stores in the domain state.

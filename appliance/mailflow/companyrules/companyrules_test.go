@@ -15,7 +15,6 @@ import (
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
-	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
@@ -211,13 +210,6 @@ func TestAnOutdatedEditIsRefused(t *testing.T) {
 	}
 	_, err := f.change(as(apitypes.DomainAdmin), r)
 	f.expectCode(err, "mail-rule.changed")
-}
-
-func TestRulesRequireUpdatedOffices(t *testing.T) {
-	f := newFixture(t)
-	f.office.Apply(&domain.ReportVersion{Node: f.office.ID, Version: "1.3", Level: requiredLevel - 1})
-	_, err := f.add(as(apitypes.CompanyAdmin), newRule(apitypes.RuleSpam))
-	f.expectCode(err, "mail-rule.older")
 }
 
 func FuzzAnyMessageIsDecided(fuzz *testing.F) {

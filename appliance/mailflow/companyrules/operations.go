@@ -13,7 +13,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
@@ -59,9 +58,6 @@ func checkRole(ctx context.Context, r apitypes.CompanyRule) error {
 // check returns a rule as it is stored, if the caller may save it now.
 func (s *Service) check(ctx context.Context, r apitypes.CompanyRule) (apitypes.CompanyRule, error) {
 	if err := checkRole(ctx, r); err != nil {
-		return r, err
-	}
-	if err := officelevel.Require(s.state.Members(), requiredLevel, "mail-rule.older"); err != nil {
 		return r, err
 	}
 	return s.validate(r)

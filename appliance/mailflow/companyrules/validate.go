@@ -84,7 +84,7 @@ func (s *Service) normalize(r apitypes.CompanyRule) apitypes.CompanyRule {
 		if isGroupKind(c.Kind) {
 			c.Text = s.completeAddress(c.Text)
 		} else if isAddressKind(c.Kind) && !s.isStored(r.ID, *c) {
-			c.Text = ruleform.EncodeDomain(c.Text) // as mail carries it, so that older offices match it too
+			c.Text = ruleform.EncodeDomain(c.Text) // as mail carries it
 		}
 	}
 	return r

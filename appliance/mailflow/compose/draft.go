@@ -73,8 +73,7 @@ type Draft struct {
 // File is an attachment or an inline image of a draft. Its content is a MIME part of a stored message.
 type File struct {
 	// Key identifies an attachment for as long as the draft has it. It has the form "MESSAGE/PART",
-	// after the message and MIME part in which the file was first seen. Compose forms served by an
-	// older version of Posthouse (release 1.1) post the same value.
+	// after the message and MIME part in which the file was first seen.
 	Key string `cbor:"1,keyasint,omitempty"`
 	// Name is the file name.
 	Name string `cbor:"2,keyasint,omitempty"`

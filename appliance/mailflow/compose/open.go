@@ -172,7 +172,7 @@ func isGone(err error) bool {
 }
 
 func isSameMessage(a, b access.Ref) bool {
-	if a.StableID.IsZero() || b.StableID.IsZero() { // from an older office
+	if a.StableID.IsZero() || b.StableID.IsZero() { // the message cannot be read
 		return a.ID == b.ID
 	}
 	return a.StableID == b.StableID

@@ -24,8 +24,7 @@ type Edit struct {
 	// Locator.SharedNumber. It is 0 for the user's own mailbox.
 	SharedNumber uint32
 	// Base is the version of the draft that this edit is based on, from Saved.Version. It is used to
-	// detect conflicting changes, and is empty for a new draft. Compose forms served by an older
-	// version of Posthouse (release 1.1) leave it empty; the Message field is then used instead.
+	// detect conflicting changes, and is empty for a new draft. If it is empty, the Message field is then used instead.
 	Base string
 	// Tab is a random ID for the browser tab in which the draft is being edited. Saves from the same
 	// tab never count as conflicting with each other.

@@ -18,9 +18,6 @@ import (
 	"posthouse/transport/footer"
 )
 
-// requiredLevel is the domain.Level from which a gateway adds footers.
-const requiredLevel = 4
-
 // Service manages the footer of each mail domain and adds it to outgoing mail. It has no state of its
 // own and is safe for concurrent use.
 type Service struct {

@@ -30,10 +30,9 @@ type testCompany struct {
 	annaID mesh.ID
 }
 
-func newCompany(t *testing.T, level uint32) *testCompany {
+func newCompany(t *testing.T) *testCompany {
 	o := parttest.NewOffice(t)
 	c := &testCompany{Service: New(o.Host()), Office: o, t: t, annaID: o.User("anna").ID}
-	c.Apply(&domain.ReportVersion{Node: hq, Version: "test", Level: level})
 	c.Apply(&domain.UpdateUser{User: c.annaID, Name: new("Anna"),
 		Attributes: map[string]string{accounts.JobTitleAttribute.Name: "Head\r\n of sales", accounts.PhoneAttribute.Name: "123"}})
 	c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{2}, Name: "company.test", Aliases: []string{"firma.test"}}})
@@ -85,7 +84,7 @@ func (c *testCompany) footerOf(leg *transport.Leg) string {
 }
 
 func TestOnlyExternalMailOfUsersAndDevicesGetsAFooter(t *testing.T) {
-	c := newCompany(t, requiredLevel)
+	c := newCompany(t)
 	if got := c.footerOf(legFrom(anna)); got != "" {
 		t.Errorf("before a footer is set: %q", got)
 	}
@@ -111,7 +110,7 @@ func TestOnlyExternalMailOfUsersAndDevicesGetsAFooter(t *testing.T) {
 }
 
 func TestFooterDescribesTheFromAddress(t *testing.T) {
-	c := newCompany(t, requiredLevel)
+	c := newCompany(t)
 	c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{3}, Name: "other.test"}})
 	c.Apply(&domain.CreateUser{User: domain.User{ID: mesh.ID{4}, Mailbox: mesh.MailboxID{2}, Address: "info@company.test", Name: "Help desk",
 		Home: hq}})
@@ -136,12 +135,9 @@ func TestFooterDescribesTheFromAddress(t *testing.T) {
 	}
 }
 
-func TestOlderOfficeBlocksOnlySetting(t *testing.T) {
-	c := newCompany(t, requiredLevel-1)
-	if err := c.set("company.test", "Ltd"); errorCode(err) != "footer.older" || !strings.Contains(err.Error(), "Update hq") {
-		t.Errorf("got %v", err)
-	}
-	c.must(keyOf(mesh.ID{2}).Set(t.Context(), c.h.Company, apitypes.FooterTemplate{Text: "Ltd"}))
+func TestRemovalLeavesNoValue(t *testing.T) {
+	c := newCompany(t)
+	c.must(c.set("company.test", "Ltd"))
 	if c.must(c.Remove(t.Context(), "company.test")); len(c.State.Settings().Values) != 0 {
 		t.Errorf("left after the removal: %q", c.State.Settings().Values)
 	}
@@ -164,7 +160,7 @@ func TestStoredFormat(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	c, longest := newCompany(t, requiredLevel), strings.Repeat("🙂", maxTemplateBytes/4)
+	c, longest := newCompany(t), strings.Repeat("🙂", maxTemplateBytes/4)
 	for i := range maxValues / valuesPerFooter {
 		name := fmt.Sprintf("d%d.test", i)
 		c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{9, byte(i)}, Name: name}})
@@ -176,7 +172,7 @@ func TestLimits(t *testing.T) {
 	if err := c.set("company.test", "Ltd"); errorCode(err) != "footer.full" {
 		t.Errorf("beyond the limit: %v", err)
 	}
-	c.Apply(&domain.DeleteDomain{ID: mesh.ID{9, 0}}) // as an older office does, without the footer
+	c.Apply(&domain.DeleteDomain{ID: mesh.ID{9, 0}}) // as earlier releases did, without the footer
 	c.must(c.set("company.test", "Ltd"))
 	c.must(c.set("d1.test", "Short"))
 	if got, want := len(Declared.Values(c.State)), maxValues-2*valuesPerFooter+2; got != want {
@@ -185,13 +181,13 @@ func TestLimits(t *testing.T) {
 }
 
 func TestFinalizingMakesRoomForFooters(t *testing.T) {
-	c := newCompany(t, domain.FinalLevel)
+	c := newCompany(t)
 	for i := range maxValues {
 		name := fmt.Sprintf("d%d.test", i)
 		c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{9, byte(i)}, Name: name}})
 		c.must(c.set(name, "Ltd"))
 	}
-	if err := c.set("company.test", "Ltd"); !strings.Contains(fmt.Sprint(err), "posthouse update finalize") {
+	if err := c.set("company.test", "Ltd"); errorCode(err) != "footer.full" {
 		t.Errorf("beyond the limit: %v", err)
 	}
 	c.Apply(&domain.Finalize{})
@@ -199,7 +195,7 @@ func TestFinalizingMakesRoomForFooters(t *testing.T) {
 }
 
 func TestAuditLogNamesTheDomainButNotTheText(t *testing.T) {
-	c, long := newCompany(t, requiredLevel), strings.Repeat("a", 9000)
+	c, long := newCompany(t), strings.Repeat("a", 9000)
 	var last domain.Change
 	defer c.State.Watch(func(change domain.Change) { last = change })()
 	expect := func(want string) {

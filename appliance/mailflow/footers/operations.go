@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -74,11 +73,8 @@ func (s *Service) Set(ctx context.Context, c apitypes.FooterChange) (apitypes.Fo
 	if err != nil {
 		return apitypes.Footer{}, err
 	}
-	if err := officelevel.Require(s.state.Members(), requiredLevel, "footer.older"); err != nil {
-		return apitypes.Footer{}, err
-	}
 	changes := map[string]string{}
-	for id := range footerKey.All(s.state) { // an older office deletes a domain without its footer
+	for id := range footerKey.All(s.state) { // earlier releases have left the footers of deleted domains
 		isOwner := func(d *domain.Domain) bool { return d.ID.String() == id }
 		if !slices.ContainsFunc(s.state.LocalDomains(), isOwner) {
 			footerKey.For(id).Remove(changes)

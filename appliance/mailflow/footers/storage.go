@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -25,7 +24,7 @@ var (
 	// footerKey holds a domain's footer: "1 CHECKSUM\n", the text, a NUL and the HTML. The checksum changes the first piece with every
 	// change, so the audit log can ignore the others. A footer that this version cannot read is the zero template.
 	footerKey = setting.Key[apitypes.FooterTemplate]{Name: "domain.footer.", Codec: setting.Format(decode, encode), Pieces: pieces,
-		Owner: setting.Domain, Level: requiredLevel,
+		Owner: setting.Domain,
 		Label: setting.Label{Name: "footer", Sentences: map[string]string{
 			"": "Changed the footer for %s", "none": "Removed the footer for %s"}}}
 	// furtherPieces holds the second to fourth piece of a footer. The suffix is the number, a dot and the domain's ID.
@@ -77,6 +76,6 @@ func checkSpace(state *domain.Machine, changes map[string]string) error {
 	if len(Declared.Values(setting.Pending(after))) <= limit*maxValues/domain.MaxValues && len(after) <= limit {
 		return nil
 	}
-	return officelevel.SuggestFinalizing(state, apitypes.Errorf(apitypes.Conflict, "footer.full",
-		"There is not enough space in the company's settings for this footer. Shorten it, or remove the footer of another domain."))
+	return apitypes.Errorf(apitypes.Conflict, "footer.full",
+		"There is not enough space in the company's settings for this footer. Shorten it, or remove the footer of another domain.")
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // LDAP turns the LDAP address book on.
-var LDAP = setting.Key[bool]{Name: "ldap-address-book", Codec: setting.Flag("on"), Level: signin.POP3AndLDAPLevel,
+var LDAP = setting.Key[bool]{Name: "ldap-address-book", Codec: setting.Flag("on"),
 	Label: setting.Label{Name: "LDAP address book setting", Sentences: map[string]string{
 		"on": "Turned on the LDAP address book", "none": "Turned off the LDAP address book"}}}
 

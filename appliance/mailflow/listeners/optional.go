@@ -5,20 +5,13 @@ import (
 
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/setting"
-	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 )
 
-// PutSwitch adds a change of the POP3 or LDAP setting to the values of a command, unless isOn is nil. A form may repeat
-// the current value, so only a change from off to on needs all offices to be up to date.
-func PutSwitch(state *domain.Machine, key setting.Key[bool], isOn *bool, values map[string]string) error {
+// PutSwitch adds a change of the POP3 or LDAP setting to the values of a command, unless isOn is nil.
+func PutSwitch(_ *domain.Machine, key setting.Key[bool], isOn *bool, values map[string]string) error {
 	if isOn == nil {
 		return nil
-	}
-	if *isOn && !key.Get(state) {
-		if err := signin.CheckListenerLevel(state); err != nil {
-			return err
-		}
 	}
 	return key.Put(values, *isOn)
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // POP3 turns POP3 on.
-var POP3 = setting.Key[bool]{Name: "pop3", Codec: setting.Flag("on"), Level: signin.POP3AndLDAPLevel,
+var POP3 = setting.Key[bool]{Name: "pop3", Codec: setting.Flag("on"),
 	Label: setting.Label{Name: "POP3 setting", Sentences: map[string]string{"on": "Turned on POP3", "none": "Turned off POP3"}}}
 
 // uniqueIDRows are the numbers in the POP3 IDs of identical messages; see mailstore/pop3d/uniqueid.go.

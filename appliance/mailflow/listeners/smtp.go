@@ -13,7 +13,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/listener"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
@@ -29,20 +28,17 @@ import (
 const maxGreetingDelaySeconds = 25
 
 // GreetingDelay holds the seconds that other mail servers wait for the SMTP greeting.
-var GreetingDelay = setting.Key[int]{Name: "greeting-delay", Codec: setting.Int(), Level: 6,
+var GreetingDelay = setting.Key[int]{Name: "greeting-delay", Codec: setting.Int(),
 	Label: setting.Label{Name: "SMTP greeting delay", Show: func(seconds string) string { return seconds + " s" }}}
 
 // ChangeGreetingDelay adds a new delay to changes, unless seconds is nil.
-func ChangeGreetingDelay(state *domain.Machine, seconds *int, changes map[string]string) error {
+func ChangeGreetingDelay(_ *domain.Machine, seconds *int, changes map[string]string) error {
 	if seconds == nil {
 		return nil
 	}
 	if *seconds < 0 || *seconds > maxGreetingDelaySeconds {
 		return apitypes.Errorf(apitypes.Usage, "settings.greeting-delay", "The greeting delay must be from 0 to %d seconds.",
 			maxGreetingDelaySeconds)
-	}
-	if err := officelevel.Require(state.Members(), GreetingDelay.Level, "settings.older"); err != nil && *seconds > 0 {
-		return err
 	}
 	return GreetingDelay.Put(changes, *seconds)
 }

@@ -24,7 +24,7 @@ func (row *memberRow) isOptOut() bool { return row != nil && row.Unsubscribed !=
 func optOut(t *rows.Tx, l List, key string, row *memberRow, at int64) error {
 	removeMember(t, l, key, row)
 	t.Removal() // unsubscribing must work on a full disk
-	// Older releases see a suspended member, whom they neither mail nor add again.
+	// A suspended row is neither mailed nor changed by a bounce.
 	return put(t, l.key(memberRows, key), &memberRow{ID: row.ID, Address: row.Address, Since: row.Since,
 		IsSuspended: true, LastError: "Unsubscribed", Unsubscribed: max(at, row.Consented, 1)})
 }

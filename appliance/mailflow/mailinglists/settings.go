@@ -1,7 +1,6 @@
 package mailinglists
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
@@ -49,18 +47,18 @@ const (
 
 var (
 	// policyAttribute holds a list's Policy.
-	policyAttribute = setting.Attribute{Name: "mailinglist.policy", Level: RequiredLevel, Merge: setting.Carry,
+	policyAttribute = setting.Attribute{Name: "mailinglist.policy", Merge: setting.Carry,
 		Label: setting.Label{Name: "posting policy", Sentences: map[string]string{
 			"anyone": "Anyone can now post to %s", "members": "Members can now post to %s", "moderated": "Posts to %s now need approval"}}}
 	// SubscriptionAttribute holds a list's Subscription.
-	SubscriptionAttribute = setting.Attribute{Name: "mailinglist.subscription", Level: RequiredLevel, Merge: setting.Carry,
+	SubscriptionAttribute = setting.Attribute{Name: "mailinglist.subscription", Merge: setting.Carry,
 		Label: setting.Label{Name: "subscription setting", Sentences: map[string]string{
 			"anyone": "Anyone can now subscribe to %s", "colleagues": "Colleagues can now subscribe to %s",
 			"closed": "Only administrators can now add members to %s"}}}
 	// footerAttribute is "on" if posts to external members end with an unsubscribe link.
-	footerAttribute = setting.Attribute{Name: "list.unsubscribe-footer", Level: 6, Label: setting.Label{Name: "unsubscribe footer"}}
+	footerAttribute = setting.Attribute{Name: "list.unsubscribe-footer", Label: setting.Label{Name: "unsubscribe footer"}}
 	// prefixAttribute holds the prefix for the subjects of a list's posts.
-	prefixAttribute = setting.Attribute{Name: "mailinglist.prefix", Level: RequiredLevel, Merge: setting.Carry,
+	prefixAttribute = setting.Attribute{Name: "mailinglist.prefix", Merge: setting.Carry,
 		Label: setting.Label{Name: "subject prefix"}}
 )
 
@@ -92,7 +90,7 @@ func ListOf(u *domain.User) (List, bool) {
 		Moderators:           shared.Readers}, true
 }
 
-// tagged returns the list's address with a subaddress, or without it if a rename at an older office has made that too long.
+// tagged returns the list's address with a subaddress, or without it if a rename in an earlier release has made that too long.
 func (l List) tagged(tag string) string {
 	local, host := splitAddress(l.Address)
 	if len(local)+1+len(tag) > mesh.MaxLocalLen {
@@ -175,8 +173,7 @@ func (s *Service) Create(ctx context.Context, address, office string, settings S
 	if err != nil {
 		return List{}, err
 	}
-	older := officelevel.Require(s.state.Members(), RequiredLevel, "list.older")
-	if err := cmp.Or(s.d.Users.CheckNewMailbox(ctx, address, u.Home), older); err != nil {
+	if err := s.d.Users.CheckNewMailbox(ctx, address, u.Home); err != nil {
 		return List{}, err
 	}
 	l := List{ListID: strings.ToLower(a.Local + "." + a.Domain), Policy: PolicyMembers, Subscription: SubscriptionClosed}
@@ -250,7 +247,6 @@ func (s *Service) attributes(l List, settings Settings) (_ map[string]string, er
 		attributes[footerAttribute.Name] = ""
 		if *wanted {
 			attributes[footerAttribute.Name] = "on"
-			err = officelevel.Require(s.h.Company.State().Members(), footerAttribute.Level, "list.older")
 		}
 	}
 	return attributes, err

@@ -1,7 +1,6 @@
 package outbound
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/secretexpiry"
 	"posthouse/appliance/core/setting"
 	"posthouse/mailstore/imapfetch/oauth"
@@ -20,20 +18,16 @@ import (
 	"posthouse/mesh/domain"
 )
 
-const (
-	// maxRoutes leaves most of the settings' 256 secrets to other features.
-	maxRoutes = 64
-	// routesLevel is the domain.Level from which a gateway follows storedRoutes.
-	routesLevel = 5
-)
+// maxRoutes leaves most of the settings' 256 secrets to other features.
+const maxRoutes = 64
 
 var (
-	// storedRoutes holds the routes as JSON, sorted by domain. The default route's host and user are stored where released versions read
-	// them. It has an entry here only for its other fields, which is ignored once such a version changes the host or the user.
+	// storedRoutes holds the routes as JSON, sorted by domain. The default route's host and user are stored as the smart
+	// host. It has an entry here only for its other fields, which is ignored if it names another host or user.
 	storedRoutes = setting.Key[[]apitypes.MailRoute]{Name: "routes.", Codec: setting.JSON[[]apitypes.MailRoute](),
-		Pieces: setting.Numbered(8), Level: routesLevel, Label: setting.Label{Name: "routes for external mail", IsSecondary: true}}
+		Pieces: setting.Numbered(8), Label: setting.Label{Name: "routes for external mail", IsSecondary: true}}
 	// routeSecrets holds a route's password or client secret. The suffix is a hash of the domain, which can be too long for a key.
-	routeSecrets = setting.Secret{Name: "routes.secret.", Owner: "route", Level: routesLevel,
+	routeSecrets = setting.Secret{Name: "routes.secret.", Owner: "route",
 		Label:      setting.Label{Name: "routes for external mail", IsSecondary: true},
 		AfterTheft: setting.Advice{Kind: apitypes.SecretSmarthost, Text: apitypes.SmarthostAdvice, Subject: routeHost}}
 )
@@ -232,11 +226,11 @@ func (s *Sender) putRoute(c *domain.SetSettings, old apitypes.MailRoute, change 
 	if r.Domain == apitypes.DefaultRoute {
 		c.Smarthost = &r.Host
 		SmarthostUserKey.MustPut(c.Values, r.User)
-		if r.TLS == "" && r.TenantID == "" { // released versions can follow it
+		if r.TLS == "" && r.TenantID == "" { // it has no other fields
 			return r, s.putEntry(c, r.Domain)
 		}
 	}
-	return r, cmp.Or(officelevel.Require(s.state.Members(), routesLevel, "route.older"), s.putEntry(c, r.Domain, r))
+	return r, s.putEntry(c, r.Domain, r)
 }
 
 // putEntry replaces a domain's entry in storedRoutes, or removes it if none is given.

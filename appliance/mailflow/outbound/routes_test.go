@@ -3,7 +3,6 @@ package outbound
 import (
 	"bufio"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
@@ -377,17 +376,6 @@ func TestTheDefaultRouteIsTheReleasedSmartHost(t *testing.T) {
 		if x := f.state.Settings(); len(x.Values)+len(x.Secrets) != 0 {
 			t.Errorf("left over: %v %v", x.Values, x.Secrets)
 		}
-	})
-}
-
-func TestRoutesRequireUpdatedOffices(t *testing.T) {
-	run(t, func(f *fixture) {
-		key, err := identity.Generate(rand.Reader)
-		f.must(err)
-		f.office.Apply(&domain.AdmitNode{ID: 9, Name: "old", Host: "old.company.test", Key: key.Hash(), Seal: key.SealKey(), Level: 4})
-		f.expectCode(f.save(change{Domain: "a.test"}), "route.older")
-		f.expectCode(f.save(f.oauthRoute("default")), "route.older")
-		f.must(f.save(change{Domain: "default", Host: new("relay.test"), TLS: new("auto"), User: new("joe"), Secret: "x"}))
 	})
 }
 

@@ -28,7 +28,7 @@ const (
 	maxReasonRunes = 300
 )
 
-// search implements api.SearchQuarantine. It filters the offices' complete lists, which older offices serve too.
+// search implements api.SearchQuarantine. It filters the offices' complete lists.
 func (qs quarantine) search(ctx context.Context, s apitypes.QuarantineSearch) (apitypes.CompanyQuarantine, error) {
 	if s.Office != "" {
 		x, err := qs.h.Company.NodeByName(s.Office)
@@ -55,7 +55,7 @@ func matches(s apitypes.QuarantineSearch, m apitypes.QuarantinedMessage) bool {
 type bulkAction struct {
 	quarantine
 	op       api.Op[apitypes.QuarantineSelection, apitypes.QuarantineResult]
-	singleOp api.Op[apitypes.QueueSelector, int] // for one message; older offices know only this
+	singleOp api.Op[apitypes.QueueSelector, int] // for one message
 	logged   string                              // completes the line in the audit log
 	apply    func(q *queue.Queue, ctx context.Context, by string, ids ...queue.ID) (int, error)
 }
@@ -273,9 +273,6 @@ func (b bulkAction) request(ctx context.Context, c *api.Client, office string, i
 	limited, cancel := context.WithTimeout(ctx, bulkTimeout)
 	defer cancel()
 	result, err := b.op.Call(limited, c, s)
-	if errors.Is(err, api.ErrUnknownPath) {
-		return b.requestEach(ctx, c, office, ids)
-	}
 	failed := failAll(ids, explain(office, err))
 	for _, ref := range result.Done {
 		delete(failed, ref.ID)
@@ -283,23 +280,6 @@ func (b bulkAction) request(ctx context.Context, c *api.Client, office string, i
 	for _, f := range result.Failed {
 		if _, isPending := failed[f.ID]; isPending {
 			failed[f.ID] = fmt.Sprintf("%.*s", maxReasonRunes, f.Reason)
-		}
-	}
-	return failed
-}
-
-// requestEach sends an older office one request per message, until the office stops responding.
-func (b bulkAction) requestEach(ctx context.Context, c *api.Client, office string, ids []string) failures {
-	failed := failures{}
-	for i, id := range ids {
-		limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
-		err := b.singleOp.Do(limited, c, apitypes.QueueSelector{ID: id})
-		cancel()
-		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Kind != apitypes.Unavailable {
-			failed[id] = explain(office, err)
-		} else if err != nil {
-			maps.Copy(failed, failAll(ids[i:], explain(office, err)))
-			break
 		}
 	}
 	return failed

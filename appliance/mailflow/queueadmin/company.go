@@ -3,7 +3,6 @@ package queueadmin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -82,19 +81,7 @@ func narrow(entries []apitypes.QueueEntry, s apitypes.QueueSelector) []apitypes.
 // officeQueue lists the selected messages at another office, with all of their recipients.
 func officeQueue(ctx context.Context, c *api.Client, a apitypes.QueueSelector) (apitypes.CompanyQueue, error) {
 	a.Recipients = nil // 1.6 refuses the field
-	found, err := api.OfficeQueue.Call(ctx, c, a)
-	if !errors.Is(err, api.ErrUnknownPath) {
-		return found, err
-	}
-	// An older office has only the whole list.
-	found.Entries = []apitypes.QueueEntry{}
-	es, err := api.Queue.Call(ctx, c)
-	for _, e := range es {
-		if a.All || a.ID == e.ID || a.ID == "" && a.Destination == e.Destination {
-			found.Entries = append(found.Entries, e)
-		}
-	}
-	return found, err
+	return api.OfficeQueue.Call(ctx, c, a)
 }
 
 func addresses(rcpts []apitypes.QueueRecipient) (out []string) {

@@ -172,8 +172,7 @@ func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err
 	q.Unreachable, err = api.CallAll(ctx, qs.h.Offices, api.OfficeTimeout, api.Quarantine.Call, qs.list,
 		func(office string, messages []apitypes.QuarantinedMessage) {
 			for _, m := range messages {
-				m.Office = office                                           // an office cannot list messages in another's name
-				m.MayBeHarmful = m.MayBeHarmful || filter.IsVirus(m.Reason) // older offices omit the field
+				m.Office = office // an office cannot list messages in another's name
 				q.Entries = append(q.Entries, m)
 			}
 		})

@@ -49,7 +49,7 @@ func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID, ad
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if all = append(all, some...); err != nil { // including an older office, which does not know the path
+			if all = append(all, some...); err != nil {
 				unreachable = append(unreachable, x.Name)
 			}
 		})

@@ -20,12 +20,8 @@ import (
 	"posthouse/transport/link"
 )
 
-const (
-	// level is the domain.Level from which an office stores copies.
-	level = 8
-	// stallTimeout ends a stream on which nothing moves. Copies yield to all other traffic, so it is long.
-	stallTimeout = 2 * time.Minute
-)
+// stallTimeout ends a stream on which nothing moves. Copies yield to all other traffic, so it is long.
+const stallTimeout = 2 * time.Minute
 
 // Replicas describes the company's replicas.
 type Replicas interface {

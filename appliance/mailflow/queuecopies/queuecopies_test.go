@@ -237,7 +237,7 @@ func TestUnconfirmedCopiesGoOnHoldAfterARollback(t *testing.T) {
 					older := pick(w)
 					older.stop()
 					older.start(false)
-					w.reportLevel(older, level-1)
+					w.reportVersion(older, "before")
 					_, err := w.hq.Queue.Delete(w.t.Context(), "admin", deleted)
 					w.must(err)
 					older.compact()
@@ -249,7 +249,7 @@ func TestUnconfirmedCopiesGoOnHoldAfterARollback(t *testing.T) {
 					}
 					if isCompared || older != w.hq {
 						older.start(true)
-						w.reportLevel(older, level)
+						w.reportVersion(older, "current")
 					}
 					if isCompared {
 						w.hq.stop()

@@ -150,7 +150,7 @@ func (s *sender) holders() (ids []mesh.NodeID) {
 		return nil
 	}
 	for _, x := range state.Members() {
-		if x.ID != self && x.Level >= level && placement.CanKeepCopies(state, x) && !s.d.Replicas.IsLost(x.ID) {
+		if x.ID != self && placement.CanKeepCopies(state, x) && !s.d.Replicas.IsLost(x.ID) {
 			ids = append(ids, x.ID)
 		}
 	}

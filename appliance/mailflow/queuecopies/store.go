@@ -83,7 +83,7 @@ func copyKey(origin mesh.NodeID, k key) []byte {
 	return append(binary.BigEndian.AppendUint64(originKey(copyPrefix, origin), uint64(k.Queue)), k.Message[:]...)
 }
 
-// Store is the engine for the copies at a holder. Releases before 1.6 neither read nor remove its records and rows.
+// Store is the engine for the copies at a holder.
 type Store struct{ j *journal.Journal }
 
 // Register registers a Store with a journal that has not started yet.

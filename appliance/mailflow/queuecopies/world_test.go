@@ -48,7 +48,7 @@ type world struct {
 type office struct {
 	*parttest.Office
 	w *world
-	s atomic.Pointer[Service] // nil while it is stopped or runs an older version
+	s atomic.Pointer[Service] // nil while it is stopped or runs without the service
 	// markSeq is the end of its trail, and forgottenFrom the first mark of an abandoned history, or 0.
 	markSeq, forgottenFrom atomic.Uint64
 }
@@ -118,7 +118,7 @@ func (s slowToNotice) IsReachable(id mesh.NodeID) bool {
 	return s.w.isOutageUnnoticed.Load() || s.Offices.IsReachable(id)
 }
 
-// start starts the office. Without the service, it acts like release 1.5.
+// start starts the office. Without the service, it neither updates nor reads copies.
 func (o *office) start(hasService bool) {
 	w := o.w
 	vetter := relay.New(relay.Deps{
@@ -307,8 +307,8 @@ func (w *world) destroy(o *office) {
 	w.setLost(o, true)
 }
 
-func (w *world) reportLevel(o *office, level uint32) {
-	w.hq.Apply(&domain.ReportVersion{Node: o.ID, Version: fmt.Sprint("level ", level), Level: level})
+func (w *world) reportVersion(o *office, version string) {
+	w.hq.Apply(&domain.ReportVersion{Node: o.ID, Version: version, Level: domain.Level})
 	settle()
 }
 

@@ -100,7 +100,7 @@ func (s *Service) endpoint(path string) peer.Endpoint {
 	})
 }
 
-// call makes a request of an office, which may be this one. Except for peer.ErrOlder and errRemoved, an
+// call makes a request of an office, which may be this one. Except for errRemoved, an
 // error is temporary; even a refusal may come from an office that has not yet learned of a move.
 func (s *Service) call(ctx context.Context, office mesh.NodeID, path string, q *request) (r *response, err error) {
 	err = panics.Catch(s.h.Log, "message recall", func() (err error) { // callers run in goroutines of their own

@@ -60,7 +60,7 @@ const (
 	AlreadyRead State = "read"     // the recipient has read or answered the message
 	External    State = "external" // the recipient is outside the company
 	Pending     State = "pending"  // an office has not answered yet
-	OlderOffice State = "older"    // the recipient's office runs a version without recall
+	OlderOffice State = "older"    // only in stored recalls: the recipient's office ran a version without recall
 	NoCopy      State = "no-copy"  // no copy is stored (the message was just forwarded or applied to a calendar), or the user is deleted
 	Disabled    State = "disabled" // the company turned recall off before the recipient's office could be reached
 	Failed      State = "failed"   // an office stayed unreachable or is gone, or the delivered copy cannot be identified

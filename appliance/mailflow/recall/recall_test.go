@@ -306,7 +306,6 @@ func TestRecallEndsWhenAnOfficeCannotHelp(t *testing.T) {
 		change func(*company)
 		want   string
 	}{
-		"older office":   {hq, func(c *company) { c.offices[plzen].Serve(); c.cut(0) }, "boris=older"},
 		"origin removed": {praha, func(c *company) { c.Apply(&domain.RevokeNode{Node: praha}); c.cut(0) }, "boris=failed"},
 		"turned off":     {hq, func(c *company) { c.setRecall("off"); c.cut(0) }, "boris=disabled"},
 		"user deleted":   {hq, func(c *company) { c.Apply(&domain.DeleteUser{User: c.User("boris").ID}) }, "=no-copy"},

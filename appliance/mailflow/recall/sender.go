@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"posthouse/appliance/core/peer"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
@@ -76,7 +75,7 @@ func (s *Service) search(ctx context.Context, sender mesh.MailboxID, key mesh.ID
 	isTooLate := false
 	for i, office := range offices {
 		if errs[i] != nil {
-			if !errors.Is(errs[i], peer.ErrOlder) && !errors.Is(errs[i], errRemoved) {
+			if !errors.Is(errs[i], errRemoved) {
 				r.Unanswered = append(r.Unanswered, office)
 			}
 			continue
@@ -177,10 +176,8 @@ func (s *Service) askHome(ctx context.Context, home mesh.NodeID, x *submission, 
 		switch {
 		case err == nil:
 			return r.States[m]
-		case relay != nil && (errors.Is(err, peer.ErrOlder) || errors.Is(err, errRemoved)):
+		case relay != nil && errors.Is(err, errRemoved):
 			return Failed
-		case errors.Is(err, peer.ErrOlder):
-			return OlderOffice
 		}
 		return Pending
 	}

@@ -94,9 +94,6 @@ func (s *Service) confirmRemoval(ctx context.Context, r apitypes.MessageRemovalR
 	if len(found.Unreachable) > 0 {
 		c = c.WithLine("These offices did not respond, and remove their copies when they return: %s.", strings.Join(found.Unreachable, ", "))
 	}
-	if len(found.Older) > 0 {
-		c = c.WithLine("These offices remove their copies only after an update: %s.", strings.Join(found.Older, ", "))
-	}
 	return c.WithAction("Remove from all mailboxes").WithSuccess("The removal was ordered."), nil
 }
 

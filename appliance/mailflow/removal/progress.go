@@ -140,12 +140,9 @@ func (s *Service) describe(o *order) apitypes.MessageRemoval {
 
 	for _, office := range s.h.Company.State().Members() {
 		p, _ := s.progressAt(office.ID, o)
-		switch {
-		case office.Level < level:
-			r.Older = append(r.Older, office.Name)
-		case p.IsDone && p.IsUndone == o.IsUndone:
+		if p.IsDone && p.IsUndone == o.IsUndone {
 			r.Confirmed = append(r.Confirmed, office.Name)
-		default:
+		} else {
 			r.Pending = append(r.Pending, office.Name)
 		}
 
@@ -156,7 +153,7 @@ func (s *Service) describe(o *order) apitypes.MessageRemoval {
 			r.Reclaimed = append(r.Reclaimed, s.addressOf(m))
 		}
 	}
-	for _, names := range [][]string{r.Confirmed, r.Pending, r.Older, r.Reclaimed} {
+	for _, names := range [][]string{r.Confirmed, r.Pending, r.Reclaimed} {
 		slices.Sort(names)
 	}
 	return r

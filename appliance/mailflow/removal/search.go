@@ -97,8 +97,6 @@ func (s *Service) search(ctx context.Context, q apitypes.MessageSearch) (apitype
 		switch err := failures[i]; {
 		case errors.Is(err, errTooMany) || len(results[i].Messages) > apitypes.MaxRemovalContents:
 			return all, tooManyError()
-		case errors.Is(err, peer.ErrOlder):
-			all.Older = append(all.Older, office.Name)
 		case err != nil:
 			s.h.Log.Info("an office was not searched", "peer", office.Name, "err", err)
 			all.Unreachable = append(all.Unreachable, office.Name)

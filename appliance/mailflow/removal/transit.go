@@ -236,9 +236,9 @@ func (s *Service) stoppingOrder(leg *transport.Leg) *order {
 
 // wouldDeliver reports whether an office does not intercept the messages of an order yet.
 func (s *Service) wouldDeliver(id mesh.NodeID, o *order) bool {
-	office, isMember := s.h.Company.State().Node(id)
+	_, isMember := s.h.Company.State().Node(id)
 	_, isKnownThere := s.progressAt(id, o)
-	return isMember && (office.Level < level || !isKnownThere)
+	return isMember && !isKnownThere
 }
 
 // withheldLeg is a message that waits until an office knows an order.

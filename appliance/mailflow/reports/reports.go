@@ -5,7 +5,6 @@ package reports
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -78,8 +77,8 @@ func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
 // collection holds the entries of all offices, each once, and names the offices whose entries are missing.
 type collection struct {
-	entries               []entry
-	unreachable, outdated []string
+	entries     []entry
+	unreachable []string
 }
 
 // collect asks every office that hosts a mailbox, because any of them may once have been the postmaster's.
@@ -99,10 +98,7 @@ func (s *Service) collect(ctx context.Context, q query) (c collection, err error
 	wg.Wait()
 	byID := map[string]entry{}
 	for i, x := range offices {
-		switch {
-		case errors.Is(errs[i], peer.ErrOlder):
-			c.outdated = append(c.outdated, x.Name)
-		case errs[i] != nil:
+		if errs[i] != nil {
 			c.unreachable = append(c.unreachable, x.Name)
 		}
 		for _, e := range lists[i] {
@@ -144,7 +140,7 @@ func (s *Service) domainReports(ctx context.Context, r apitypes.ReportsRequest) 
 	out, _ = summarize(servers, c.filter(func(e entry) bool {
 		return e.Day >= since && (r.Until.IsZero() || e.Day <= dayOf(r.Until.Add(-time.Nanosecond)))
 	}))
-	out.Domain, out.Unreachable, out.Outdated = name, c.unreachable, c.outdated
+	out.Domain, out.Unreachable = name, c.unreachable
 	out.OmittedSenders = max(len(out.Senders)-maxListed, 0)
 	out.Senders = out.Senders[:len(out.Senders)-out.OmittedSenders]
 

@@ -196,11 +196,6 @@ func TestRepeatedReportCountsOnceAtAnyPostmaster(t *testing.T) {
 		if r := c.all(); r.Passed != 15 || !slices.Equal(r.Unreachable, []string{"praha"}) || r.Advice.State != apitypes.DMARCIncomplete {
 			c.t.Errorf("without praha: %+v", r)
 		}
-		praha.IsCutOff.Store(false)
-		praha.Serve()
-		if r := c.all(); !slices.Equal(r.Outdated, []string{"praha"}) {
-			c.t.Errorf("with an older version at praha: %+v", r)
-		}
 	})
 }
 

@@ -4,7 +4,6 @@ package reputation
 
 import (
 	"context"
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -199,9 +198,7 @@ func (m *Monitor) collect(ctx context.Context, offices []*domain.Node, q reportR
 	for i, x := range gateways {
 		wg.Go(func() {
 			g, err := reportCall.Local(m.serveReport).Do(ctx, m.h.Offices, x.ID, q)
-			if errors.Is(err, peer.ErrOlder) {
-				g.Note = phrase.New("This office must be updated before it can be checked.").String()
-			} else if err != nil {
+			if err != nil {
 				g.Note = phrase.New("This office did not report its results.").String()
 			}
 			g.Office = x.Name

@@ -196,7 +196,6 @@ func TestReportCoversAllGatewaysAndHidesKeys(t *testing.T) {
 		const key = "k3yk3yk3yk3yk3y"
 		hq := newGateway(t, parttest.NewOffice(t), "192.0.2.7")
 		plzen := newGateway(t, hq.AddOffice("plzen", true), "192.0.2.8")
-		hq.AddOffice("older", true)
 		hq.AddOffice("cut", true).IsCutOff.Store(true)
 		hq.AddOffice("branch", false)
 		hq.Serve(hq.Part())
@@ -212,7 +211,6 @@ func TestReportCoversAllGatewaysAndHidesKeys(t *testing.T) {
 		slices.Sort(got)
 		want := []string{"cut [] 0 This office did not report its results.",
 			"hq [{192.0.2.7 *.zen.dq.spamhaus.test not-listed} {192.0.2.7 bl.example.test not-listed}] 0 ",
-			"older [] 0 This office must be updated before it can be checked.",
 			"plzen [{192.0.2.8 *.zen.dq.spamhaus.test listed} {192.0.2.8 bl.example.test not-listed}] 1 "}
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q, error %v", got, err)

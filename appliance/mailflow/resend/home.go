@@ -118,10 +118,8 @@ func (s *Service) describe(ctx context.Context, m mesh.MailboxID) (hosted, error
 	}
 	records, err := takeover.List(s.h.Store.Rows(), m)
 	h := hosted{Version: version, Takeovers: ages(records, version, s.h.Now())}
-	if s.restoresKeepIDs() {
-		// No takeover has version 1. This one makes a relay offer all pins with version 0.
-		h.Takeovers = append(h.Takeovers, takeoverAge{Version: 1, RoundAgeSeconds: math.MaxInt32})
-	}
+	// No takeover has version 1. This one makes a relay offer all pins with version 0.
+	h.Takeovers = append(h.Takeovers, takeoverAge{Version: 1, RoundAgeSeconds: math.MaxInt32})
 	if s.d.AwaitsRestore(ctx, m) {
 		h.Awaits = awaitedBackup
 	} else if s.d.MayHaveDiverged(m) {

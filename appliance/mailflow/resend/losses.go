@@ -22,15 +22,6 @@ const lossesRow = "resend-losses/handled"
 // handledRow holds the rollbacks and revocations for which this office has offered its relayed messages again.
 var handledRow = setting.Row{Name: lossesRow}
 
-// restoreLevel is the domain.Level from which a candidate's restore keeps the delivery IDs.
-const restoreLevel = 6
-
-// restoresKeepIDs reports whether a restored mailbox knows what it has received, whichever candidate has read its backup.
-func (s *Service) restoresKeepIDs() bool {
-	isOlderCandidate := func(x *domain.Node) bool { return x.Candidate() && x.Level < restoreLevel }
-	return !slices.ContainsFunc(s.h.Company.State().Members(), isOlderCandidate)
-}
-
 // losses counts the rollbacks and revocations of each office that has had any.
 type losses map[mesh.NodeID]uint64
 

@@ -46,19 +46,6 @@ func TestARolledBackHomeGetsWhatItLacksOnce(t *testing.T) {
 	}
 }
 
-// That candidate may have restored the message without its delivery ID.
-func TestNothingIsResentAfterALossWhileACandidateIsOlder(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
-		w.hq.Apply(&domain.ReportVersion{Node: hq, Version: "1.3", Level: restoreLevel - 1})
-		image := w.round(plzen)
-		w.send("restored", eva)
-		w.rollBack(image)
-		w.send("new", eva)
-		wait(time.Hour)
-		w.expect(plzen, "eva new")
-	})
-}
-
 func TestTheResendWaitsForABetterCopy(t *testing.T) {
 	for _, c := range []struct {
 		awaits        awaited

@@ -23,7 +23,7 @@ const (
 	pageRows = 256
 )
 
-// pinRows are the messages that this office has relayed, kept for a failover. Releases before 1.2 may compact the messages.
+// pinRows are the messages that this office has relayed, kept for a failover.
 var pinRows = setting.Row{Name: pinPrefix}
 
 // pin keeps one message for the mailboxes that one reply confirmed.

@@ -133,17 +133,6 @@ func TestQueuedMailDoesNotOvertakeTheResend(t *testing.T) {
 	})
 }
 
-func TestAnOlderHomeDelaysNoMail(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
-		w.send("moved", eva)
-		w.offices[brno].isOlder.Store(true)
-		w.offices[brno].learn(eva, atBrno)
-		w.hq.learn(eva, atBrno)
-		w.send("new", eva)
-		w.expect(brno, "eva new")
-	})
-}
-
 func TestAFullMailboxGetsItsMailLater(t *testing.T) {
 	run(t, func(t *testing.T, w *world) {
 		expectTrouble := func(want bool) {

@@ -28,9 +28,6 @@ func (s *Service) settleAll(ctx context.Context) bool {
 	byHome := s.unsettled()
 	for _, office := range slices.Sorted(maps.Keys(byHome)) {
 		err := s.settle(ctx, office, byHome[office])
-		if errors.Is(err, peer.ErrOlder) {
-			s.release(byHome[office])
-		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, peer.ErrOffline) {
 			s.h.Log.Info("cannot resend mail to a new home; will retry", "peer", office.String(), "err", err)
 		}
@@ -190,7 +187,7 @@ func (s *source) Next(context.Context) (*transport.Leg, error) {
 		}
 		leg, err := s.read(p)
 		if errors.Is(err, log.ErrGone) || errors.Is(err, log.ErrDamaged) || errors.Is(err, fs.ErrNotExist) {
-			// An older release ignores pins when it compacts the log.
+			// A release before 1.2 may have compacted the log, ignoring the pins.
 			s.h.Log.Warn("cannot resend a message that is no longer stored", "msg_id", p.ID.String(), "err", err)
 			s.mu.Lock()
 			for _, i := range lacking {

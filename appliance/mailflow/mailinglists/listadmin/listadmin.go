@@ -48,7 +48,7 @@ func (s *Service) Part() part.Part {
 		api.ChangeMailingList.HandleWithConfirmation(s.confirmChange, s.change),
 		api.DeleteMailingList.HandleWithConfirmation(s.confirmDeletion, s.delete),
 
-		api.ListMembers.Handle(s.listMembers),
+		api.ListMembers.Handle(atHome(s, api.ListMembers, func(q apitypes.ListMemberSearch) string { return q.List }, s.searchMembers)),
 		api.AddListMembers.Handle(atHome(s, api.AddListMembers, membersList, s.addMembers)),
 		api.RemoveListMembers.HandleWithConfirmation(s.confirmRemoval, atHome(s, api.RemoveListMembers, membersList, s.removeMembers)),
 		api.ResumeListMembers.Handle(atHome(s, api.ResumeListMembers, membersList, s.resumeMembers)),

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/mailstore/access"
@@ -15,28 +14,6 @@ import (
 
 // maxNamed is the number of addresses that an audit entry or a confirmation names.
 const maxNamed = 5
-
-// listMembers implements api.ListMembers. A home before release 1.6 also finds an address inside a longer one, so the
-// matches of a whole address are filtered and paged here.
-func (s *Service) listMembers(ctx context.Context, q apitypes.ListMemberSearch) (apitypes.ListMemberPage, error) {
-	search := atHome(s, api.ListMembers, func(q apitypes.ListMemberSearch) string { return q.List }, s.searchMembers)
-	addresses := textsearch.Words(q.Text, access.Fold).Addresses()
-	if addresses.IsEmpty() {
-		return search(ctx, q)
-	}
-
-	unpaged := q
-	unpaged.Offset, unpaged.Limit = 0, 0
-	page, err := search(ctx, unpaged)
-	page.Members = slices.DeleteFunc(page.Members, func(m apitypes.ListMember) bool { return !addresses.Matches(m.Address, m.Name) })
-	page.Matches = len(page.Members)
-
-	page.Members = page.Members[min(max(q.Offset, 0), page.Matches):]
-	if q.Limit > 0 {
-		page.Members = page.Members[:min(q.Limit, len(page.Members))]
-	}
-	return page, err
-}
 
 func (s *Service) searchMembers(ctx context.Context, l mailinglists.List, q apitypes.ListMemberSearch) (apitypes.ListMemberPage, error) {
 	members, err := s.lists.Records(ctx, l)
