@@ -18,8 +18,7 @@ import (
 )
 
 // A backup ends with the files of the mail archives, if it needs them. In memory they are files like any other, so
-// restore points, checksums and pruning cover them. In JSON they are listed apart, because older versions would restore
-// them into the message log.
+// restore points, checksums and pruning cover them. In JSON they are listed apart, under "archive".
 
 // Archives are the mail archives at this office.
 type Archives interface {
@@ -30,9 +29,6 @@ type Archives interface {
 	// Seal ends the file that is being written.
 	Seal() error
 }
-
-// archiveLevel is the domain.Level from which a storing office keeps the archive's files.
-const archiveLevel = 5
 
 // archiveName matches the name of an archive file in a backup: its path, with "_" for "/", and its size. A file that
 // has grown thus gets another name.
@@ -47,11 +43,10 @@ func parseArchived(name string) (path string, sizeBytes int64) {
 	return strings.ReplaceAll(m[1], "_", "/"), sizeBytes
 }
 
-// CanHoldArchive reports whether backups are on and their destination keeps the archive's files.
+// CanHoldArchive reports whether backups are on and have a destination.
 func (b *Backups) CanHoldArchive() bool {
 	_, _, isOn := b.target(link.Copy)
-	x, isAtOffice := b.keeper()
-	return isOn && b.PublicKey() != "" && (!isAtOffice || x.Level >= archiveLevel)
+	return isOn && b.PublicKey() != ""
 }
 
 // includesArchive reports whether the archive has no copy at another office, or the backup can outlast all offices.

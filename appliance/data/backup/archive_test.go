@@ -16,7 +16,7 @@ import (
 	"posthouse/mesh"
 )
 
-func TestArchiveIsRestoredButHiddenFromOlderVersions(t *testing.T) {
+func TestArchiveIsListedApartAndRestored(t *testing.T) {
 	const node, own, copied = mesh.NodeID(1), "archive/000000000001.arc", "archive-copies/00000000000000ab/000000000007.arc"
 	must := func(err error) {
 		t.Helper()

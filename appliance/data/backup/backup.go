@@ -26,7 +26,7 @@ import (
 // Service is the name of the backup stream service. Each stream carries one request: a command
 // line, followed by its data.
 //
-//	put NAME [SOURCE]        followed by the file in chunks; SOURCE identifies its content
+//	put NAME SOURCE          followed by the file in chunks; SOURCE identifies its content
 //	compare                  followed by a JSON line that maps names to SOURCEs; returns the names with other content
 //	keep                     followed by a Summary as one line of JSON; completes the backup
 //	list NODE                returns the Summary of the latest backup
@@ -37,12 +37,10 @@ import (
 //	                         returns the file's size (8 bytes) and that part of it
 //
 // Each chunk is preceded by its length (4 bytes). An empty chunk ends the file. A missing file is empty. The reply to put and
-// keep is "ok" or "full". SOURCE, compare, at, points and read need Summary.Protocol 2. No request
-// deletes or changes a restore point.
+// keep is "ok" or "full". No request deletes or changes a restore point.
 //
-// A line has at most 8 MiB. "list NODE pages" accepts a paged Summary, and "list NODE brief" asks for a brief one (summary.go).
-// Older versions ignore that word. With Summary.TakesPages, keep takes a paged Summary, and "compare pages" takes pairs of a
-// name and a SOURCE, and replies, in pages.
+// A line has at most 8 MiB. "list NODE pages" and keep use a paged Summary if necessary, and "list NODE brief" asks for a brief
+// one (summary.go). "compare pages" takes pairs of a name and a SOURCE, and replies, in pages.
 //
 // "list NODE pages base=DIGEST" asks only for the differences from a backup. If the reply has Summary.Base, keep also takes
 // the differences (changes.go).
@@ -67,8 +65,7 @@ type Summary struct {
 	// LogBytes is the size of the message log before compression. It is 0 unless compression is on.
 	LogBytes int64 `json:"log_bytes,omitempty"`
 	// Received lists all complete files that the destination has for the office, including those of
-	// an unfinished backup. It is set only when the office lists its own backup; older versions do
-	// not send it.
+	// an unfinished backup. It is set only when the office lists its own backup.
 	Received []string `json:"received,omitzero"`
 	// Point is the ID of the backup's restore point, or 0 if the destination keeps only the latest backup.
 	Point int `json:"point,omitempty"`
@@ -91,12 +88,13 @@ type Summary struct {
 
 	// The remaining fields describe the destination. They are set in replies and never stored.
 
-	Protocol    int  `json:"protocol,omitempty"`     // the destination's protocol version: 2, or 0 if it lacks restore points and checksums
 	KeepsPoints bool `json:"keeps_points,omitempty"` // the destination keeps restore points, so the next backup will become one
 	IsFull      bool `json:"full,omitempty"`         // the destination is full: it has no space for more files
 
-	KeepsArchive bool `json:"keeps_archive,omitempty"` // the destination keeps the files of mail archives; see archive.go
-	TakesPages   bool `json:"takes_pages,omitempty"`   // the destination accepts lists of any length
+	// 1.6 takes a destination without these for one of an earlier release.
+	Protocol     int  `json:"protocol,omitempty"` // always 2
+	KeepsArchive bool `json:"keeps_archive,omitempty"`
+	TakesPages   bool `json:"takes_pages,omitempty"`
 
 	// DamagedManifest is set if this backup is used instead of a newer one in a bucket, and names that one's list of files.
 	DamagedManifest string `json:"damaged_manifest,omitempty"`

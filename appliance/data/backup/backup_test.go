@@ -224,7 +224,7 @@ func TestABackupOfTheFirstReleaseIsFetched(t *testing.T) {
 		t.Fatal(err)
 	}
 	oldMail := func(w io.Writer) error { _, err := io.WriteString(w, "old mail"); return err }
-	if err := push(t.Context(), oldMail, "000000000001.seg.age", to, o.dial); err != nil {
+	if err := push(t.Context(), oldMail, "000000000001.seg.age", strings.Repeat("0", 32), to, o.dial); err != nil {
 		t.Fatal(err)
 	}
 	kept := "keep\n" + `{"office":"plzen","at":"2026-12-20T02:00:00Z","files":["000000000001.seg.age"]}`
@@ -326,7 +326,7 @@ func (c conn) Write(b []byte) (int, error) { return len(b), nil }
 func (c conn) Close() error                { return nil }
 
 func FuzzServe(f *testing.F) {
-	f.Add([]byte("put a.seg.age\n\x00\x00\x00\x01x\x00\x00\x00\x00"))
+	f.Add([]byte("put a.seg.age 00000000000000000000000000000000\n\x00\x00\x00\x01x\x00\x00\x00\x00"))
 	f.Add([]byte("keep\n{\"files\":[\"a.seg.age\"]}\n"))
 	paged := bytes.NewBufferString("keep\n")
 	(&Summary{Files: []string{"a.seg.age"}}).writePaged(paged)

@@ -44,7 +44,7 @@ var (
 	// settingKey holds the public key for backups.
 	settingKey = setting.Key[string]{Name: "backup.key", Codec: setting.Text, Label: setting.Label{Name: "backup key"}}
 	// settingKeep holds the retention of restore points, such as 7,4,12.
-	settingKeep = setting.Key[string]{Name: "backup.keep", Codec: setting.Text, Level: requiredLevel,
+	settingKeep = setting.Key[string]{Name: "backup.keep", Codec: setting.Text,
 		Label: setting.Label{Name: "restore points", Sentences: map[string]string{
 			"off": "Backups no longer keep restore points", "*": "Backups now keep daily, weekly and monthly restore points: %s"}}}
 )
@@ -109,7 +109,6 @@ type Backups struct {
 	isLoaded bool
 	extra    extraSchedule
 	stored   map[string]storedState // by NODE directory
-	refused  map[mesh.NodeID]refusal
 	// progress is that of the running or paused backup, or zero before it has compared its files.
 	progress apitypes.CopyProgress
 	meter    copyrate.Meter
@@ -132,14 +131,14 @@ type Backups struct {
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
 func New(h part.Host, d Deps) *Backups {
 	state := h.Company.State()
-	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}, refused: map[mesh.NodeID]refusal{}}
+	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}}
 	b.is.IsUnknown = true
 	b.kept = &Store{
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
 		ExtraDir:  func() string { return settingFolder.Get(state) },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
-		onOlder: b.noteOlder, knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{}, known: new(sync.Map),
-		// Mail takes priority. Only an office that was rolled back to an older version sends a backup to a relay server.
+		knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{}, known: new(sync.Map),
+		// Mail takes priority, and a relay server stores no backups.
 		lacksSpace: func() bool { return b.Store.Journal().Full() || b.isRelay() },
 	}
 	return b
@@ -409,8 +408,6 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 		case ctx.Err() != nil: // a stop is not a failure
 		case errors.Is(err, link.ErrUnreachable):
 			is.Error = to + ", which stores the backup, is unreachable."
-		case errors.Is(err, ErrOlderStore):
-			is.Error = ExplainOlder(to).Error()
 		case errors.Is(err, ErrFull):
 			is.Error = fmt.Sprintf("There is not enough disk space for the backup at %s.", to)
 		default:
@@ -538,7 +535,7 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 		putPlace(v, x.ID.String())
 	}
 	if r.Keep != nil {
-		if err := checkRetention(*r.Keep, b.retention(), b.state.Members()); err != nil {
+		if err := r.Keep.Check(); err != nil {
 			return "", err
 		}
 		if *r.Keep != b.retention() {

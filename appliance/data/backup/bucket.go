@@ -31,10 +31,10 @@ import (
 // An update writes the files, then the manifest, then the next index, and only then deletes anything. No intact object
 // is overwritten with other content, so the bucket is restorable after a crash, even if a write is not atomic.
 
-// compressedIndex is the version of an index whose latest backup is compressed. It makes older releases ask for an update.
+// compressedIndex is the version of an index whose latest backup is compressed.
 const compressedIndex = 2
 
-// largeIndex is the version of an index while any of its backups is large. An older writer would delete that backup's objects.
+// largeIndex is the version of an index while any of its backups is large.
 const largeIndex = 3
 
 func (x *Summary) indexVersion() int {
@@ -62,7 +62,7 @@ type bucketEntry struct {
 	Office   string    `json:"office"`
 	MadeAt   time.Time `json:"made_at"`  // Summary.At, by the sender's clock
 	Manifest string    `json:"manifest"` // its SHA-256
-	// IsCompressed is set by each inspection. Releases before 1.6 drop it.
+	// IsCompressed is set by each inspection. Indexes from before 1.6 lack it.
 	IsCompressed bool `json:"compressed,omitempty"`
 	// Brief, if not nil, describes a backup with many files, so that finding it does not need the manifest.
 	Brief *bucketManifest `json:"brief,omitempty"`

@@ -15,7 +15,6 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/backup/s3"
 	"posthouse/mesh"
@@ -25,9 +24,6 @@ import (
 // for lockReserve more, and the writer extends the lock before that reserve is spent. Pruning only adds delete markers.
 
 const (
-	// lockLevel is the domain.Level from which a writer extends locks.
-	lockLevel = 8
-
 	lockDay     = 24 * time.Hour
 	lockReserve = apitypes.LockReserveDays * lockDay
 	// With less than dueReserve left on one lock, all locks with less than renewalReserve are extended.
@@ -40,7 +36,7 @@ const (
 )
 
 // lockSetting holds for how many days the objects in the bucket stay locked.
-var lockSetting = setting.Key[int]{Name: "backup.lock", Codec: setting.Int(), Level: lockLevel,
+var lockSetting = setting.Key[int]{Name: "backup.lock", Codec: setting.Int(),
 	Label: setting.Label{Name: "days for which backups are locked"}}
 
 // officeLocks holds the locks of one office's objects. It is immutable once it is in a checkRecord, except for deletions from Objects.
@@ -344,8 +340,5 @@ func (b *Backups) lockDaysAfter(r apitypes.BackupChange) (int, error) {
 	if r.LockDays == nil {
 		return lockSetting.Get(b.state), nil
 	}
-	if err := apitypes.CheckLockDays(*r.LockDays); err != nil || *r.LockDays == 0 {
-		return 0, err
-	}
-	return *r.LockDays, officelevel.Require(b.state.Members(), lockLevel, "backup.version")
+	return *r.LockDays, apitypes.CheckLockDays(*r.LockDays)
 }

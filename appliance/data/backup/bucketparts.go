@@ -28,7 +28,7 @@ func partObject(of mesh.NodeID, sum string) string { return filesPrefix(of) + su
 // uploadParts uploads the parts of a complete manifest that are not among the stored objects, and returns the manifest that names them.
 func (u bucketUpdate) uploadParts(ctx context.Context, m bucketManifest, stored map[string]s3.Object) (bucketManifest, error) {
 	root := bucketManifest{Summary: m.Summary.stub(), Files: m.brief().Files}
-	// An older writer that rebuilds the index misses this file. It deletes nothing while the latest backup is damaged.
+	// The entry belongs to the stored format: a manifest is named by its hash, so every release must write the same bytes.
 	root.Files[stubFile] = bucketFile{SHA256: "0", SizeBytes: 1}
 
 	var part []listedFile

@@ -62,9 +62,6 @@ func (s *Source) listStored(ctx context.Context, dial Dial) (there Summary, unco
 
 	if !hasBase || there.Base != s.Base.digest {
 		there.Base = ""
-		if there.Received == nil { // the storing office runs an older version
-			there.Received = there.Files
-		}
 		return there, there.Received, nil
 	}
 

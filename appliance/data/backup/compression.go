@@ -16,11 +16,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// compressionLevel is the domain.Level from which an office can restore compressed backups.
-const compressionLevel = 7
-
 // compressionSetting is set if the offices compress their backups. It counts only while they go to a bucket.
-var compressionSetting = setting.Key[bool]{Name: "backup.compress", Codec: setting.Flag("yes"), Level: compressionLevel,
+var compressionSetting = setting.Key[bool]{Name: "backup.compress", Codec: setting.Flag("yes"),
 	Label: setting.Label{Name: "backup compression"}}
 
 func (b *Backups) compresses() bool {
@@ -28,8 +25,7 @@ func (b *Backups) compresses() bool {
 	return hasBucket && compressionSetting.Get(b.state)
 }
 
-// compressedEnding ends the name of a compressed file, and holds the size of its content in base 36. Releases before 1.5 take
-// it for the mark of another key. They therefore refuse the whole backup, instead of restoring only its other files.
+// compressedEnding ends the name of a compressed file, and holds the size of its content in base 36.
 var compressedEnding = regexp.MustCompile(`\.Z([0-9a-z]{7})\.age$`)
 
 // maxCompressedBytes is a size that fits into compressedEnding.

@@ -12,7 +12,7 @@ import (
 
 // An office that is reverted or restored twice to the same state must not use one UIDVALIDITY epoch twice. Only the backups'
 // destination outlasts both losses, so it has the last such epoch as a decimal number: in NODE.epoch in a folder, and in
-// NODE/epoch in a bucket. Older versions ignore both.
+// NODE/epoch in a bucket.
 
 const (
 	// epochGap allows for one renewal that was not recorded, such as that after a peer's report of the same revert.

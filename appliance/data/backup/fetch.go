@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -29,7 +28,6 @@ func Describe(ctx context.Context, nodeID mesh.NodeID, dial Dial) (Summary, erro
 	return askSummary(ctx, nodeID, "brief", dial)
 }
 
-// askSummary returns the backup's time even with ErrOlderStore, if it is known.
 func askSummary(ctx context.Context, of mesh.NodeID, form string, dial Dial) (x Summary, err error) {
 	err = ask(ctx, dial, "list "+of.String()+" "+form, func(r *bufio.Reader, _ net.Conn) error {
 		err := readJSON(r, &x)
@@ -38,9 +36,6 @@ func askSummary(ctx context.Context, of mesh.NodeID, form string, dial Dial) (x 
 		}
 		return err
 	})
-	if errors.Is(err, errLongLine) || slices.Contains(x.Files, stubFile) {
-		return Summary{At: x.At}, ErrOlderStore
-	}
 	return x, err
 }
 

@@ -16,11 +16,10 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// The backups of an office take two directories. NODE holds the latest backup in the format that every release reads,
-// unless it is large (summary.go). NODE.history, which releases before 1.2 ignore, holds the rest:
+// The backups of an office take two directories. NODE holds the latest backup, and NODE.history the rest:
 //
 //	point-ID.json   the manifest of a restore point
-//	point-0.json    the guard of a large backup; see guardID
+//	point-0.json    no restore point; see guardID
 //	policy.json     the retention in effect
 //	VERSION-NAME    a retired file: one that has left the latest backup and that a point still needs
 //	COPY.sum        the checksum of a file, where COPY is NAME for a file in NODE, or else VERSION-NAME
@@ -56,6 +55,9 @@ type manifest struct {
 
 // pagedManifest is the version of the manifest of a large backup.
 const pagedManifest = 2
+
+// guardID is the ID of an empty manifest that release 1.6 stores beside a large backup. The next backup removes it.
+const guardID = 0
 
 // paged returns the stored form of the manifest of a large backup.
 func (m manifest) paged() (_ manifest, err error) {

@@ -211,11 +211,7 @@ func (b *Backups) serveNewer(_ context.Context, _ peer.Caller, q newerQuery) (ti
 }
 
 func (b *Backups) askNewer(ctx context.Context, office mesh.NodeID, q newerQuery) (time.Time, error) {
-	at, err := newerCall.Local(b.serveNewer).Do(ctx, b.Offices, office, q)
-	if errors.Is(err, peer.ErrOlder) { // it holds nothing back
-		return time.Time{}, nil
-	}
-	return at, err
+	return newerCall.Local(b.serveNewer).Do(ctx, b.Offices, office, q)
 }
 
 // Newer returns the time of the backup that is newer than an office's disk and holds back its backups, or zero if there is none.

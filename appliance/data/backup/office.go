@@ -29,7 +29,7 @@ type Office struct {
 	State    []byte             `cbor:"5,keyasint"` // snapshot of the replicated company configuration
 }
 
-// officePrefix begins the file's name. Versions that predate the file restore it into the log's directory, where it is harmless.
+// officePrefix begins the file's name.
 const officePrefix = "office-"
 
 func officeName(content []byte) string {

@@ -13,7 +13,6 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
@@ -24,14 +23,10 @@ import (
 )
 
 // With a bucket, one master candidate, the writer, receives the backups of all offices, including its own, and copies
-// them to the bucket. The setting backup.place names it, so older offices send their backups there too.
+// them to the bucket. The setting backup.place names it.
 
-const (
-	// bucketLevel is the domain.Level from which an office can be the writer.
-	bucketLevel = 5
-	// BucketTimeout limits the requests for which an administrator waits.
-	BucketTimeout = 25 * time.Second
-)
+// BucketTimeout limits the requests for which an administrator waits.
+const BucketTimeout = 25 * time.Second
 
 // bucketLocation is the public part of the bucket's settings.
 type bucketLocation struct {
@@ -42,10 +37,10 @@ type bucketLocation struct {
 
 var (
 	// bucketSetting names the bucket to which backups are copied, as JSON. It counts only while backup.place is a node ID.
-	bucketSetting = setting.Key[bucketLocation]{Name: "backup.bucket", Codec: setting.JSON[bucketLocation](), Level: bucketLevel,
+	bucketSetting = setting.Key[bucketLocation]{Name: "backup.bucket", Codec: setting.JSON[bucketLocation](),
 		Label: setting.Label{Name: "backup bucket"}}
 	// credentialsSecret holds the bucket's apitypes.BucketAccess as JSON.
-	credentialsSecret = setting.Secret{Name: "backup.credentials", Level: bucketLevel,
+	credentialsSecret = setting.Secret{Name: "backup.credentials",
 		Label:      setting.Label{Name: "credentials for the backup bucket"},
 		AfterTheft: setting.Advice{Kind: apitypes.SecretBucket, Text: apitypes.BucketAdvice, Subject: bucketSubject}}
 )
@@ -163,11 +158,6 @@ func (b *Backups) checkBucket(ctx context.Context, r apitypes.BackupChange) (kee
 	if r.VerifyBudgetBytes != nil && *r.VerifyBudgetBytes < 0 {
 		return false, apitypes.Errorf(apitypes.Usage, "bucket.budget", "The monthly limit for verifying the bucket cannot be negative.")
 	}
-	if r.Compress != nil && *r.Compress && !b.compresses() {
-		if err := officelevel.Require(b.state.Members(), compressionLevel, "backup.version"); err != nil {
-			return false, err
-		}
-	}
 	lockDays, err := b.lockDaysAfter(r)
 	if err != nil {
 		return false, err
@@ -175,9 +165,6 @@ func (b *Backups) checkBucket(ctx context.Context, r apitypes.BackupChange) (kee
 	isSameBucket := r.Bucket == nil && strings.TrimSuffix(r.To, "/") == BucketURL(b.state)
 	if isSameBucket && lockDays <= lockSetting.Get(b.state) {
 		return false, nil
-	}
-	if err := officelevel.Require(b.state.Members(), bucketLevel, "backup.version"); err != nil {
-		return false, err
 	}
 	bucket, err := openFrom(b.Host, apitypes.RestoreRequest{From: r.To, Bucket: r.Bucket})
 	if err != nil {
@@ -472,12 +459,8 @@ func (b *Backups) describeBucket(out *apitypes.OfficeBackup) {
 // bucketConditions warns while the bucket cannot be written or lacks a recent backup.
 func (b *Backups) bucketConditions(add func(alerts.Condition)) {
 	url := BucketURL(b.state)
-	if x, ok := b.writer(); !ok && url != "" && b.isRelay() {
+	if _, ok := b.writer(); !ok && url != "" && b.isRelay() {
 		add(alerts.Warningf(alerts.BucketBehind, "", "No office can copy backups to a bucket.").WithNext("Add an office as a master candidate."))
-	} else if ok && x.Level < bucketLevel {
-		add(alerts.Warningf(alerts.BucketBehind, "", "Backups are not being copied to %s, because %s runs an older version.", url, x.Name).
-			WithNext("Update Posthouse at that office."))
-		return
 	}
 	s, isWriter := b.offsiteSnapshot()
 	if !isWriter {

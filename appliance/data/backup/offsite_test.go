@@ -85,10 +85,6 @@ func TestBucketIsTestedBeforeItIsUsed(t *testing.T) {
 	if _, err := hq.change(t.Context(), apitypes.BackupChange{To: bucketURL, Bucket: &service.access}); codeOf(err) != "bucket.denied" {
 		t.Errorf("read-only credentials: %v", err)
 	}
-	hq.office.Apply(&domain.ReportVersion{Node: 2, Version: "1", Level: bucketLevel - 1})
-	if _, err := hq.change(t.Context(), apitypes.BackupChange{To: bucketURL, Bucket: &service.access}); codeOf(err) != "backup.version" {
-		t.Errorf("with an older office: %v", err)
-	}
 }
 
 func TestBucketSettings(t *testing.T) {
@@ -181,8 +177,6 @@ func TestAlertWhileTheBucketIsBehind(t *testing.T) {
 	expect("has no backup of hq from the last two days")
 	hq.receive(hq.office.ID, "hq")
 	expect("")
-	hq.office.Apply(&domain.ReportVersion{Node: hq.office.ID, Version: "1", Level: bucketLevel - 1})
-	expect("hq runs an older version")
 }
 
 func TestUnknownBackupIsNotReportedAsNone(t *testing.T) {

@@ -15,8 +15,7 @@ import (
 const (
 	// outlinePrefix begins the name of a segment's compressed outline (see log.WriteOutline). The name
 	// continues with the segment's sourceID, so that an outline is never paired with another segment of the
-	// same name, and then a hyphen and that name. Older versions download outlines into the log's
-	// directory, where they do no harm.
+	// same name, and then a hyphen and that name.
 	outlinePrefix = "outline-"
 	// minOutlinedBytes is the size from which a segment gets an outline. Reading one message from a
 	// segment costs three 64 KiB chunks, so a smaller segment is downloaded whole.

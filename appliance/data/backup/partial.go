@@ -89,7 +89,6 @@ type partialFS struct {
 // outlinedSegment records which holes of a segment have been filled.
 type outlinedSegment struct {
 	hasBody map[int64]bool // by offset
-	isWhole bool
 }
 
 func (p *partialFS) get(name string, read func(io.Reader) error) error {
@@ -210,7 +209,7 @@ type outlinedFile struct {
 func (f *outlinedFile) ReadBodyAt(b []byte, off int64) (int, error) {
 	f.fs.downloading.Lock()
 	defer f.fs.downloading.Unlock()
-	if len(b) > 0 && !f.segment.isWhole && !f.segment.hasBody[off] {
+	if len(b) > 0 && !f.segment.hasBody[off] {
 		if err := f.fill(b, off); err != nil {
 			return 0, err
 		}
@@ -221,11 +220,6 @@ func (f *outlinedFile) ReadBodyAt(b []byte, off int64) (int, error) {
 // fill downloads one body into the file, using b as the buffer.
 func (f *outlinedFile) fill(b []byte, off int64) (err error) {
 	p := f.fs
-	if p.summary.Protocol < protocol { // the destination serves only whole files
-		err = p.get(f.name, func(plain io.Reader) error { _, err := io.Copy(io.NewOffsetWriter(f.File, 0), plain); return err })
-		f.segment.isWhole = err == nil
-		return err
-	}
 	if err := p.opt.CheckRoom(); err != nil {
 		return err
 	}

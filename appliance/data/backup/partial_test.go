@@ -84,12 +84,11 @@ func testPartialFetch(t *testing.T, compresses bool) {
 		}
 	}
 	for _, c := range []struct {
-		name                         string
-		isOlderOffice, breaksOutline bool
-		maxPercent                   int64
+		name          string
+		breaksOutline bool
+		maxPercent    int64
 	}{
 		{name: "with ranges", maxPercent: 8},
-		{name: "from an office that serves only whole files", isOlderOffice: true, maxPercent: 30},
 		{name: "with damaged outlines", breaksOutline: true, maxPercent: 100},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -112,9 +111,6 @@ func testPartialFetch(t *testing.T, compresses bool) {
 				t.Fatal(err)
 			}
 			summary := &partial.(*partialFS).summary
-			if c.isOlderOffice {
-				summary.Protocol = 0
-			}
 			l, err := log.Open(t.Context(), log.Options{Dir: "/partial", FS: partial})
 			if err != nil {
 				t.Fatal(err)

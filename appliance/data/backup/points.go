@@ -18,11 +18,8 @@ import (
 type Point = apitypes.RestorePoint
 
 // ListPoints returns the restore points of a node at the destination, oldest first. It returns none
-// if the destination keeps only the latest backup or runs an older version.
+// if the destination keeps only the latest backup.
 func ListPoints(ctx context.Context, nodeID mesh.NodeID, dial Dial) (points []Point, err error) {
-	if x, err := Describe(ctx, nodeID, dial); err != nil || x.Protocol < protocol {
-		return nil, err
-	}
 	err = ask(ctx, dial, "points "+nodeID.String(), func(r *bufio.Reader, _ net.Conn) error {
 		return json.NewDecoder(io.LimitReader(r, maxLine)).Decode(&points)
 	})

@@ -1,13 +1,10 @@
 package backup
 
 import (
-	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"path"
 	"slices"
 	"strings"
@@ -16,7 +13,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mailstore/log/simfs"
-	"posthouse/mesh/domain"
 )
 
 func TestPointsOverMonths(t *testing.T) {
@@ -54,11 +50,12 @@ func TestSenderCannotHarmPoints(t *testing.T) {
 		k.must(err)
 	}
 	name := keyed("1.seg", k.public)
+	rest := " " + strings.Repeat("0", 32) + "\n\x00\x00\x00\x01x\x00\x00\x00\x00"
 	for request, isAccepted := range map[string]bool{
-		"put " + name + "\n\x00\x00\x00\x01x\x00\x00\x00\x00":                                                    true,
-		"put 1-" + name + "\n\x00\x00\x00\x01x\x00\x00\x00\x00":                                                  false,
-		"put ../0000000000000001.history/1-" + name + "\n":                                                       false,
-		`keep` + "\n" + `{"at":"2027-01-03T00:00:00Z"}` + "\n":                                                   false,
+		"put " + name + rest:                                   true,
+		"put 1-" + name + rest:                                 false,
+		"put ../0000000000000001.history/1-" + name + rest:     false,
+		`keep` + "\n" + `{"at":"2027-01-03T00:00:00Z"}` + "\n": false,
 		`keep` + "\n" + `{"at":"2027-01-03T00:00:00Z","point":1,"versions":[1],"files":["` + name + `"]}` + "\n": true,
 	} {
 		if err := k.store().Serve(sender, conn{r: bytes.NewReader([]byte(request))}); (err == nil) != isAccepted {
@@ -142,16 +139,6 @@ func TestLoweredRetentionWaits(t *testing.T) {
 	}
 	if _, err := k.fetch(k.dial, k.secret); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestRaisingRetentionNeedsUpdatedOffices(t *testing.T) {
-	current, members := Retention{Daily: 3}, []*domain.Node{{Name: "hq", Level: domain.Level}, {Name: "plzen", Level: 1}}
-	if err := checkRetention(Retention{Daily: 4}, current, members); err == nil || !strings.Contains(err.Error(), "plzen runs a version") {
-		t.Errorf("raising with an older office: %v", err)
-	}
-	if checkRetention(Retention{}, current, members) != nil || checkRetention(Retention{Daily: 4}, current, members[:1]) != nil {
-		t.Error("lowering, or raising with updated offices, was refused")
 	}
 }
 
@@ -259,14 +246,11 @@ func crashAtEachStep(t *testing.T, hasBase bool, next map[string]string, wantRet
 	}
 }
 
-func TestOlderSenderGetsPoints(t *testing.T) {
+func TestFilesWithoutASourceIDGetPoints(t *testing.T) {
 	k := newKeeper(t, Retention{Daily: 7})
 	for _, name := range []string{"1.seg.age", "2.seg.age"} {
-		for _, request := range []string{
-			"put " + name + "\n\x00\x00\x00\x01x\x00\x00\x00\x00", "keep\n" + `{"at":"2027-01-01T00:00:00Z","files":["` + name + `"]}` + "\n",
-		} {
-			k.must(k.store().Serve(sender, conn{r: bytes.NewReader([]byte(request))}))
-		}
+		k.must(k.store().receive(senderDir, name, "", strings.NewReader("x")))
+		k.must(k.store().commit(senderDir, Summary{At: k.now, Files: []string{name}}))
 		k.now = k.now.AddDate(0, 0, 1)
 	}
 	x, err := List(t.Context(), sender, AtPoint(k.dial, 1))
@@ -277,35 +261,7 @@ func TestOlderSenderGetsPoints(t *testing.T) {
 	}
 }
 
-func TestOlderKeeperGetsOnlyRequestsThatItKnows(t *testing.T) {
-	k := newKeeper(t, Retention{})
-	dial := func(context.Context) (net.Conn, error) {
-		here, there := net.Pipe()
-		go func() {
-			defer there.Close()
-			r := bufio.NewReader(there)
-			line, _ := readLine(r)
-			switch words := strings.Fields(line); {
-			case words[0] == "list":
-				fmt.Fprintln(there, `{"received":[]}`)
-			case words[0] == "put" && len(words) == 2:
-				put(k.disk, "kept", words[1], &unpieces{r: r})
-				fmt.Fprintln(there, "ok")
-			case words[0] == "keep":
-				readLine(r)
-				fmt.Fprintln(there, "ok")
-			}
-		}()
-		return here, nil
-	}
-	_, err := Push(t.Context(), Source{Office: []byte("state"), Node: sender, PublicKey: k.public}, Summary{At: k.now}, dial)
-	k.must(err)
-	if points, err := ListPoints(t.Context(), sender, dial); err != nil || len(points) != 0 {
-		t.Errorf("points = %v, %v", points, err)
-	}
-}
-
-// An older release deletes the files in NODE that its latest backup lacks, and leaves the history alone.
+// A release before 1.2 has deleted the files in NODE that its latest backup lacked, and left the history alone.
 func TestPointsAfterTheKeeperWasRolledBack(t *testing.T) {
 	k := newKeeper(t, Retention{Daily: 7})
 	k.backUpDays(2)
@@ -317,6 +273,22 @@ func TestPointsAfterTheKeeperWasRolledBack(t *testing.T) {
 	}
 	k.checkPoint(1)
 	k.checkPoint(3)
+}
+
+func TestGuardOfRelease16IsNoPoint(t *testing.T) {
+	k := newKeeper(t, Retention{Daily: 7})
+	k.backUpDays(1)
+	h := &history{FS: k.disk, dir: senderDir}
+	k.must(h.writeSealed(manifestName(guardID), manifest{Version: pagedManifest}))
+	if p := k.points(); len(p) != 1 {
+		t.Errorf("points = %+v", p)
+	}
+
+	k.backUpDays(1)
+	if _, err := k.disk.Stat(h.path(manifestName(guardID))); err == nil {
+		t.Error("the guard has outlasted the next backup")
+	}
+	k.checkPoints()
 }
 
 func TestExpiryDeletesPoints(t *testing.T) {
@@ -384,7 +356,7 @@ func TestEstimateMatchesLaterUse(t *testing.T) {
 func FuzzPointsSurviveRequests(f *testing.F) {
 	const name, file = "1.seg.abcdefgh.age", "\n\x00\x00\x00\x03xyz\x00\x00\x00\x00"
 	f.Add("put "+name+" "+strings.Repeat("0", 32)+file, "keep\n"+`{"at":"2037-01-01T00:00:00Z","files":["`+name+`"]}`+"\n")
-	f.Add("put b.age"+file, "keep\n"+`{"at":"2017-01-01T00:00:00Z","files":["b.age"]}`+"\n")
+	f.Add("put b.age "+strings.Repeat("1", 32)+file, "keep\n"+`{"at":"2017-01-01T00:00:00Z","files":["b.age"]}`+"\n")
 	f.Add("compare\n"+`{"`+name+`":"../x"}`+"\n", "at 1 list 0000000000000001\n")
 	f.Add("read 0000000000000001 "+name+" 1 9223372036854775807 9223372036854775807\n", "points 0000000000000001\n")
 	f.Fuzz(func(t *testing.T, first, second string) {

@@ -12,11 +12,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
-
-// requiredLevel is the domain.Level from which a storing office keeps restore points.
-const requiredLevel = 2
 
 // storedState caches what the status shows about a history, which is too slow to read for each request.
 type storedState struct {
@@ -45,21 +41,6 @@ func (b *Backups) retention() Retention {
 		return Retention{}
 	}
 	return r
-}
-
-// checkRetention returns an error unless a company with these members can change its setting from
-// current to r. Lowering it is always possible.
-func checkRetention(r, current Retention, members []*domain.Node) error {
-	if err := r.Check(); err != nil || current.Covers(r) {
-		return err
-	}
-	for _, x := range members {
-		if x.Level < requiredLevel {
-			return apitypes.Errorf(apitypes.Conflict, "backup.version", "%s runs a version that cannot keep restore points.", x.Name).
-				WithNext("Update that office first.")
-		}
-	}
-	return nil
 }
 
 // ownDirs returns the NODE directories that this office prunes and verifies. In a backup folder,
@@ -241,16 +222,11 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 	return c
 }
 
-// conditions warns while this office's backups go to an office that deletes restore points, or the bucket is behind.
+// conditions reports problems with the bucket and the key, and a newer backup.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
 	b.bucketConditions(add)
-	b.olderConditions(add)
 	b.keyConditions(add)
 	if newer := b.HeldFor(); !newer.IsZero() {
 		add(b.heldCondition(newer))
-	}
-	if x, ok := b.keeper(); ok && x.Level < requiredLevel && !b.retention().IsOff() {
-		add(alerts.Warningf(alerts.RestorePointsUnsupported, "", "%s runs a version that cannot keep restore points.", x.Name).
-			WithNext("Update Posthouse at that office."))
 	}
 }

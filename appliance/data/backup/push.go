@@ -81,9 +81,6 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 	if there.Base != "" {
 		s.outlines = outlinesAmong(there.Files)
 	}
-	if !there.KeepsArchive { // it would delete them after each backup
-		s.ArchiveNames = nil
-	}
 	sizes, err := s.sizes()
 	if err != nil {
 		return 0, err
@@ -95,14 +92,9 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 		}
 	}
 
-	takesPages, takesSources := there.TakesPages, there.Protocol >= protocol
-	if !takesPages && s.isLarge() {
-		return 0, ErrOlderStore
-	}
-
 	isStored := setOf(there.Received)
 	if there.KeepsPoints && (there.Base == "" || len(unconfirmed) > 0) {
-		different, err := s.compare(ctx, setOf(unconfirmed), takesPages, dial)
+		different, err := s.compare(ctx, setOf(unconfirmed), dial)
 		if err != nil {
 			return 0, fmt.Errorf("compare the backup with the log: %w", err)
 		}
@@ -127,12 +119,9 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 				return fmt.Errorf("back up %s: %w", name, err)
 			}
 		}
-		if takesSources {
-			source, err := sourceID(content)
-			if err != nil {
-				return fmt.Errorf("back up %s: %w", name, err)
-			}
-			file += " " + source
+		source, err := sourceID(content)
+		if err != nil {
+			return fmt.Errorf("back up %s: %w", name, err)
 		}
 		var from io.Reader = content
 		if !strings.HasPrefix(name, outlinePrefix) && !strings.HasPrefix(name, officePrefix) {
@@ -148,7 +137,7 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 			_, err := io.Copy(w, from)
 			return err
 		}
-		if err := push(ctx, write, file, to, dial); err != nil {
+		if err := push(ctx, write, file, source, to, dial); err != nil {
 			return fmt.Errorf("back up %s: %w", name, err)
 		}
 		sent += content.Size()
@@ -181,23 +170,14 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 		request.Base = there.Base
 		request.Files = abbreviate(summary.Files, there.Files)
 	}
-	if err := complete(ctx, request, takesPages, dial); err != nil {
+	if err := complete(ctx, request, dial); err != nil {
 		return sent, err
 	}
 	return sent, s.Base.remember(&summary, there.KeepsPoints)
 }
 
-// isLarge reports whether the files of the log and the archives alone make the backup large.
-func (s *Source) isLarge() bool {
-	var planned Summary
-	for _, name := range slices.Concat(s.FileNames, s.ArchiveNames) {
-		planned.Files = append(planned.Files, s.storedName(name))
-	}
-	return planned.isLarge()
-}
-
 // complete sends the summary of a backup whose files the destination has.
-func complete(ctx context.Context, x Summary, takesPages bool, dial Dial) error {
+func complete(ctx context.Context, x Summary, dial Dial) error {
 	if !x.isLarge() {
 		b, err := json.Marshal(x)
 		if err != nil {
@@ -206,9 +186,6 @@ func complete(ctx context.Context, x Summary, takesPages bool, dial Dial) error 
 		return ask(ctx, dial, "keep\n"+string(b), func(r *bufio.Reader, _ net.Conn) error { return ok(r) })
 	}
 
-	if !takesPages {
-		return ErrOlderStore
-	}
 	return ask(ctx, dial, "keep", func(r *bufio.Reader, c net.Conn) error {
 		if err := x.writePaged(c); err != nil {
 			return err
@@ -282,7 +259,7 @@ func sourceID(content *io.SectionReader) (string, error) {
 }
 
 // compare returns those of the wanted names under which the destination has other content than the log.
-func (s *Source) compare(ctx context.Context, isWanted map[string]bool, takesPages bool, dial Dial) (different []string, err error) {
+func (s *Source) compare(ctx context.Context, isWanted map[string]bool, dial Dial) (different []string, err error) {
 	var sources [][2]string
 	lineBytes := len("{\n")
 	for _, name := range s.FileNames {
@@ -303,9 +280,6 @@ func (s *Source) compare(ctx context.Context, isWanted map[string]bool, takesPag
 
 	if lineBytes <= maxLine {
 		return compareInLine(ctx, mapOf(sources), dial)
-	}
-	if !takesPages {
-		return nil, ErrOlderStore
 	}
 	err = ask(ctx, dial, "compare pages", func(r *bufio.Reader, c net.Conn) (err error) {
 		if err := writePages(c, sources); err != nil {
@@ -337,8 +311,8 @@ func ok(r *bufio.Reader) error {
 	return err
 }
 
-func push(ctx context.Context, write func(io.Writer) error, name string, to age.Recipient, dial Dial) error {
-	return ask(ctx, dial, "put "+name, func(r *bufio.Reader, c net.Conn) error {
+func push(ctx context.Context, write func(io.Writer) error, name, source string, to age.Recipient, dial Dial) error {
+	return ask(ctx, dial, "put "+name+" "+source, func(r *bufio.Reader, c net.Conn) error {
 		out := newPieces(c)
 		w, err := age.Encrypt(out, to)
 		if err != nil {

@@ -16,8 +16,7 @@ import (
 
 // ReadStored reads part of a backup file as it is stored, without decrypting it. x is the backup's
 // summary. ReadStored returns the number of bytes read into p, which is less than len(p) only at the
-// end of the file, and the size of the whole file. The destination must support partial reads
-// (x.Protocol 2 or later).
+// end of the file, and the size of the whole file.
 func ReadStored(ctx context.Context, nodeID mesh.NodeID, x Summary, file string, offset int64, p []byte, dial Dial) (
 	n int, fileSize int64, err error,
 ) {

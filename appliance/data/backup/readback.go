@@ -34,7 +34,7 @@ const (
 )
 
 // budgetSetting holds how many bytes the drill may read from the bucket in a month.
-var budgetSetting = setting.Key[*int64]{Name: "backup.verify-budget", Codec: setting.JSON[*int64](), Level: 6,
+var budgetSetting = setting.Key[*int64]{Name: "backup.verify-budget", Codec: setting.JSON[*int64](),
 	Label: setting.Label{Name: "monthly limit for verifying the bucket", Show: setting.ShowNumber(apitypes.FormatSize)}}
 
 func (b *Backups) budgetBytes() int64 {

@@ -22,7 +22,7 @@ type checksum struct {
 	Version int `json:"version"` // always 1
 	// SHA256 is the checksum of the encrypted file. It is empty if an older version stored the file.
 	SHA256 string `json:"sha256,omitempty"`
-	// Source is the sender's ID for the file's content; see sourceID. Older senders have none.
+	// Source is the sender's ID for the file's content; see sourceID. It is empty if an older version sent the file.
 	Source string `json:"source,omitempty"`
 }
 
@@ -267,27 +267,17 @@ func (s *Store) commit(dir string, sent Summary) error {
 	return h.sweep(h.surplus(h.policy.Applied))
 }
 
-// writeSummary replaces the summary of the latest backup. The guard exists whenever that is paged.
+// writeSummary replaces the summary of the latest backup.
 func (h *history) writeSummary(x *Summary) error {
-	guard := manifestName(guardID)
-	if x.isLarge() {
-		var b bytes.Buffer
-		if err := x.writePaged(&b); err != nil {
-			return err
-		}
-		if err := h.writeSealed(guard, manifest{Version: pagedManifest}); err != nil {
-			return err
-		}
-		return put(h.FS, h.dir, summary, &b)
-	}
-
-	b, err := json.Marshal(x)
+	content, err := x.encode()
 	if err != nil {
 		return err
 	}
-	if err := put(h.FS, h.dir, summary, bytes.NewReader(b)); err != nil {
+	if err := put(h.FS, h.dir, summary, bytes.NewReader(content)); err != nil {
 		return err
 	}
+
+	guard := manifestName(guardID)
 	if _, isGuarded := h.entries[guard]; isGuarded {
 		return h.removeEntry(guard)
 	}

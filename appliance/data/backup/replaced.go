@@ -52,7 +52,7 @@ func MachineOf(state *domain.Machine, id mesh.NodeID) string {
 	return ""
 }
 
-// identifyMachines sets the Machine fields of an office's status, which may come from an older version.
+// identifyMachines sets the Machine fields of an office's status.
 func identifyMachines(state *domain.Machine, o apitypes.OfficeBackup) apitypes.OfficeBackup {
 	if x, ok := state.NodeByName(o.Office); ok {
 		o.Machine = MachineOf(state, x.ID)

@@ -40,8 +40,6 @@ type Store struct {
 	busy chan struct{}
 	// onChange, if not nil, is called with a NODE directory whose history changed, while busy is held.
 	onChange func(dir string)
-	// onOlder, if not nil, is called with a peer whose version cannot handle a backup, and returns the error that names it.
-	onOlder func(peer mesh.NodeID) error
 	// knownPoints, if not nil, returns the restore points of a NODE directory as of its last change.
 	knownPoints func(dir string) ([]Point, bool)
 	// pinned, if not nil, caches history.pinned by NODE directory while a backup replaces files. busy guards it.
@@ -108,14 +106,6 @@ func (s *Store) Connect(peer mesh.NodeID) net.Conn {
 // Serve handles one request from a node and closes c.
 func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	defer c.Close()
-	err := s.serve(peer, c)
-	if errors.Is(err, errLongLine) {
-		return s.refuseOlder(peer)
-	}
-	return err
-}
-
-func (s *Store) serve(peer mesh.NodeID, c net.Conn) error {
 	r := bufio.NewReaderSize(c, pieceSize)
 	words, point, err := readRequest(r)
 	if err != nil {
@@ -195,9 +185,9 @@ func (s *Store) serveWrite(peer mesh.NodeID, words []string, r *bufio.Reader, w 
 		if x, err = s.readSent(s.of(peer), r); err == nil {
 			err = s.commit(s.of(peer), x)
 		}
-	case (len(words) == 2 || len(words) == 3 && isSourceID(words[2])) && check(words[1]) == nil:
+	case len(words) == 3 && isSourceID(words[2]) && check(words[1]) == nil:
 		file := &unpieces{r: r}
-		if err = s.receive(s.of(peer), words[1], strings.Join(words[2:], ""), file); isNoSpace(err) {
+		if err = s.receive(s.of(peer), words[1], words[2], file); isNoSpace(err) {
 			if _, err := io.Copy(io.Discard, file); err != nil { // the sender reads the reply only afterward
 				return err
 			}
@@ -223,11 +213,6 @@ func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.W
 	isBrief := slices.Contains(args, "brief")
 	isSender := of == peer && point == 0
 	dir := s.lastDir(of)
-	if len(args) == 0 && point == 0 { // an older office's status asks every second, so the refusal must be quick
-		if x := s.readBrief(dir); x.Omitted.Files > 0 {
-			return s.refuseList(peer, x, isSender, w)
-		}
-	}
 
 	var x Summary
 	var err error
@@ -256,10 +241,7 @@ func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.W
 		x.IsFull = s.isFull()
 	}
 
-	x.TakesPages = slices.Contains(args, "pages")
-	if !x.TakesPages && (x.isLarge() || !x.fitsIn(maxLine-1)) {
-		return s.refuseList(peer, x, isSender, w)
-	}
+	x.TakesPages = true
 	return x.writeReply(w)
 }
 
@@ -339,14 +321,12 @@ func readJSON(r *bufio.Reader, v any) error {
 	return json.Unmarshal([]byte(line), v)
 }
 
-var errLongLine = errors.New("line too long")
-
 func readLine(r *bufio.Reader) (string, error) {
 	var b []byte
 	for {
 		part, err := r.ReadSlice('\n')
 		if b = append(b, part...); len(b) > maxLine {
-			return "", errLongLine
+			return "", errors.New("line too long")
 		}
 		if err == nil {
 			return strings.TrimSpace(string(b)), nil

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"io"
 	"slices"
@@ -12,13 +13,13 @@ import (
 // Files, Versions and Received in pages. A *brief* summary describes a backup of any size without listing all of its files.
 
 const (
-	// stubFile is the only file that releases before 1.6 see in a paged summary. They refuse to restore it, because the name is invalid.
+	// stubFile is the only file in the stub of a paged summary. Its name is invalid, so a stub never passes for a backup.
 	stubFile = "/update Posthouse to read this backup"
 	// maxBriefFiles is the longest list that a brief summary has in full. A slow line carries it within a second.
 	maxBriefFiles = 1000
 )
 
-// isLarge reports whether releases before 1.6 cannot store the backup. The formula is theirs.
+// isLarge reports whether the backup's list of files is too long for one line.
 func (x *Summary) isLarge() bool {
 	const versionBytes, otherBytes = 10, 1024 // what the store adds for each file, and in all
 	sent := Summary{Office: x.Office, At: x.At, Files: x.Files, LogBytes: x.LogBytes}
@@ -97,6 +98,16 @@ func (x *Summary) writePaged(w io.Writer) error {
 		return err
 	}
 	return writePages(w, x.Received)
+}
+
+// encode returns the stored form of the summary.
+func (x *Summary) encode() ([]byte, error) {
+	if !x.isLarge() {
+		return json.Marshal(x)
+	}
+	var b bytes.Buffer
+	err := x.writePaged(&b)
+	return b.Bytes(), err
 }
 
 // writeReply writes the summary in one line if it fits, and otherwise paged.

@@ -23,7 +23,7 @@ func (k *keeper) backUpCopies(x Summary, count int) (files []string) {
 	}
 
 	files = append(files, x.Files...)
-	k.must(complete(k.Context(), Summary{Office: "plzen", At: k.now, Files: files}, true, k.dial))
+	k.must(complete(k.Context(), Summary{Office: "plzen", At: k.now, Files: files}, k.dial))
 	k.now = k.now.AddDate(0, 0, 1)
 	return files
 }
@@ -64,12 +64,11 @@ func TestFindingABackupNeedsNoListOfFiles(t *testing.T) {
 
 func TestIntegrationLargeBackupIsRepairedAndPruned(t *testing.T) {
 	k := newBucketKeeper(t, Retention{Daily: 2})
-	expect := func(indexVersion int, isGuarded bool) {
+	expect := func(indexVersion int) {
 		t.Helper()
 		ix, err := readIndex(t.Context(), k.s3.Bucket, sender)
-		_, errGuard := k.disk.Stat(historyDir + "/" + manifestName(guardID))
-		if err != nil || ix.Version != indexVersion || (errGuard == nil) != isGuarded {
-			t.Fatalf("index version %d, %v; guard: %v", ix.Version, err, errGuard)
+		if err != nil || ix.Version != indexVersion {
+			t.Fatalf("index version %d, %v", ix.Version, err)
 		}
 	}
 	expectFiles := func(dial Dial, want []string) {
@@ -86,7 +85,7 @@ func TestIntegrationLargeBackupIsRepairedAndPruned(t *testing.T) {
 	parts := k.s3.names(t, ".list")
 	second := k.backUpCopies(small, 18_001)
 	k.must(k.update())
-	expect(largeIndex, true)
+	expect(largeIndex)
 	if added := len(k.s3.names(t, ".list")) - len(parts); added > 2 {
 		t.Errorf("one more file added %d parts", added)
 	}
@@ -104,7 +103,7 @@ func TestIntegrationLargeBackupIsRepairedAndPruned(t *testing.T) {
 	}
 	k.must(k.s3.Remove(t.Context(), ix.objects[0]))
 	k.must(k.update())
-	expect(largeIndex, true)
+	expect(largeIndex)
 	expectFiles(AtPoint(k.dialBucket(), 1), first)
 	expectFiles(k.dialBucket(), second)
 	stored := k.disk.Peek(senderDir + "/" + summary)
@@ -112,10 +111,10 @@ func TestIntegrationLargeBackupIsRepairedAndPruned(t *testing.T) {
 	expectFiles(k.dial, second)
 
 	k.copyDays(0, 0)
-	expect(largeIndex, false)
+	expect(largeIndex)
 	expectFiles(AtPoint(k.dial, 3), second)
 	k.copyDays(0, 0)
-	expect(1, false)
+	expect(1)
 	if parts, retired := k.s3.names(t, ".list"), k.stored(historyDir, ending); len(parts)+len(retired) > 0 {
 		t.Errorf("%d parts and %d retired files are left", len(parts), len(retired))
 	}

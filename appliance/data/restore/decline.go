@@ -80,7 +80,7 @@ func (rs *Restorer) askHomes(ctx context.Context, users []*domain.User, q waitQu
 	for _, home := range slices.Sorted(maps.Keys(byHome)) {
 		q.Mailboxes = byHome[home]
 		found, err := awaitedCall.Local(rs.serveAwaited).Do(ctx, rs.Offices, home, q)
-		if err != nil && !errors.Is(err, peer.ErrOlder) { // an older office defers nothing
+		if err != nil {
 			rs.Log.Info("no list of the mailboxes that await a restore", "peer", rs.Company.State().NodeName(home), "err", err)
 			out.Unreachable = append(out.Unreachable, rs.Company.State().NodeName(home))
 		}

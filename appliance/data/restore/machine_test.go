@@ -48,6 +48,10 @@ func replacedTwice(t *testing.T) *Restorer {
 		go func() {
 			defer there.Close()
 			request, _ := bufio.NewReader(there).ReadString('\n')
+			if strings.HasPrefix(request, "points ") {
+				json.NewEncoder(there).Encode([]backup.Point{})
+				return
+			}
 			json.NewEncoder(there).Encode(backup.Summary{Office: "plzen", At: backupTimes[request], Files: []string{"segment"}})
 		}()
 		return here, nil

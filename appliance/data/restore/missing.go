@@ -234,7 +234,7 @@ func (rs *Restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 		name, machine = rs.Company.State().NodeName(id), id.String()
 	}
 	reports := slices.DeleteFunc(list.Reports, func(x apitypes.RestoreReport) bool {
-		isOtherMachine := machine != "" && x.Machine != "" && x.Machine != machine // an older office reports only the name
+		isOtherMachine := machine != "" && x.Machine != "" && x.Machine != machine // a report omits the machine if its name is unique
 		return !strings.EqualFold(x.Office, name) || isOtherMachine || len(x.Missing)+len(x.Outdated) == 0
 	})
 	if len(reports) == 0 {

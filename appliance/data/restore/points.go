@@ -55,8 +55,7 @@ func (p restorePoint) openState(ctx context.Context, key string) (keptBackup, *d
 	return src, office.company, nil
 }
 
-// pointsAt returns the points of an office at one destination. Without restore points, as at an older
-// office, the latest backup is the only one.
+// pointsAt returns the points of an office at one destination. Without restore points, the latest backup is the only one.
 func pointsAt(ctx context.Context, of mesh.NodeID, dial backup.Dial) (points []restorePoint, err error) {
 	latest, err := backup.Describe(ctx, of, dial)
 	if err != nil {

@@ -82,7 +82,7 @@ func (rs *Restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out a
 	if r.Fingerprint != "" && !rs.Machine.IsEmpty() {
 		return out, apitypes.Errorf(apitypes.Usage, "backup.fingerprint", "The fingerprint is checked only when an empty machine is restored.")
 	}
-	if r.Fingerprint == "" && rs.Machine.IsEmpty() { // scripts from before 1.6 have none
+	if r.Fingerprint == "" && rs.Machine.IsEmpty() { // the API does not require one
 		r.AcceptsUnverified = true
 	}
 	if r.To != "" && r.User == "" {
@@ -102,9 +102,6 @@ func (rs *Restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out a
 			return nil
 		}
 		out, err = api.Restore.Call(ctx, c, r)
-		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "request" && r.IsEarlier() {
-			return api.ErrUnknownPath // every older version rejects the unknown field; CallHome names the office to update
-		}
 		return err
 	})
 	if err == nil && (here || branch) {
@@ -155,8 +152,7 @@ func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	if err := cmp.Or(rs.Lifecycle.CheckStarted(), checkCause(r.Cause, rs.Machine.IsEmpty())); err != nil {
 		return out, err
 	}
-	// A request with the key is not refused, because the key has already arrived: an older office sends it to the user's home,
-	// and existing scripts pass it here.
+	// A request with the key is not refused, because the key has already arrived: existing scripts pass it here.
 	if e, ok := errors.AsType[*apitypes.Error](rs.Company.CheckCanAdminister()); ok && r.Key == "" &&
 		apitypes.ActorFromContext(ctx).Name == apitypes.LocalActor {
 		return out, apitypes.Errorf(e.Kind, apitypes.CodeBackupKeyAtBranch,
@@ -323,8 +319,6 @@ func (rs *Restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 // find locates the latest backup of an office, which may no longer be a member.
 func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, of mesh.NodeID, kept backup.Summary, err error) {
 	var silent []string
-	var older string // an office whose version cannot read the backup from olderAt
-	var olderAt time.Time
 	deadline := time.Now().Add(api.OfficeTimeout)
 	for _, keeper := range rs.storages() {
 		ctx, cancel := limitListing(ctx, keeper.name, time.Until(deadline))
@@ -335,9 +329,6 @@ func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, 
 		}
 		for _, id := range rs.nodesNamed(office) {
 			x, err := backup.Describe(ctx, id, keeper.dial)
-			if errors.Is(err, backup.ErrOlderStore) && !x.At.Before(olderAt) {
-				older, olderAt = keeper.name, x.At
-			}
 			if err != nil {
 				silent = append(silent, keeper.name)
 				break
@@ -346,9 +337,6 @@ func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, 
 				from, of, kept = keeper.dial, id, x
 			}
 		}
-	}
-	if older != "" && (from == nil || olderAt.After(kept.At)) {
-		return nil, 0, kept, backup.ExplainOlder(older)
 	}
 	if from == nil && rs.Machine.IsEmpty() {
 		return nil, 0, kept, apitypes.Errorf(apitypes.NotFound, "backup.none", "This machine does not know where the backup of %s is.", office).

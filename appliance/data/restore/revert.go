@@ -3,7 +3,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -25,7 +24,7 @@ import (
 // knows what was removed after the copy, so the report lists all that is in effect.
 
 const (
-	// revertFile holds at most one restoreRecord. In recordsFile, older versions would take it for a restore.
+	// revertFile holds at most one restoreRecord.
 	revertFile = "revert.json"
 	// reviewInterval is how often the alert's forwarding and list members are read again, and reviewRetry how soon after a failure.
 	reviewInterval = 5 * time.Minute
@@ -65,9 +64,6 @@ var recoveredCall = peer.Call[peer.None, peer.None]{Path: "/offices/restore/reco
 // NoteRecovered makes the alert about an office's revert say that its mail has been added.
 func (rs *Restorer) NoteRecovered(ctx context.Context, office mesh.NodeID) error {
 	_, err := recoveredCall.Local(rs.serveRecovered).Do(ctx, rs.Offices, office, peer.None{})
-	if errors.Is(err, peer.ErrOlder) {
-		return nil
-	}
 	return err
 }
 

@@ -186,10 +186,6 @@ func (rs *Restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) e
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	c, err := api.Upgrade(limited, rs.BulkTransport(u.Home, u.Address), restoredPath, restoredProtocol)
-	if errors.Is(err, api.ErrUnknownPath) {
-		return apitypes.Errorf(apitypes.Unavailable, "office.older", "%s runs an older version and must be updated first.",
-			rs.Company.State().NodeName(u.Home))
-	}
 	if err != nil {
 		return err
 	}
