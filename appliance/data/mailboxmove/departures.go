@@ -16,7 +16,6 @@ import (
 	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -298,7 +297,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 		v.set(j, func(m *apitypes.Move) { before = *m })
 		_, err = move.Send(copying, v.deps(), c, j.box, false, tell)
 		v.set(j, func(m *apitypes.Move) { sentBytes = m.Bytes - before.Bytes })
-		return sentBytes, replicas.NameOlderOffice(err, j.to.Name)
+		return sentBytes, err
 	}
 	if err := v.copyInBackground(copying, u, j.to, round); err != nil {
 		return false, err
@@ -311,10 +310,6 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	stop := endWith(copying, s)
 	defer stop()
 	c, reply, err := offerCopy(s, u)
-	if err != nil {
-		return false, err
-	}
-	successor, err := v.outboxSuccessor(u, j.to, reply)
 	if err != nil {
 		return false, err
 	}
@@ -335,7 +330,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 		return false, err
 	}
 	setPhase(ctx, "transfer the outbox")
-	resume, err := v.Outbox.Drain(copying, j.box, successor, reply.Epoch)
+	resume, err := v.Outbox.Drain(copying, j.box, j.to.ID, reply.Epoch)
 	if err != nil {
 		return false, err
 	}
@@ -362,11 +357,8 @@ func (v *Mover) copyInBackground(ctx context.Context, u *domain.User, to *domain
 	}
 	defer s.Close()
 	defer endWith(ctx, s)()
-	c, reply, err := offerCopy(s, u)
+	c, _, err := offerCopy(s, u)
 	if err != nil {
-		return err
-	}
-	if _, err := v.outboxSuccessor(u, to, reply); err != nil {
 		return err
 	}
 	for range moveRounds {
@@ -383,20 +375,6 @@ func (v *Mover) copyInBackground(ctx context.Context, u *domain.User, to *domain
 		return cmp.Or(err, errors.New("the destination sent unexpected data"))
 	}
 	return nil
-}
-
-// outboxSuccessor returns the office that takes over a user's scheduled messages. If the destination is
-// too old for that, it returns 0, or an error that ends the move if the user has such messages.
-func (v *Mover) outboxSuccessor(u *domain.User, to *domain.Node, reply *moveReply) (mesh.NodeID, error) {
-	if reply.SendsScheduled {
-		return to.ID, nil
-	}
-	if hasScheduled, err := v.Outbox.HasScheduled(u.Mailbox); err != nil || !hasScheduled {
-		return 0, err
-	}
-	return 0, apitypes.Errorf(apitypes.Conflict, "move.scheduled",
-		"%s has scheduled messages, which %s cannot send because it runs an older version of Posthouse. Update that office first.",
-		u.Address, to.Name)
 }
 
 // offerCopy asks the node at the other end of s to receive a copy of a user's mailbox.
@@ -425,8 +403,7 @@ func (v *Mover) switchHome(
 	if err = v.hold(limited, j.box); err == nil {
 		if err = v.note(limited, j.box, &d); err == nil { // writes that began before the hold are in the log now
 			err = panics.Catch(v.Log, "mailbox move", func() error { // the mailbox must not stay held
-				omitted, err := move.Send(limited, v.deps(), c, j.box, true, tell)
-				v.set(j, func(m *apitypes.Move) { m.OmittedDeleted = omitted })
+				_, err := move.Send(limited, v.deps(), c, j.box, true, tell)
 				return err
 			})
 		}

@@ -161,22 +161,20 @@ func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore
 	})
 }
 
-// mergeCalendars adds the events and contacts of an old mailbox that was sent in full. split may be nil.
-func (v *Mover) mergeCalendars(ctx context.Context, m mesh.MailboxID, old rows.Reader, split *separation) error {
-	isDiverged := split == nil
-	if split == nil {
-		// If the sender took over from this office, its changes to events that exist here must not be lost.
-		record, err := takeover.LastFrom(old, m, v.Offices.Self())
-		if err != nil {
-			return err
-		}
-		if record == nil {
-			_, err = v.Store.Calendars().Restore(ctx, m, old, m)
-			return err
-		}
-		split = &separation{Record: *record}
+// mergeCalendars adds the events and contacts of an old mailbox that was sent in full.
+func (v *Mover) mergeCalendars(ctx context.Context, m mesh.MailboxID, old rows.Reader) error {
+	// If the sender took over from this office, its changes to events that exist here must not be lost.
+	record, err := takeover.LastFrom(old, m, v.Offices.Self())
+	if err != nil {
+		return err
 	}
-	_, err := v.Store.Calendars().AcceptHandover(ctx, m, old, split.forCalendars(isDiverged))
+	if record == nil {
+		_, err = v.Store.Calendars().Restore(ctx, m, old, m)
+		return err
+	}
+
+	split := separation{Record: *record}
+	_, err = v.Store.Calendars().AcceptHandover(ctx, m, old, split.forCalendars(true))
 	return err
 }
 

@@ -111,7 +111,6 @@ func TestReportSaysWhatBecameOfTheFiling(t *testing.T) {
 		{apitypes.FilingKept, nil, "discarded. The office plzen was restored or reverted."},
 		{apitypes.FilingRevoked, nil, "discarded. The office plzen had been revoked."},
 		{apitypes.FilingSuperseded, nil, "discarded. The failover was undone, or another one has followed."},
-		{"", nil, "discarded. hq runs an older version of Posthouse."},
 	} {
 		m := apitypes.Move{User: "eva@example.com", From: "plzen", To: "hq", State: apitypes.MoveDone, IsAfterFailover: true}
 		noteFiling(&m, test.offer, test.filing)

@@ -9,7 +9,6 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -62,12 +61,9 @@ func (v *Mover) CollectDeleted(ctx context.Context, office *domain.Node) error {
 		return nil
 	}
 	for deadline := time.Now().Add(handoverWait); ; {
-		r, err := v.ask(ctx, office.ID, moveQuestion{Kind: askHandOver, Mailbox: users[0].Mailbox})
+		r, err := v.request(ctx, office.ID, moveQuestion{Kind: askHandOver, Mailbox: users[0].Mailbox})
 		if err == nil && r.Handover == nil {
-			v.Log.Warn("office refused to hand over the mailboxes of deleted users", "peer", office.Name, "err", r.Error)
-			return apitypes.Errorf(apitypes.Conflict, "node.deleted-unsupported",
-				"%s cannot transfer the mailboxes of deleted users, so they would be lost.", office.Name).
-				WithNext("Update Posthouse at that office, or restore the users first.")
+			err = errors.New("the reply has no status")
 		}
 		if err == nil && r.Handover.Error != "" {
 			err = errors.New(r.Handover.Error)
@@ -103,8 +99,7 @@ func (v *Mover) AdoptDeleted(ctx context.Context) {
 
 // DeletedBlocker returns a description of the deleted users' mail that blocks the removal of this
 // office, or "" if no such mail would be lost; see part.Part.RemovalBlocker. It also starts copying
-// those mailboxes to remover, the office that is removing this one. That preserves them even if remover
-// runs an older version that does not request them.
+// those mailboxes to remover, the office that is removing this one.
 func (v *Mover) DeletedBlocker(remover mesh.NodeID) string {
 	// Old mail (oldmail.go) is merged only after its user is restored, because a deleted user's mailbox
 	// cannot be changed.
@@ -210,14 +205,14 @@ func (v *Mover) copyDeleted(ctx context.Context, u *domain.User, to mesh.NodeID)
 	}
 	for _, last := range []bool{false, true} {
 		if _, err := move.Send(ctx, v.deps(), c, u.Mailbox, last, func(int, int64, int64) {}); err != nil {
-			return replicas.NameOlderOffice(err, v.Company.State().NodeName(to))
+			return err
 		}
 	}
 	return nil
 }
 
 // HasMailbox reports whether a user's home office stores the user's mailbox. It returns an error if
-// that office is unreachable or runs an older version.
+// that office is unreachable.
 func (v *Mover) HasMailbox(ctx context.Context, u *domain.User) (bool, error) {
 	if u.Home == v.Offices.Self() {
 		return v.hasLocalMailbox(ctx, u)

@@ -1,14 +1,11 @@
 package mailboxmove
 
 import (
-	"strings"
 	"testing"
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/takeover"
-	"posthouse/appliance/data/replicas"
-	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rows/rowstest"
 	"posthouse/mesh"
 )
@@ -39,12 +36,5 @@ func TestIntegrationBaselineHoldsTenYearsOfHourlyMarks(t *testing.T) {
 	}
 	if b, err := getBaseline(office.Rows, baselineKey(m, 2)); err != nil || len(b.Digests) != hours {
 		t.Errorf("the baseline has %d of %d rows: %v", len(b.Digests), hours, err)
-	}
-}
-
-func TestMoveThatNeedsAnUpdateEndsAndNamesTheOffice(t *testing.T) {
-	err := replicas.NameOlderOffice(rows.ErrPagesUnsupported, "plzen")
-	if !isPermanent(err) || !strings.Contains(err.Error(), "plzen. Update that office") {
-		t.Errorf("%v; permanent: %t", err, isPermanent(err))
 	}
 }

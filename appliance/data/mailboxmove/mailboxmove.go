@@ -30,12 +30,9 @@ import (
 // Outbox holds the messages that users have sent or scheduled in the webmail. Only the office that
 // accepted a message knows whether it has been sent.
 type Outbox interface {
-	// HasScheduled reports whether a mailbox has scheduled messages.
-	HasScheduled(mesh.MailboxID) (bool, error)
 	// Drain empties a mailbox's outbox before a move. It hands the scheduled messages to the
-	// destination office (to), sends the others now, and refuses new ones until resume is called. If to
-	// is 0, Drain fails instead of handing a message over. epoch is the destination's rows.Store.Epoch,
-	// a number that grows whenever its store may have lost changes.
+	// destination office (to), sends the others now, and refuses new ones until resume is called.
+	// epoch is the destination's rows.Store.Epoch, a number that grows whenever its store may have lost changes.
 	Drain(ctx context.Context, m mesh.MailboxID, to mesh.NodeID, epoch uint64) (resume func(), err error)
 	// Release gives up the right to send a failed-over mailbox's waiting messages, so that its new home can send them after
 	// TransferUnsent. It writes to the mailbox's rows, so they must not be held.

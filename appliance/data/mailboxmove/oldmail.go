@@ -1,7 +1,6 @@
 package mailboxmove
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -200,7 +199,7 @@ func noteFiling(m *apitypes.Move, offer apitypes.FilingOutcome, filing *move.Fil
 	case offer == apitypes.FilingKept: // only this office can tell that its mailbox has diverged
 		m.Filing = apitypes.FilingRestored
 	default:
-		m.Filing = cmp.Or(offer, apitypes.FilingOlderVersion)
+		m.Filing = offer
 	}
 }
 
@@ -293,7 +292,7 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 		return refuse(err)
 	}
 	setPhase(ctx, "receive old mail")
-	if split != nil && q.KnowsTakeovers {
+	if split != nil {
 		records, err := takeover.List(v.Store.Rows(), u.Mailbox)
 		if err != nil {
 			return refuse(err)
@@ -307,23 +306,19 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	if err := c.Write(&moveReply{}); err != nil {
 		return err
 	}
-	if split == nil && theirs == nil && !slices.Contains(u.Before, peer) {
+	if theirs == nil && !slices.Contains(u.Before, peer) {
 		return v.mergeDiscardedMove(ctx, c, box, u)
 	}
-	merge := move.Merge
-	if split != nil { // the former home was rolled back to an older release
-		merge = move.MergeExceptDeleted
-	}
 	// Rules are not taken, because a stolen office could use them to forward mail.
-	return merge(ctx, v.deps(), c, box, apitypes.OldMailFolder(v.Company.State().NodeName(peer)), func(old rows.Reader) error {
-		return v.mergeOldRows(ctx, u.Mailbox, old, split)
+	return move.Merge(ctx, v.deps(), c, box, apitypes.OldMailFolder(v.Company.State().NodeName(peer)), func(old rows.Reader) error {
+		return v.mergeOldRows(ctx, u.Mailbox, old)
 	})
 }
 
-// mergeOldRows takes the data besides mail from an old mailbox that was sent in full. split may be nil.
-func (v *Mover) mergeOldRows(ctx context.Context, m mesh.MailboxID, old rows.Reader, split *separation) error {
+// mergeOldRows takes the data besides mail from an old mailbox that was sent in full.
+func (v *Mover) mergeOldRows(ctx context.Context, m mesh.MailboxID, old rows.Reader) error {
 	err := part.ReconcileRows(ctx, v.Store.Rows(), v.HandoverRules(), m, old, m)
-	return errors.Join(err, v.mergeCalendars(ctx, m, old, split))
+	return errors.Join(err, v.mergeCalendars(ctx, m, old))
 }
 
 // mergeDiscardedMove takes a mailbox that had moved to a master candidate by a change that a promotion has discarded.
@@ -335,6 +330,6 @@ func (v *Mover) mergeDiscardedMove(ctx context.Context, c *move.Conn, box *mails
 		if v.Restores.HasOwnRestore() {
 			return v.Restores.RestoreFromCopy(ctx, u, old)
 		}
-		return v.mergeOldRows(ctx, u.Mailbox, old, nil)
+		return v.mergeOldRows(ctx, u.Mailbox, old)
 	})
 }

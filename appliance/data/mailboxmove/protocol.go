@@ -19,12 +19,11 @@ const service = "move/1"
 
 // The kinds of requests about a mailbox.
 const (
-	askCopy   = "copy"   // receive a copy, in rounds on the same stream
-	askServes = "serves" // has the copy become the mailbox?
-	askDrop   = "drop"   // the copy is not needed
-	askPoint  = "point"  // propose the mailbox's new home
-	askMerge  = "merge"  // receive the mail of the user's former mailbox
-	// Older versions reject the following requests.
+	askCopy     = "copy"     // receive a copy, in rounds on the same stream
+	askServes   = "serves"   // has the copy become the mailbox?
+	askDrop     = "drop"     // the copy is not needed
+	askPoint    = "point"    // propose the mailbox's new home
+	askMerge    = "merge"    // receive the mail of the user's former mailbox
 	askHas      = "has"      // is the mailbox stored at its home office?
 	askHandOver = "handover" // send the mailboxes of all deleted users to the requesting node
 	// A candidate passes these on for the machine that was not chosen for the office in Home.
@@ -37,7 +36,7 @@ type moveQuestion struct {
 	Mailbox mesh.MailboxID `cbor:"2,keyasint"`
 	Version uint64         `cbor:"3,keyasint,omitempty"` // version of the mailbox's home office assignment, as known to the sender
 	Home    mesh.NodeID    `cbor:"4,keyasint,omitempty"`
-	// KnowsTakeovers lets the reply to askMerge carry a Takeover. Older versions neither set nor read it.
+	// KnowsTakeovers goes with askMerge. Without it, 1.6 ignores a takeover and merges the whole mailbox.
 	KnowsTakeovers bool `cbor:"5,keyasint,omitempty"`
 	// Takeover goes with askMerge. It is the latest record in the sender's old mailbox, if there is any.
 	Takeover *takeover.Record `cbor:"6,keyasint,omitempty"`
@@ -53,14 +52,14 @@ type moveReply struct {
 	// HasMailbox is the reply to askHas, and Handover the reply to askHandOver.
 	HasMailbox bool            `cbor:"4,keyasint,omitempty"`
 	Handover   *handoverStatus `cbor:"5,keyasint,omitempty"`
-	// SendsScheduled and Epoch are the reply to askCopy. Older versions set neither.
+	// SendsScheduled and Epoch are the reply to askCopy. 1.6 hands no scheduled messages to an office without the first.
 	SendsScheduled bool   `cbor:"6,keyasint,omitempty"`
 	Epoch          uint64 `cbor:"7,keyasint,omitempty"` // see rows.Store.Epoch
 	// Takeover is the reply to askMerge if a failover separated the two mailboxes. move.HandOver then
 	// follows in place of move.Give.
 	Takeover *takeover.Record `cbor:"8,keyasint,omitempty"`
 	// Filing goes with Takeover. It is apitypes.FilingKept if the sender may describe its users' filing, and otherwise the
-	// reason. Older versions neither set nor read it.
+	// reason. Without it, 1.6 discards that filing.
 	Filing apitypes.FilingOutcome `cbor:"9,keyasint,omitempty"`
 }
 

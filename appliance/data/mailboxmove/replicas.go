@@ -12,8 +12,7 @@ import (
 	"posthouse/mesh"
 )
 
-// A replica is stored as the ready copy of a move that has not happened, because released versions
-// delete any other copy. Package replicator keeps it current.
+// A replica is stored as the ready copy of a move that has not happened. Package replicator keeps it current.
 
 // ErrNoReplica reports that this office has no complete replica of a mailbox.
 var ErrNoReplica = errors.New("this office has no complete replica of the mailbox")
@@ -100,8 +99,7 @@ func (v *Mover) seize(ctx context.Context, m mesh.MailboxID) (_ Arrival, end fun
 }
 
 // PrepareFailover marks a replica so that it becomes the live mailbox at the next change of the
-// mailbox's home office, even if this office is downgraded to an older version first. homeVersion is
-// the user's domain.User.HomeVersion before that change. Replication continues meanwhile.
+// mailbox's home office. homeVersion is the user's domain.User.HomeVersion before that change. Replication continues meanwhile.
 func (v *Mover) PrepareFailover(ctx context.Context, m mesh.MailboxID, homeVersion uint64) error {
 	a, end, err := v.seize(ctx, m)
 	if err != nil {

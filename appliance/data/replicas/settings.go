@@ -17,7 +17,7 @@ const RequiredLevel = 2
 
 var (
 	// EnabledKey is "on" while replicas are on.
-	EnabledKey = setting.Key[string]{Name: "replicas", Codec: setting.Text, Level: RequiredLevel,
+	EnabledKey = setting.Key[string]{Name: "replicas", Codec: setting.Text,
 		Label: setting.Label{Name: "replicas", Sentences: map[string]string{"on": "Turned on replicas", "none": "Turned off replicas"}}}
 	// placements holds the ID of the office that stores a machine's replicas, followed by " chosen" if an administrator chose it.
 	placements = setting.Key[string]{Name: "replica.", Codec: setting.Text, Owner: setting.Machine, IsReserved: true,

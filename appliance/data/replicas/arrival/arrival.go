@@ -19,7 +19,7 @@ import (
 // RowPrefix, followed by a mailbox ID, is the key of a Record.
 const RowPrefix = "move/in/"
 
-// incomingRows are the incoming mailbox moves. Fields 5 to 8 describe a replica, which is kept as a move's copy before 1.2.
+// incomingRows are the incoming mailbox moves. Fields 5 to 8 describe a replica.
 var incomingRows = setting.Row{Name: RowPrefix}
 
 // Declared lists what the package stores.
@@ -38,8 +38,7 @@ type Record struct {
 	// mailbox is copied in two cases: to keep a replica, and when its office is being removed.
 	Deleted domain.Time `cbor:"4,keyasint,omitempty"`
 	// Replica is the replication progress, or nil if the copy is not a replica. Unlike the copy made
-	// for a move, a replica keeps receiving changes after Ready is set. Older software versions ignore
-	// this field and the fields below it.
+	// for a move, a replica keeps receiving changes after Ready is set.
 	Replica *replica.Checkpoint `cbor:"5,keyasint,omitempty"`
 	// IsFinal reports that the replica has received the mailbox's last changes, because the mailbox is
 	// being moved to this office. The old home office no longer changes the mailbox.

@@ -201,7 +201,7 @@ func (s *Service) knownObstacle(x *domain.Node) *phrase.Message {
 		return phrase.New("Two machines have claimed to be this office.")
 	case hasLast && last.ID != x.ID:
 		return phrase.New("The automatic failover of %s has not been acknowledged.", last.Name)
-	case x.Level < automaticLevel || !s.reportOf(x.ID).AreCurrent:
+	case !s.reportOf(x.ID).AreCurrent:
 		return notCurrent()
 	}
 	return nil

@@ -217,9 +217,6 @@ func TestAdviceOnAutomaticFailover(t *testing.T) {
 			}
 		}
 
-		c.propose(&domain.ReportVersion{Node: c.at("brno").node.ID, Version: "1.5", Level: automaticLevel - 1})
-		_, err = set("hq", "10m")
-		c.expectCode(err, "failover.outdated")
 		_, err = set("shop", "off")
 		c.must(err)
 	})

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/replicas"
@@ -19,9 +18,6 @@ import (
 // This file is the administrator's choice of automatic failover, and the advice on it.
 
 const (
-	// automaticLevel is the domain.Level from which a master fails offices over, and a home reports whether its replicas are current.
-	automaticLevel = 8
-
 	minDelay = time.Minute
 	maxDelay = 24 * time.Hour
 	// localUseTimeout keeps a page quick while an office has just stopped responding.
@@ -29,7 +25,7 @@ const (
 )
 
 // automaticDelays holds the time after which an unreachable office is failed over automatically, such as "10m".
-var automaticDelays = setting.Key[string]{Name: "replica.automatic.", Codec: setting.Text, Owner: setting.Office, Level: automaticLevel,
+var automaticDelays = setting.Key[string]{Name: "replica.automatic.", Codec: setting.Text, Owner: setting.Office,
 	Label: setting.Label{Name: "automatic failover"}}
 
 // AutomaticDelay returns the time after which an unreachable office is failed over, or 0 if that needs an administrator.
@@ -71,9 +67,6 @@ func (s *Service) setAutomatic(ctx context.Context, r apitypes.AutoFailoverChang
 	state := s.Company.State()
 	if delay != "" {
 		if err := s.checkEnabled(); err != nil {
-			return choice, err
-		}
-		if err := officelevel.Require(state.Members(), automaticLevel, "failover.outdated"); err != nil {
 			return choice, err
 		}
 	}

@@ -23,12 +23,6 @@ func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 	}
 	s.ownConditions(add)
 	s.deletedConditions(add)
-	for _, name := range outdated(state) {
-		add(alerts.Warningf(alerts.ReplicationUnsupported, name,
-			"%s runs a version of Posthouse without replication, so its mailboxes are not replicated "+
-				"and any replicas it stores are not updated.", name).
-			WithNext("To use replicas, update Posthouse at the office %s.", name))
-	}
 	if s.Company.CheckCanAdminister() == nil {
 		s.failoverConditions(add)
 		s.automaticConditions(add)

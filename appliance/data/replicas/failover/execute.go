@@ -13,7 +13,6 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clientnames"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/users/accounts"
@@ -60,9 +59,6 @@ func (s *Service) execute(ctx context.Context, r apitypes.FailoverRequest, p *pl
 		if err := s.rehomeDeleted(ctx, p.home, v); errors.As(err, new(settingsFullError)) {
 			text := "The settings are full, so the mailboxes of deleted users were not failed over. " +
 				"Remove settings that are no longer needed, and repeat the failover."
-			if !s.Company.State().IsFinalized() {
-				text += " " + officelevel.FinalizingAdvice().String()
-			}
 			f.NextSteps = append(f.NextSteps, text)
 		} else if err != nil {
 			return f, err
@@ -78,7 +74,7 @@ type settingsFullError struct{ error }
 
 func (e settingsFullError) Unwrap() error { return e.error }
 
-// proposeNote proposes a command that adds values to the settings. An older version can have used up their reserve.
+// proposeNote proposes a command that adds values to the settings. Even their reserve can be used up.
 func (s *Service) proposeNote(ctx context.Context, b domain.Body) (domain.Result, error) {
 	result, err := s.Company.Propose(ctx, b)
 	if err != nil && result.Code == domain.Limit {

@@ -9,7 +9,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// fillSettings uses up all values, including the reserve, as an older version can.
+// fillSettings uses up all values, including the reserve.
 func (c *company) fillSettings() {
 	for i := 0; c.state.ValueCount() < domain.MaxValues; i++ {
 		c.propose(&domain.SetSettings{Values: map[string]string{fmt.Sprint("dkim.filler", i): "x"}})

@@ -58,8 +58,7 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 	if place.Office != 0 {
 		st.At, st.IsChosen = state.NodeName(place.Office), place.IsChosen
 	}
-	// An office that was rolled back keeps its replicas, but neither updates them nor offers them for a failover.
-	isUsable := s.Offices.IsReachable(place.Office) && !slices.Contains(outdated(state), st.At)
+	isReachable := s.Offices.IsReachable(place.Office)
 	var (
 		protected          protection
 		hasNoRoom, isFirst bool
@@ -69,11 +68,11 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 		switch {
 		case out.IsDamaged:
 			st.Incomplete = append(st.Incomplete, u.Address)
-		case out.IsComplete && isUsable:
+		case out.IsComplete && isReachable:
 			protected.add(u, st.At, out.Lag)
 		case len(stored) > 0:
 			protected.add(u, stored[0].office.Name, stored[0].Age)
-		case out.IsComplete: // but at an office that is unreachable or outdated
+		case out.IsComplete: // but at an office that is unreachable
 			protected.lag = max(protected.lag, out.Lag)
 		default:
 			st.Incomplete = append(st.Incomplete, u.Address)
@@ -98,7 +97,7 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 		st.State = apitypes.ReplicasDiverged
 	case place.Office == 0:
 		st.State = apitypes.ReplicasUnplaced
-	case !isUsable:
+	case !isReachable:
 		st.State = apitypes.ReplicasInterrupted
 	case hasNoRoom:
 		st.State = apitypes.ReplicasNoRoom
@@ -161,7 +160,7 @@ func (s *Service) summarize(x *domain.Node, st *apitypes.ReplicaStatus, p protec
 		text = fmt.Sprintf("If %s were lost now, %s would fail over to %s and %s of mail would be missing.", name, users, at, formatLag(p.lag))
 	case !hasOtherCandidate(state, x.ID):
 		return fmt.Sprintf("The users at the office %s have no replica, because there is no other master candidate.", name)
-	case st.State == apitypes.ReplicasInterrupted && !slices.Contains(outdated(state), st.At):
+	case st.State == apitypes.ReplicasInterrupted:
 		text = fmt.Sprintf("If %s were lost now, its users could not fail over to another office, because %s is unreachable.", name, st.At)
 	default:
 		text = fmt.Sprintf("If %s were lost now, none of its users could fail over to another office.", name)

@@ -240,7 +240,7 @@ func (s *Service) responds(ctx context.Context, x *domain.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	_, err := api.Status.Call(ctx, s.Offices.APIClient(ctx, x))
-	return err == nil || errors.Is(err, api.ErrUnknownPath) || errors.As(err, new(*apitypes.Error))
+	return err == nil || errors.As(err, new(*apitypes.Error))
 }
 
 // obsoleteSettings returns the changes that remove the placements that no longer apply, and the failover marks of

@@ -105,19 +105,6 @@ func TestPlacementWaitsForRoom(t *testing.T) {
 	})
 }
 
-func TestReplicasRequireCurrentVersions(t *testing.T) {
-	withCompany(t, "hq plzen", func(c *company) {
-		c.propose(&domain.ReportVersion{Node: 2, Version: "old", Level: 1})
-		_, err := c.at("hq").change(c.ctx, apitypes.ReplicasChange{On: true})
-		c.expectText(err, "Update plzen first.")
-		c.propose(&domain.ReportVersion{Node: 2, Version: "new", Level: domain.Level})
-		c.turnOn()
-		c.at("hq").expectAlerts("")
-		c.propose(&domain.ReportVersion{Node: 2, Version: "old", Level: 1})
-		c.at("hq").expectAlerts("replica.outdated")
-	})
-}
-
 func TestTurningOffRemovesThePlacement(t *testing.T) {
 	withCompany(t, "hq plzen", func(c *company) {
 		c.addUser("petr", "plzen")

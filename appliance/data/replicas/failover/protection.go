@@ -59,7 +59,6 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	c.Own.BackupAt = backups.At
 	c.Own.IsBackupUnknown = backups.IsUnknown
 	c.Own.BackupTo = backups.To
-	c.Own.BackupCheckedAt = s.backupCheckedAt(s.Offices.Self(), backups.To) // for callers up to version 1.5
 	c.Bucket = backups.Bucket
 	state := s.Company.State()
 	down := map[mesh.NodeID]*apitypes.StoredCopies{}
@@ -144,7 +143,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 	if url := backup.BucketURL(state); url != "" && out.HasBackups {
 		out.Bucket = &apitypes.BucketStatus{URL: url}
 	}
-	folder, older := backup.DestinationOf(state).Folder, outdated(state)
+	folder := backup.DestinationOf(state).Folder
 	for _, x := range placement.Offices(state) {
 		if x.ID != s.Offices.Self() && s.Company.CheckCanAdminister() != nil {
 			continue
@@ -152,7 +151,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		own, hasResponded := t.offices[x.Name]
 		p := apitypes.OfficeProtection{Office: x.Name, Replicas: own.Own.Replicas, Mailboxes: max(own.Own.Mailboxes, 0),
 			Incomplete: max(own.Own.Incomplete, 0), LagSeconds: max(own.Own.LagSeconds, 0), BackupAt: own.Own.BackupAt,
-			BackupTo: shorten(own.Own.BackupTo), BackupCheckedAt: own.Own.BackupCheckedAt}
+			BackupTo: shorten(own.Own.BackupTo)}
 		p.HasNoCopy = s.copiesOf(x) != hasCopy
 		p.IsRiskAccepted = isRiskAccepted(state, x.ID)
 		if own.Bucket != nil && out.Bucket != nil && x.Candidate() {
@@ -166,7 +165,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 			_, hasKeeperResponded := t.offices[state.NodeName(place)]
 			p.IsReplicaUnknown = replicas.IsEnabled(state) && place != 0 && !hasKeeperResponded && p.ReplicatedUntil.IsZero()
 		}
-		if p.BackupTo != "" { // an older office does not name it
+		if p.BackupTo != "" {
 			p.BackupCheckedAt = s.backupCheckedAt(x.ID, p.BackupTo)
 		}
 		if out.HasBackups && p.BackupAt.IsZero() {
@@ -182,7 +181,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 			p.Replicas, p.Incomplete = apitypes.ReplicasUnknown, 0
 		case place == 0:
 			p.Replicas = apitypes.ReplicasUnplaced
-		case !s.Offices.IsReachable(place) || slices.Contains(older, state.NodeName(place)):
+		case !s.Offices.IsReachable(place):
 			p.Replicas = apitypes.ReplicasInterrupted
 		}
 		r := s.reportOf(x.ID)

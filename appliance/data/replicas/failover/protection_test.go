@@ -75,8 +75,8 @@ func TestSummaryCountsQueuedAndQuarantinedMail(t *testing.T) {
 		c.expectText(c.status("shop").Summary,
 			"to hq with all stored mail. In its queue and quarantine, there is no second copy of 7 messages.")
 
-		fromOlderOffice := apitypes.ReplicaStatus{Mailboxes: 1, State: apitypes.ReplicasReplicating}
-		summary := c.at("hq").summarize(c.at("shop").node, &fromOlderOffice, protection{users: 1, offices: []string{"hq"}})
+		withoutCounts := apitypes.ReplicaStatus{Mailboxes: 1, State: apitypes.ReplicasReplicating}
+		summary := c.at("hq").summarize(c.at("shop").node, &withoutCounts, protection{users: 1, offices: []string{"hq"}})
 		c.expectText(summary, "with all stored mail. Its queue and quarantine have no replica, and their size is unknown.")
 	})
 }

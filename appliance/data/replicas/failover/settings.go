@@ -24,16 +24,6 @@ func (s *Service) checkEnabled() error {
 		NextStep: "To turn them on, run: posthouse replica on."}
 }
 
-// outdated returns the names of the members that do not support replicas.
-func outdated(state *domain.Machine) (names []string) {
-	for _, x := range state.Members() {
-		if x.Level < replicas.RequiredLevel {
-			names = append(names, x.Name)
-		}
-	}
-	return names
-}
-
 // confirmChange returns the confirmation for api.ChangeReplicas.
 func (s *Service) confirmChange(_ context.Context, r apitypes.ReplicasChange) (q apitypes.Confirmation, err error) {
 	state := s.Company.State()
@@ -63,11 +53,6 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 	values := map[string]string{}
 	replicas.EnabledKey.Remove(values)
 	if r.On {
-		if names := outdated(state); len(names) > 0 {
-			return list, apitypes.Errorf(apitypes.Conflict, "replica.outdated",
-				"Replicas require every office to run a current version of Posthouse.").
-				WithNext("Update %s first.", apitypes.FormatList(names))
-		}
 		v, err := s.survey(ctx)
 		if err != nil {
 			return list, err
@@ -145,7 +130,7 @@ func (s *Service) checkPlace(ctx context.Context, home, at *domain.Node) error {
 }
 
 func notResponding(office string) error {
-	return apitypes.Errorf(apitypes.Unavailable, "node.away", "%s is not responding or runs an older version of Posthouse.", office).
+	return apitypes.Errorf(apitypes.Unavailable, "node.away", "%s is not responding.", office).
 		WithNext("Try again when posthouse office list shows the office as serving.")
 }
 

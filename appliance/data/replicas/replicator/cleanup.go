@@ -32,8 +32,6 @@ const (
 	// would keep an idle disk busy.
 	saveInterval = 10 * time.Minute
 	confirmedKey = "replica/confirmed"
-	// repairLevel is the domain.Level from which a home answers with queryAnswer.IsNeeded.
-	repairLevel = 5
 )
 
 // confirmedRow holds when each replica was last known to be current.
@@ -158,7 +156,7 @@ func (r *Replicator) isNeededForRepair(ctx context.Context, u *domain.User, a ar
 	if awaitsReset && a.Replica.IsDiverged {
 		return true
 	}
-	if home, ok := r.Company.State().Node(u.Home); !ok || home.Level < repairLevel {
+	if _, ok := r.Company.State().Node(u.Home); !ok {
 		return false
 	}
 	q := newQuery(u, a)

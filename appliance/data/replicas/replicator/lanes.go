@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"posthouse/appliance/data/copyrate"
-	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/transport/link"
@@ -78,7 +77,7 @@ func (l *lane) send(t *target, sources []*source, rounds []*replica.Round) error
 	}
 	err := l.use(t, func(c *replica.Conn) error { return c.Send(rounds, l.s.markFor(t, rounds)) })
 	for i, r := range rounds {
-		r.Err = replicas.NameOlderOffice(cmp.Or(r.Err, err), l.s.Company.State().NodeName(t.office))
+		r.Err = cmp.Or(r.Err, err)
 		ends[i]()
 		l.s.release(sources[i], r, nil)
 	}
