@@ -9,17 +9,12 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
-const (
-	// requiredLevel is the domain.Level from which an office applies retention rules.
-	requiredLevel = 4
-	// editTimeout covers an election and two round trips to the master.
-	editTimeout = 30 * time.Second
-)
+// editTimeout covers an election and two round trips to the master.
+const editTimeout = 30 * time.Second
 
 // edit is a checked change of one rule.
 type edit struct {
@@ -100,9 +95,6 @@ func (s *Service) prepare(ctx context.Context, c apitypes.RetentionChange) (edit
 		return edit{}, nil, apitypes.Errorf(apitypes.Usage, "retention.empty", "Specify a retention period for Trash, Junk or both.")
 	}
 	e, err := s.plan(ctx, c)
-	if err == nil && e.isStricter() {
-		err = officelevel.Require(e.rules.state.Members(), requiredLevel, "retention.older")
-	}
 	if err != nil {
 		return e, nil, err
 	}
@@ -122,21 +114,14 @@ func (s *Service) prepare(ctx context.Context, c apitypes.RetentionChange) (edit
 	return e, ruleKey.Command(r.String()), nil
 }
 
-// change implements api.ChangeRetention. It runs at the master, because an older master ignores the condition of a
-// write, but makes the changes that it receives one at a time.
+// change implements api.ChangeRetention.
 func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r apitypes.RetentionRule, err error) {
-	if _, _, err := s.prepare(ctx, c); err != nil { // only this office knows the caller's role
+	if _, _, err := s.prepare(ctx, c); err != nil { // a refusal needs no master
 		return r, err
 	}
-	ctx, cancel := context.WithTimeout(api.WithConfirmer(ctx, nil), editTimeout)
+	ctx, cancel := context.WithTimeout(ctx, editTimeout)
 	defer cancel()
-	isLocal, err := s.h.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
-		r, err = api.ChangeRetention.Call(ctx, master, c)
-		return err
-	})
-	if isLocal || errors.Is(err, api.ErrUnknownPath) { // rules can be turned off under an older master too
-		r, err = s.commit(ctx, c)
-	}
+	r, err = s.commit(ctx, c)
 	if _, isForUser := errors.AsType[*apitypes.Error](err); err != nil && !isForUser {
 		s.h.Log.Info("the master did not confirm a change of a retention rule", "err", err)
 		err = apitypes.Errorf(apitypes.Unavailable, "retention.unavailable",
@@ -145,15 +130,8 @@ func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r api
 	return r, err
 }
 
-// commit makes a change from this office. The lock and the wait are for a master that predates retention rules: it
-// neither accepts api.ChangeRetention nor checks the condition, and a lost change to "keep" would delete mail.
+// commit makes a change. It first catches up, because the new rule depends on inherited ones, which the write's condition omits.
 func (s *Service) commit(ctx context.Context, c apitypes.RetentionChange) (r apitypes.RetentionRule, err error) {
-	select {
-	case s.editing <- struct{}{}:
-		defer func() { <-s.editing }()
-	case <-ctx.Done():
-		return r, context.Cause(ctx)
-	}
 	if err := s.h.Company.WaitUntilCaughtUp(ctx); err != nil {
 		return r, err
 	}

@@ -52,27 +52,25 @@ func TestPrecedence(t *testing.T) {
 	})
 }
 
-// underOlderMaster applies writes slowly and without their condition.
-type underOlderMaster struct{ part.Company }
+// slowCompany delays each write after it has read the state.
+type slowCompany struct{ part.Company }
 
-func (c underOlderMaster) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
-	body, err := build()
-	if body == nil {
-		return domain.Result{}, err
-	}
-	time.Sleep(time.Second)
-	return c.Propose(ctx, body)
+func (c slowCompany) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return c.Company.Update(ctx, func() (domain.Body, error) {
+		defer time.Sleep(time.Second)
+		return build()
+	})
 }
 
-func TestConcurrentChangesAreKeptUnderAnOlderMaster(t *testing.T) {
+func TestConcurrentChangesAreKept(t *testing.T) {
 	inOffice(t, func(o *office) {
 		o.set(wholeCompany, "30d", "30d")
 		h := o.Host()
-		h.Company = underOlderMaster{h.Company}
+		h.Company = slowCompany{h.Company}
 		s := New(h, o.service.d)
 		for _, c := range []apitypes.RetentionChange{request(wholeCompany, "keep", ""), request(wholeCompany, "", "keep")} {
 			go func() {
-				if _, err := s.commit(o.t.Context(), c); err != nil {
+				if _, err := s.change(o.t.Context(), c); err != nil {
 					o.t.Error(err)
 				}
 			}()
@@ -120,21 +118,6 @@ func TestOfficeAdministratorManagesOnlyOwnUsers(t *testing.T) {
 		if list, err := o.service.list(other); err != nil || len(list.Rules) != 1 || len(list.Runs) != 0 {
 			t.Errorf("another office's administrator sees %+v, %v", list, err)
 		}
-	})
-}
-
-func TestOlderOfficePreventsOnlyStricterRules(t *testing.T) {
-	inOffice(t, func(o *office) {
-		o.set(wholeCompany, "30d", "")
-		o.apply(&domain.ReportVersion{Node: hq, Version: "old", Level: requiredLevel - 1})
-		for _, c := range []apitypes.RetentionChange{request(wholeCompany, "29d", ""), request(onlyAnna, "", "90d")} {
-			if _, err := o.service.change(o.t.Context(), c); codeOf(err) != "retention.older" || !strings.Contains(err.Error(), "Update hq") {
-				t.Errorf("%+v: got %v", c, err)
-			}
-		}
-		o.set(wholeCompany, "60d", "")
-		o.set(wholeCompany, "inherit", "inherit")
-		o.expectDays(0, 0)
 	})
 }
 

@@ -38,9 +38,8 @@ type Deps struct {
 type Service struct {
 	h       part.Host
 	d       Deps
-	started time.Time     // the origin of uptime
-	changed task.Signal   // wakes run, which then looks at all mailboxes
-	editing chan struct{} // holds a token while a rule is changed
+	started time.Time   // the origin of uptime
+	changed task.Signal // wakes run, which then looks at all mailboxes
 
 	seen         domain.Revision // of the last successful followRules
 	usersChanged task.Signal     // wakes run, which then looks only at the changed users
@@ -54,8 +53,7 @@ type Service struct {
 
 // New returns a Service. It starts no background work.
 func New(h part.Host, d Deps) *Service {
-	return &Service{h: h, d: d, started: time.Now(), editing: make(chan struct{}, 1),
-		saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
+	return &Service{h: h, d: d, started: time.Now(), saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
 }
 
 // RowPrefix returns the key prefix of a mailbox's retention records, which track how long its messages

@@ -22,13 +22,13 @@ const (
 
 var (
 	// ruleKey holds the company's retention rule; see the package's DESIGN.md.
-	ruleKey = setting.Key[string]{Name: "retention", Codec: setting.Text, Level: requiredLevel,
+	ruleKey = setting.Key[string]{Name: "retention", Codec: setting.Text,
 		Label: setting.Label{Name: "retention rule", IsSecondary: true}}
 	// domainsKey holds the domains' retention rules, one per line after the domain's ID.
-	domainsKey = setting.Key[string]{Name: "retention.domains", Codec: setting.Text, Level: requiredLevel,
+	domainsKey = setting.Key[string]{Name: "retention.domains", Codec: setting.Text,
 		Label: setting.Label{Name: "retention rule", IsSecondary: true}}
 	// ruleAttribute holds a user's retention rule.
-	ruleAttribute = setting.Attribute{Name: "retention", Level: requiredLevel,
+	ruleAttribute = setting.Attribute{Name: "retention",
 		Label: setting.Label{Name: "retention rule", IsSecondary: true}}
 )
 
