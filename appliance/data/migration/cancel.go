@@ -2,7 +2,6 @@ package migration
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
@@ -42,10 +41,7 @@ func (o *Importer) stop(ctx context.Context, r apitypes.StopImportsRequest) (out
 		n, err := api.StopOfficeImports.Call(ctx, c, r.Users)
 		mu.Lock()
 		defer mu.Unlock()
-		if out.Users += n; errors.Is(err, api.ErrUnknownPath) {
-			out.Failed = append(out.Failed, office+" runs an older version and must be updated first.")
-			return nil
-		}
+		out.Users += n
 		return err
 	})
 	// This comes after the homes have stopped, because they would otherwise report an interruption.

@@ -3,7 +3,6 @@ package migration
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,14 +23,7 @@ const maxProposals = 16
 func (o *Importer) overview(ctx context.Context) (out apitypes.MailImport, err error) {
 	s := o.d.settings()
 	out = apitypes.MailImport{Server: s.OldServer, Users: []apitypes.ImportState{}, IsPaused: s.isPaused, Cutover: s.cutover.Cutover}
-	ask := func(ctx context.Context, c *api.Client) ([]apitypes.ImportState, error) {
-		states, err := api.OfficeImports.Call(ctx, c)
-		if errors.Is(err, api.ErrUnknownPath) { // a version without imports
-			return nil, nil
-		}
-		return states, err
-	}
-	out.Unreachable, err = api.CallAll(ctx, o.d.Offices, api.OfficeTimeout, ask, o.runner.states,
+	out.Unreachable, err = api.CallAll(ctx, o.d.Offices, api.OfficeTimeout, api.OfficeImports.Call, o.runner.states,
 		func(office string, states []apitypes.ImportState) {
 			state := o.d.Company.State()
 			for _, x := range states {
@@ -60,21 +52,6 @@ func (o *Importer) status(ctx context.Context, q apitypes.ImportRequest) (apityp
 	state := o.d.Company.State()
 	u, _ := state.Login(q.User)
 	return o.d.settings().verified(state, u, x), err
-}
-
-// report implements api.ImportReport. An older home has no counts, so its report has only the state.
-func (o *Importer) report(ctx context.Context, q apitypes.ImportRequest) (out apitypes.ImportReport, err error) {
-	isLocal, err := o.d.Offices.CallHome(ctx, q.User, func(ctx context.Context, c *api.Client) (err error) {
-		if out, err = api.ImportReport.Call(ctx, c, q); errors.Is(err, api.ErrUnknownPath) {
-			out = apitypes.ImportReport{Folders: []apitypes.ImportFolder{}, LeftOut: []apitypes.ImportLeftOut{}}
-			out.State, err = api.ImportStatus.Call(ctx, c, q)
-		}
-		return err
-	})
-	if isLocal {
-		return o.runner.reportOn(ctx, q)
-	}
-	return out, err
 }
 
 // selection is a user that a request selects, with the name and the password that it gives for the old server, if any.
@@ -232,11 +209,8 @@ func (o *Importer) startAt(ctx context.Context, s settings, home mesh.NodeID,
 		}
 		return o.runner.assignAll(ctx, assignments)
 	}
-	// Users are enrolled only if their office can run the import.
+	// Users are enrolled only if their office responds.
 	_, err = callOffice(ctx, &o.d, home, api.AssignOfficeImports, []apitypes.ImportAssignment{})
-	if errors.Is(err, api.ErrUnknownPath) {
-		return o.startAtOlderOffice(ctx, s, home, assignments)
-	}
 	if err == nil {
 		if err := o.enroll(ctx, s, nightly, true); err != nil {
 			return out, err
@@ -249,42 +223,11 @@ func (o *Importer) startAt(ctx context.Context, s settings, home mesh.NodeID,
 	return out, nil
 }
 
-// startAtOlderOffice starts single runs at an office that knows neither nightly runs nor relays. It gets the master password only
-// if it is a candidate, and so holds the password anyway.
-func (o *Importer) startAtOlderOffice(ctx context.Context, s settings, home mesh.NodeID,
-	assignments []apitypes.ImportAssignment) (out apitypes.StartImportsResult, err error) {
-	var stored secrets
-	if s.MasterAccount != "" && isCandidate(o.d.Company.State(), home) {
-		if stored, err = o.d.readSecrets(s); err != nil {
-			return out, err
-		}
-	}
-	var requests []apitypes.ImportRequest
-	for _, a := range assignments {
-		if a.Password = cmp.Or(a.Password, stored.password); a.Password != "" {
-			requests = append(requests, a.ImportRequest)
-		}
-	}
-	if len(requests) > 0 {
-		out, err = callOffice(ctx, &o.d, home, api.StartOfficeImports, requests)
-	}
-	if err == nil && len(requests) < len(assignments) {
-		err = api.ErrUnknownPath
-	}
-	if err != nil {
-		out.Failed = append(out.Failed, o.startFailure(home, err))
-	}
-	return out, nil
-}
-
 // startFailure explains why an office has started no imports.
 func (o *Importer) startFailure(home mesh.NodeID, err error) string {
 	state := o.d.Company.State()
 	office := state.NodeName(home)
 	o.d.Log.Info("could not start mail import at an office", "office", office, "err", err)
-	if errors.Is(err, api.ErrUnknownPath) {
-		return office + " runs an older version and must be updated first."
-	}
 	return state.OfficeDisplayName(office) + " is not responding, so no imports were started there."
 }
 

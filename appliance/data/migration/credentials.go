@@ -15,8 +15,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// storedCredential holds the secrets that older versions do not know. It names the account and the server that its password was
-// entered for, because an older office can replace the other settings without replacing it.
+// storedCredential holds the secrets other than the IMAP password. It names the account and the server that its password was
+// entered for, because an older release may have replaced the other settings without it.
 type storedCredential struct {
 	Application    *oauth.Credential `json:"application,omitempty"`
 	MasterAccount  string            `json:"master,omitempty"`

@@ -320,9 +320,6 @@ func (o *Importer) latestDryRun(ctx context.Context) (out apitypes.ImportDryRun,
 			return nil
 		}
 		r, err := api.OfficeImportDryRun.Call(ctx, c)
-		if errors.Is(err, api.ErrUnknownPath) {
-			return nil
-		}
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil && r.Started.After(out.Started) {

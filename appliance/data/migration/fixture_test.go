@@ -46,12 +46,11 @@ type company struct {
 	hq, branch *node
 	background sync.WaitGroup
 
-	mu          sync.Mutex
-	toBranch    bytes.Buffer // everything that hq has sent to the branch
-	dialed      []string     // "office address" for each connection to another server
-	isDown      bool         // the old server refuses connections
-	branchIsOld bool         // the branch knows no operation for nightly imports
-	srvTarget   string       // of the domain's SRV records
+	mu        sync.Mutex
+	toBranch  bytes.Buffer // everything that hq has sent to the branch
+	dialed    []string     // "office address" for each connection to another server
+	isDown    bool         // the old server refuses connections
+	srvTarget string       // of the domain's SRV records
 }
 
 // node is one office of a company.
@@ -178,18 +177,12 @@ func (n *node) dialOffice(context.Context, mesh.NodeID, string) (net.Conn, error
 
 // RoundTrip serves a request from hq.
 func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
-	ops := n.part.Ops
 	if n.id == branchID {
 		dump, _ := httputil.DumpRequest(r, true)
 		n.locked(func() { n.toBranch.Write(dump) })
-		if n.branchIsOld {
-			ops = slices.DeleteFunc(slices.Clone(ops), func(o api.Route) bool {
-				return o.Operation == api.AssignOfficeImports || o.Operation == api.ImportReport
-			})
-		}
 	}
 	ctx, w := apitypes.WithActor(r.Context(), apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin}), httptest.NewRecorder()
-	api.Handler(ops, nil).ServeHTTP(w, r.WithContext(api.WithPeer(ctx, hqID)))
+	api.Handler(n.part.Ops, nil).ServeHTTP(w, r.WithContext(api.WithPeer(ctx, hqID)))
 	return w.Result(), nil
 }
 

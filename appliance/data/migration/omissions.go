@@ -35,7 +35,7 @@ func manualItems(state *domain.Machine, imports apitypes.MailImport) (items []ma
 		if n := s.LeftOut - s.LeftOutOnPurpose; n > 0 {
 			withOmissions, counts = append(withOmissions, s.User), append(counts, fmt.Sprint(s.User, " ", n))
 		}
-		// Older offices do not report HasCalendars.
+		// The records of older releases lack HasCalendars.
 		if !s.CompleteAsOf.IsZero() && !s.HasCalendars && s.Events+s.Tasks+s.Contacts == 0 {
 			withoutCalendars = append(withoutCalendars, s.User)
 		}

@@ -11,8 +11,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// record is the row that describes a mailbox's current or most recent run. It moves with the mailbox. An older version that
-// rewrites it drops the fields that it does not know, which only makes the next nightly run start early.
+// record is the row that describes a mailbox's current or most recent run. It moves with the mailbox.
 type record struct {
 	Version int `json:"version"`
 	apitypes.ImportState

@@ -61,24 +61,6 @@ func TestMasterPasswordNeverReachesABranchOnlyOffice(t *testing.T) {
 	}
 }
 
-func TestOlderBranchOnlyOfficeMustBeUpdatedFirst(t *testing.T) {
-	inCompany(t, func(t *testing.T, c *company) {
-		c.branchIsOld = true
-		call(c, api.ChangeOldServer, withMaster)
-		r := call(c, api.StartImports, apitypes.StartImportsRequest{})
-		if r.Users != 1 || !slices.Equal(r.Failed, []string{"branch runs an older version and must be updated first."}) {
-			t.Errorf("%+v", r)
-		}
-		if err := api.Import.Do(t.Context(), c.hq.client(), singleRunWithMaster); err == nil || c.status(boris).From != "" {
-			t.Errorf("an import has started: %v", err)
-		}
-		c.wantBranchWithoutSecret()
-		call(c, api.StartImports,
-			apitypes.StartImportsRequest{Logins: []apitypes.OldServerLogin{{User: boris, Password: oldservertest.UserPassword}}})
-		c.wantInbox("with the user's password", boris, 3)
-	})
-}
-
 func TestCandidateRelaysOnlyStartedImportsOfTheCallersUsers(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
 		const carl = "carl@company.test"
@@ -198,9 +180,8 @@ func TestRecordFromABranchOnlyOfficeSelectsNoAccount(t *testing.T) {
 	})
 }
 
-func TestReportIncludesUsersOfAnOlderOffice(t *testing.T) {
+func TestReportIncludesUsersOfAnotherOffice(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
-		c.branchIsOld = true
 		call(c, api.Import, apitypes.ImportRequest{User: boris, From: oldURL, Password: oldservertest.UserPassword})
 		if r := call(c, api.ImportReport, apitypes.ImportRequest{User: boris}); r.State.Messages != 3 {
 			t.Errorf("%+v", r)

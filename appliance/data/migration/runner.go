@@ -107,15 +107,6 @@ func (r *runner) begin(ctx context.Context, q apitypes.ImportRequest) error {
 	return r.enqueue(ctx, j)
 }
 
-// beginAll implements api.StartOfficeImports.
-func (r *runner) beginAll(ctx context.Context, requests []apitypes.ImportRequest) (apitypes.StartImportsResult, error) {
-	var all []apitypes.ImportAssignment
-	for _, q := range requests {
-		all = append(all, apitypes.ImportAssignment{ImportRequest: q})
-	}
-	return r.assignAll(ctx, all)
-}
-
 // assignAll implements api.AssignOfficeImports.
 func (r *runner) assignAll(ctx context.Context, all []apitypes.ImportAssignment) (out apitypes.StartImportsResult, err error) {
 	if api.PeerFromContext(ctx) != 0 && slices.ContainsFunc(all, func(a apitypes.ImportAssignment) bool { return a.IsNightly }) {

@@ -422,7 +422,7 @@ func (t *serverTest) save(ctx context.Context) (err error) {
 	return err
 }
 
-// dropOrphanedCredential deletes the credential of a server that an older office has removed or replaced. Only the master does so,
+// dropOrphanedCredential deletes the credential of a server that an older release has removed or replaced. Only the master does so,
 // because a lagging office could delete a newer one.
 func (o *Importer) dropOrphanedCredential(ctx context.Context) error {
 	s := o.d.settings()

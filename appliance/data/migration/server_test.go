@@ -126,11 +126,11 @@ func TestAmbiguousUserNameMustBeSpecified(t *testing.T) {
 	})
 }
 
-func TestOlderOfficeMayRewriteTheServer(t *testing.T) {
+func TestServerAsAnOlderReleaseStoredIt(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
 		c.startNightly()
 		if got := c.State.Settings().Values["oldserver"]; got != `{"from":"imaps://old.example","master":"root"}` {
-			t.Errorf("older offices read %s", got)
+			t.Errorf("stored %s", got)
 		}
 		c.propose(&domain.SetSettings{Values: map[string]string{"oldserver": `{"from":"imaps://old.example","master":"root","short":true}`}})
 		if all := read(c, api.Imports); all.Server.DAVURL != davURL || !all.Users[0].IsNightly {

@@ -69,8 +69,8 @@ func showEnrollment(text string) string {
 	return setting.FirstWord(rest)
 }
 
-// storedMigration holds the settings that older versions do not know. They would drop these fields when they rewrite
-// part.OldServerSetting, so the fields are a separate value, which counts only while it names the same server.
+// storedMigration holds the settings that part.OldServerSetting lacks. It counts only while it names the same server,
+// because an older release may have replaced that value alone.
 type storedMigration struct {
 	ID              string   `json:"id"`
 	From            string   `json:"from"`
