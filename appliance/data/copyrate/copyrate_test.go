@@ -3,7 +3,6 @@ package copyrate
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -114,8 +113,7 @@ func TestReplacementInheritsTheLimit(t *testing.T) {
 	hq.Apply(&domain.RevokeNode{Node: lost.ID})
 	change(t, hq, "hq", new("2Mbit"), nil)
 	plzen := hq.AddOffice("plzen", false)
-	hq.Apply(&domain.ReportVersion{Node: plzen.ID, Version: "old", Level: enforcingLevel - 1})
-	if all := Describe(hq.Host().Company); len(all) != 2 || all[plzen.ID] == nil || !slices.Equal(all[hq.ID].IgnoredBy, []string{"plzen"}) {
+	if all := Describe(hq.Host().Company); len(all) != 2 || all[plzen.ID] == nil {
 		t.Errorf("the limits are %v", all)
 	}
 	office, _ := hq.State.Node(plzen.ID)

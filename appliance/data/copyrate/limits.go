@@ -19,7 +19,7 @@ import (
 
 // limits holds the copy limits of all offices as JSON, by lowercase office name. A limit describes a site's line, so a machine that
 // replaces an office under its name inherits it.
-var limits = setting.Key[map[string]limit]{Name: "copy-limits", Codec: setting.JSON[map[string]limit](), Level: enforcingLevel,
+var limits = setting.Key[map[string]limit]{Name: "copy-limits", Codec: setting.JSON[map[string]limit](),
 	Label: setting.Label{Name: "copy limits", IsSecondary: true}}
 
 // Declared lists what the package stores in the domain state.
@@ -31,12 +31,8 @@ type limit struct {
 	Hours string `json:"hours,omitempty"`
 }
 
-const (
-	// enforcingLevel is the domain.Level from which offices obey the limits.
-	enforcingLevel = 5
-	// pruneBytes is the size of the stored value from which the limits of former offices are dropped.
-	pruneBytes = 3 << 10
-)
+// pruneBytes is the size of the stored value from which the limits of former offices are dropped.
+const pruneBytes = 3 << 10
 
 func keyOf(office *domain.Node) string { return strings.ToLower(office.Name) }
 
@@ -64,17 +60,11 @@ func Between(c part.Company, a, b mesh.NodeID) (bitsPerSecond int64) {
 
 // Describe returns the limit of each member that has one.
 func Describe(c part.Company) map[mesh.NodeID]*apitypes.CopyLimit {
-	all, members := limits.Get(c.State()), c.State().Members()
-	var older []string
-	for _, office := range members {
-		if office.Level < enforcingLevel {
-			older = append(older, office.Name)
-		}
-	}
+	all := limits.Get(c.State())
 	described := map[mesh.NodeID]*apitypes.CopyLimit{}
-	for _, office := range members {
+	for _, office := range c.State().Members() {
 		if l := all[keyOf(office)]; l.BitsPerSecond > 0 {
-			described[office.ID] = &apitypes.CopyLimit{BitsPerSecond: l.BitsPerSecond, Hours: l.Hours, IsActive: l.at(c.Now()) > 0, IgnoredBy: older}
+			described[office.ID] = &apitypes.CopyLimit{BitsPerSecond: l.BitsPerSecond, Hours: l.Hours, IsActive: l.at(c.Now()) > 0}
 		}
 	}
 	return described

@@ -131,11 +131,7 @@ func atHome[Q, R any](s *Service, op api.Op[Q, R], addressOf func(Q) string, aud
 		ctx, cancel := context.WithTimeout(ctx, homeTimeout)
 		defer cancel()
 		r, err = op.Call(ctx, s.h.Offices.APIClient(ctx, home), q)
-		refusal, isRefused := errors.AsType[*apitypes.Error](err)
-		if errors.Is(err, api.ErrUnknownPath) || isRefused && refusal.Code == "request" { // the latter for a field that it does not know
-			err = apitypes.Errorf(apitypes.Unavailable, "home.older",
-				"The mailbox for %s is hosted at %s, which runs an older version of Posthouse. Update %s first.", u.Address, home.Name, home.Name)
-		} else if err != nil && !isRefused {
+		if _, isRefused := errors.AsType[*apitypes.Error](err); err != nil && !isRefused {
 			err = errHomeUnreachable(u, home)
 		}
 		return r, err

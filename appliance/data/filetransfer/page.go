@@ -46,10 +46,9 @@ func (s *Service) userPages() map[string]portal.Page {
 		}
 	}
 	return map[string]portal.Page{
-		"GET " + pagePath:              serve(nil),
-		"GET " + pagePath + "/export":  serve(s.download),
-		"POST " + pagePath + "/import": serve(s.receiveForm),
-		// A preview has its own path, so that an older office refuses the form instead of importing the file.
+		"GET " + pagePath:               serve(nil),
+		"GET " + pagePath + "/export":   serve(s.download),
+		"POST " + pagePath + "/import":  serve(s.receiveForm),
 		"POST " + pagePath + "/preview": serve(s.receiveForm),
 		"POST " + pagePath + "/confirm": serve(func(w http.ResponseWriter, r *http.Request, u *domain.User) error {
 			_, err := s.startImport(r.Context(), u, browser.ReadConfirmation(r))

@@ -1,28 +1,20 @@
 package filetransfer
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/users/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/log/simfs"
 )
-
-func noPages(map[string]portal.Page) map[string]http.Handler { return nil }
 
 // uploader sends files to a Service for an account. It needs synctest.
 type uploader struct {
@@ -170,34 +162,6 @@ func TestPreviewHasTheFolderLimit(t *testing.T) {
 	a.check(im.run(t.Context(), a.open(zipOf(entries...))))
 	if got := len(state.Folders) + len(a.box.Folders()); got != mailstore.MaxFolders || state.LeftOutCount == 0 {
 		t.Errorf("%d folders, %d left out", got, state.LeftOutCount)
-	}
-}
-
-func TestOlderHomeRefusesAPreview(t *testing.T) {
-	hq := parttest.NewOffice(t)
-	home := hq.AddOffice("brno", true)
-	type releasedRequest struct {
-		User, Name, Folder string
-		Size               int64
-	}
-	home.Serve(part.Part{Ops: []api.Route{api.Op[releasedRequest, apitypes.FileImport](api.StartFileImport).Handle(
-		func(context.Context, releasedRequest) (apitypes.FileImport, error) {
-			return apitypes.FileImport{ID: "started"}, nil
-		})}})
-	s, err := New(hq.Host(), Deps{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	client := api.NewInProcessClient(api.Handler(s.Part(noPages).Ops, nil))
-	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
-	request := apitypes.FileImportRequest{User: home.AddUser("eva").Address}
-	if state, err := api.StartFileImport.Call(ctx, client, request); err != nil || state.ID != "started" {
-		t.Errorf("an import: %+v, %v", state, err)
-	}
-	request.IsPreview = true
-	_, err = api.ImportFile(ctx, client, request, bytes.NewReader(nil), func(int64) {})
-	if refusal, ok := errors.AsType[*apitypes.Error](err); !ok || refusal.Code != "home.older" {
-		t.Errorf("a preview: %v", err)
 	}
 }
 

@@ -2,7 +2,6 @@ package hosted
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -69,11 +68,6 @@ func (ms *Mailboxes) Usage(ctx context.Context, u *domain.User) (usage apitypes.
 	defer cancel()
 	isLocal, err := ms.h.Offices.CallHome(ctx, u.Address, func(ctx context.Context, home *api.Client) (err error) {
 		usage, err = api.MailboxUsage.Call(ctx, home, u.Address)
-		if errors.Is(err, api.ErrUnknownPath) { // an older office can only list all of its mailboxes
-			var sizes map[string]int64
-			sizes, err = api.MailboxSizes.Call(ctx, home)
-			usage.Bytes = sizes[u.Mailbox.String()]
-		}
 		return err
 	})
 	if isLocal {

@@ -12,7 +12,6 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
@@ -76,9 +75,6 @@ func (s *Service) describe(h hold, reports map[string][]apitypes.HoldProgress) a
 // checkAdd returns the user whom a request puts on hold.
 func (s *Service) checkAdd(r apitypes.HoldRequest) (*domain.User, error) {
 	if err := s.h.Company.CheckCanAdminister(); err != nil {
-		return nil, err
-	}
-	if err := officelevel.Require(s.state.Members(), requiredLevel, "hold.older"); err != nil {
 		return nil, err
 	}
 

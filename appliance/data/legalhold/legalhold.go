@@ -19,15 +19,12 @@ import (
 	"posthouse/transport/archive"
 )
 
-const (
-	requiredLevel = 8
-	// maxPieces leaves room for about 500 holds without notes.
-	maxPieces = 16
-)
+// maxPieces leaves room for about 500 holds without notes.
+const maxPieces = 16
 
-// holdsKey holds the legal holds, as JSON. Its name is neutral, because release 1.5 shows it to domain administrators.
+// holdsKey holds the legal holds, as JSON.
 var holdsKey = setting.Key[[]hold]{Name: "archive.list.", Codec: setting.JSON[[]hold](), Pieces: setting.Numbered(maxPieces),
-	Level: requiredLevel, Label: setting.Label{Name: "legal holds", IsSecondary: true, IsConfidential: true}}
+	Label: setting.Label{Name: "legal holds", IsSecondary: true, IsConfidential: true}}
 
 // Declared lists what the package stores.
 var Declared = setting.Declare(holdsKey)

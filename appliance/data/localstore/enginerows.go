@@ -6,9 +6,8 @@ import "posthouse/appliance/core/setting"
 var (
 	// epochRow holds the epoch of the rows; see mailstore/rows/rows.go.
 	epochRow = setting.Row{Name: "epoch"}
-	// calendarRows are each mailbox's calendars and contacts; see the list in mailstore/calendars/calendars.go, and handover.go for
-	// h/. The row j is ignored before 1.3. The rows y/, and an event's `ATTACH:cid:…@posthouse.invalid`, which refers to a file in
-	// another date of the series, are ignored before 1.5. The rows z and z/ are ignored before 1.6.
+	// calendarRows are each mailbox's calendars and contacts; see the list in mailstore/calendars/calendars.go, and
+	// handover.go for h/.
 	calendarRows = setting.Row{Name: "cal/"}
 	// unsentRows are the invitations that wait to be sent.
 	unsentRows = setting.Row{Name: "calsend/"}
@@ -24,9 +23,9 @@ var (
 	// transferRows are the unfinished moves of messages between mailboxes; see mailstore/access/transfer.go.
 	transferRows = setting.Row{Name: "transfer/"}
 	// migrationRows are the imported events and contacts, the rooms that are booked for them, and what the old server fails to return;
-	// see mailstore/calendars/migration.go. Ignored before 1.2.
+	// see mailstore/calendars/migration.go.
 	migrationRows = setting.MailboxRow{Name: "migration/"}
-	// labelsRow holds the names and colors of keywords; see mailstore/access/labels.go. Ignored before 1.5.
+	// labelsRow holds the names and colors of keywords; see mailstore/access/labels.go.
 	labelsRow = setting.MailboxRow{Name: "webmail/labels"}
 	// generalRow holds the automatic reply and the forwarding. Package mailstore/rules defines all rows whose names end with "set".
 	generalRow = setting.MailboxRow{Name: "set"}
@@ -40,7 +39,7 @@ var (
 	displayRow = setting.MailboxRow{Name: "display/set"}
 	// rulesRow holds the rules for incoming mail.
 	rulesRow = setting.MailboxRow{Name: "list/set"}
-	// ruleLabelsRow holds a copy of the rules' conditions and labels, because releases before 1.5 drop a rule's label.
+	// ruleLabelsRow holds the copy of the rules' conditions and labels that releases 1.5 and 1.6 write.
 	ruleLabelsRow = setting.MailboxRow{Name: "list-labels/set"}
 	// sendersRow holds the allowed and blocked senders.
 	sendersRow = setting.MailboxRow{Name: "senders/set"}
@@ -52,7 +51,7 @@ var (
 	offboardingRow = setting.MailboxRow{Name: "offboarding/set"}
 	// blockNoticeRow holds the byte 1 while the user has been notified that forwarding is blocked.
 	blockNoticeRow = setting.MailboxRow{Name: "block-notice/set"}
-	// mutedRow holds the muted conversations. Ignored before 1.5.
+	// mutedRow holds the muted conversations.
 	mutedRow = setting.MailboxRow{Name: "muted/set"}
 	// repliedRows are the senders who recently got an automatic reply; see mailstore/rules/rules.go.
 	repliedRows = setting.MailboxRow{Name: "told/"}

@@ -92,15 +92,12 @@ func (s *Service) usage(ctx context.Context, r apitypes.DiskUsageRequest) (out a
 	}
 	office = cmp.Or(office, s.h.Offices.Name())
 
-	missing, err := api.Collect(ctx, s.h.Offices, office, api.OfficeDiskUsage.Call, s.localUsage, func(_ string, u apitypes.DiskUsage) {
+	_, err = api.Collect(ctx, s.h.Offices, office, api.OfficeDiskUsage.Call, s.localUsage, func(_ string, u apitypes.DiskUsage) {
 		out = u
 		out.Office = office
 	})
-	switch {
-	case err != nil || out.Office != "":
+	if err != nil || out.Office != "" {
 		return out, err
-	case len(missing.Outdated) > 0:
-		return out, apitypes.Errorf(apitypes.Conflict, "reclaim.older", "Update %s to see what fills its disk.", office)
 	}
 	return out, apitypes.Errorf(apitypes.Unavailable, "reclaim.unreachable", "The disk of %s cannot be measured from here now.", office)
 }

@@ -209,9 +209,6 @@ func (p *plan) findHosts() (err error) {
 	if p.host.ID == p.lost.ID || !p.host.Candidate() || !p.Offices.IsReachable(p.host.ID) {
 		return apitypes.Errorf(apitypes.Usage, "recovery.to", "Choose another master candidate that is running to host the mailboxes.")
 	}
-	if r.To != "" && p.host.Level < recoveryLevel {
-		return errOlder(p.host)
-	}
 	return nil
 }
 
@@ -230,12 +227,6 @@ func (p *plan) findHostForRelay() error {
 	}
 	p.host, _ = state.Node(p.Offices.Self()) // no mailbox needs a host
 	return nil
-}
-
-// errOlder refuses to restore at an older office, which would take the replacement's empty backup and deliver mail too early.
-func errOlder(x *domain.Node) error {
-	return apitypes.Errorf(apitypes.Conflict, "recovery.older", "%s runs an older version of Posthouse.", x.Name).
-		WithNext("Update %s first.", x.Name)
 }
 
 // findSources finds the best copy of each mailbox.

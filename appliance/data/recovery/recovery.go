@@ -22,9 +22,6 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// recoveryLevel is the domain.Level from which an office takes part in a recovery.
-const recoveryLevel = 5
-
 // Failover is the part of failover.Service that has no operation of its own. That type documents the methods.
 type Failover interface {
 	BestReplicas(ctx context.Context, home *domain.Node) (map[mesh.MailboxID]replicas.Best, error)

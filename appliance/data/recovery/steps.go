@@ -274,7 +274,7 @@ func (p *plan) restoringOffices(lost mesh.NodeID, awaited map[string]string) []*
 		if !ok || !home.Member() {
 			continue
 		}
-		mayBeStale := u.OwnNode() == lost && home.Level >= recoveryLevel
+		mayBeStale := u.OwnNode() == lost
 		if awaited[u.Address] != "" || mayBeStale || u.Home == machine.ReplacedBy && slices.Contains(u.Before, lost) {
 			if !home.Candidate() {
 				home, _ = state.Node(p.Offices.Self())
@@ -305,9 +305,6 @@ func (p *plan) restoreAt(ctx context.Context, at *domain.Node, lost mesh.NodeID)
 	r.IsRecovery = p.newer.IsZero() && !p.request.IsEarlier()
 	if lost != p.lost.ID && r.Bucket == nil {
 		r.From = ""
-	}
-	if at.ID != p.Offices.Self() && at.Level < recoveryLevel {
-		return errOlder(at)
 	}
 	var state apitypes.RestoreState
 	follow := func() error {

@@ -38,7 +38,7 @@ type request struct {
 	WantsLost  bool          `cbor:"4,keyasint,omitempty"`
 	Known      []knownFolder `cbor:"5,keyasint,omitempty"`
 	RowsDigest []byte        `cbor:"6,keyasint,omitempty"`
-	// AcceptsMore allows reply.HasMore. An older home would take the first reply for all offers.
+	// AcceptsMore is always set, because 1.6 sends no reply.HasMore to a home without it.
 	AcceptsMore bool `cbor:"7,keyasint,omitempty"`
 }
 
@@ -197,10 +197,7 @@ func (s *Service) serve(ctx context.Context, stream *link.Conn) error {
 	if err != nil && !errors.Is(err, mailstore.ErrNoMailbox) {
 		return err
 	}
-	err = sendOffers(c, r, q.AcceptsMore)
-	if errors.Is(err, move.ErrFrameSize) {
-		return fmt.Errorf("%w; update Posthouse at %s", err, s.Company.State().NodeName(stream.Peer()))
-	}
+	err = sendOffers(c, r)
 	if err == nil && r.SendsRows {
 		noFolder := func(mailstore.FolderInfo) (string, mailstore.SpecialUse) { return "", "" }
 		_, err = move.GivePart(ctx, s.moveDeps(), c, mb, move.Part{Folder: noFolder}, nil)
@@ -208,17 +205,17 @@ func (s *Service) serve(ctx context.Context, stream *link.Conn) error {
 	return err
 }
 
-// sendOffers sends a reply, in parts if necessary and allowed, and the messages that the home requests.
-func sendOffers(c *move.Conn, r reply, maySplit bool) error {
+// sendOffers sends a reply, in parts if necessary, and the messages that the home requests.
+func sendOffers(c *move.Conn, r reply) error {
 	err := c.Write(&r)
-	if half := len(r.Offers) / 2; errors.Is(err, move.ErrFrameSize) && maySplit && half > 0 {
+	if half := len(r.Offers) / 2; errors.Is(err, move.ErrFrameSize) && half > 0 {
 		first := r
 		first.Offers, first.HasMore = r.Offers[:half], true
-		if err := sendOffers(c, first, true); err != nil {
+		if err := sendOffers(c, first); err != nil {
 			return err
 		}
 		r.Offers = r.Offers[half:]
-		return sendOffers(c, r, true)
+		return sendOffers(c, r)
 	}
 
 	for err == nil {

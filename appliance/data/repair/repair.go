@@ -49,7 +49,7 @@ const (
 	checkLifetime = 5 * time.Minute
 )
 
-// stateRow holds the damaged messages, and whether the index has lost records. Ignored before 1.3.
+// stateRow holds the damaged messages, and whether the index has lost records.
 var stateRow = setting.Row{Name: stateKey}
 
 // Declared lists what the package stores.

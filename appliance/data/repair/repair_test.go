@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"io"
 	"net"
 	"strings"
@@ -166,17 +165,13 @@ func TestIntegrationOffersOfAMillionMessages(t *testing.T) {
 		r.Offers[i] = offer{Folder: 1, FolderName: "INBOX", UID: mailstore.UID(i + 1), Stamp: stamp{Received: 1.8e9, Size: 80_000},
 			Flags: []mailstore.Flag{mailstore.Seen}}
 	}
-	var older bytes.Buffer
-	if err := sendOffers(move.NewConn(&older), r, false); !errors.Is(err, move.ErrFrameSize) || older.Len() > 0 {
-		t.Fatalf("an older home gets %d bytes: %v", older.Len(), err)
-	}
 
 	here, there := net.Pipe()
 	defer here.Close()
 	sent := make(chan error, 1)
 	go func() {
 		defer there.Close()
-		sent <- sendOffers(move.NewConn(there), r, true)
+		sent <- sendOffers(move.NewConn(there), r)
 	}()
 	var last mailstore.UID
 	sendsRows, err := receiveOffers(move.NewConn(here), func(from *source) error {
