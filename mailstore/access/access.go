@@ -138,10 +138,9 @@ type ConversationSummary struct {
 	Flagged bool `json:"Flagged"`
 	// Refs holds a Ref for each ID in the InFolder field, in the same order.
 	Refs []Ref `json:"Refs,omitempty"`
-	// HasDraft is set if the conversation contains a draft. Offices that run an older version never
-	// set it.
+	// HasDraft is set if the conversation contains a draft.
 	HasDraft bool `json:"HasDraft,omitempty"`
-	// Keywords lists the possible labels of the messages in InFolder. Offices that run an older version never set it.
+	// Keywords lists the possible labels of the messages in InFolder.
 	Keywords []mailstore.Flag `json:"Keywords,omitempty"`
 }
 
@@ -200,7 +199,6 @@ type Folder struct {
 	// Mail.Changes.
 	ModSeq mailstore.ModSeq `json:"Now"`
 	// UIDValidity is the folder's IMAP UIDVALIDITY, which also appears in message IDs as ID.Folder.
-	// UIDValidity, UIDNext and Deleted are zero if the office runs an older version.
 	UIDValidity uint32 `json:"Validity,omitempty"`
 	// UIDNext is the UID that the next message will get.
 	UIDNext mailstore.UID `json:"Next,omitempty"`
@@ -211,21 +209,18 @@ type Folder struct {
 	// Shared is the path of the shared mailbox that contains the folder, such as Shared/info (see
 	// MountedMailbox.Name). It is "" for the user's own folders.
 	Shared string `json:"Shared,omitempty"`
-	// ReadOnly is set if the caller cannot change the folder. Offices that run an older version
-	// never set it.
+	// ReadOnly is set if the caller cannot change the folder.
 	ReadOnly bool `json:"ReadOnly,omitempty"`
-	// HasCondstore is set if the office that hosts the mailbox supports CONDSTORE (RFC 7162) in IMAP
-	// sessions. Offices that run an older version do not.
+	// HasCondstore is always set by the home. Without it, 1.6 reports no mod-sequence (RFC 7162) for the folder.
 	HasCondstore bool `json:"Condstore,omitempty"`
-	// Labels holds the mailbox's labels, in its first folder only. Offices that run an older version never set it.
+	// Labels holds the mailbox's labels, in its first folder only.
 	Labels labels.Set `json:"Labels,omitempty"`
 }
 
 // Message describes a message. Header and Body are set only by Mail.Message.
 type Message struct {
 	ID ID `json:"ID"`
-	// StableID identifies the message across moves. It is zero if the office that hosts the mailbox
-	// runs an older version or the message cannot be read.
+	// StableID identifies the message across moves. It is zero if the message cannot be read.
 	StableID StableID         `json:"StableID,omitzero"`
 	Folder   string           `json:"Folder"` // folder name
 	Flags    []mailstore.Flag `json:"Flags"`
@@ -266,12 +261,11 @@ type Page struct {
 	Messages []Message `json:"Messages"`
 	HasMore  bool      `json:"More"` // more results follow this page
 	// Total is the number of matches, including skipped ones. It is provided only if HasMore is
-	// set, and is 0 if counting would take too long or if the office runs an older version.
+	// set, and is 0 if counting would take too long.
 	Total int `json:"All,omitempty"`
-	// Order is the order of the results. It is NewestFirst, whatever the query asked for, if the
-	// office runs an older version.
+	// Order is the order of the results. It is NewestFirst if the home does not know the order of the query.
 	Order Order `json:"Order,omitempty"`
-	// DocumentGap is set if the text of some attachments was not searched. An older office searches none, and never sets it.
+	// DocumentGap is set if the text of some attachments was not searched.
 	DocumentGap DocumentGap `json:"DocumentGap,omitempty"`
 }
 

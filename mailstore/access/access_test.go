@@ -212,14 +212,14 @@ func testMail(t *testing.T, mail Mail) {
 	var parts []string
 	var walk func(p *Part)
 	walk = func(p *Part) {
-		parts = append(parts, strings.TrimSpace(fmt.Sprintf("%s %s %s %v", p.Number, p.Type, p.Name, p.IsAttachment)))
+		parts = append(parts, strings.TrimSpace(fmt.Sprintf("%s %s %s", p.Number, p.Type, p.Name)))
 		for i := range p.Parts {
 			walk(&p.Parts[i])
 		}
 	}
 	walk(m.Body)
-	if want := []string{"multipart/mixed  false", "1 multipart/alternative  false", "1.1 text/plain  false", "1.2 text/html  false",
-		"2 application/pdf říjen.pdf true", "3 message/rfc822  true", "3.1 text/plain  false"}; !slices.Equal(parts, want) {
+	if want := []string{"multipart/mixed", "1 multipart/alternative", "1.1 text/plain", "1.2 text/html",
+		"2 application/pdf říjen.pdf", "3 message/rfc822", "3.1 text/plain"}; !slices.Equal(parts, want) {
 		t.Errorf("%q", parts)
 	}
 	for number, want := range map[string]string{"1.1": "Dobrý den", "1.2": "<b>Dobrý den</b>", "3.1": "forwarded"} {

@@ -19,8 +19,6 @@ const (
 	firstWatchRetry, maxWatchRetry = time.Second, 15 * time.Second
 	// listPatience is how long a folder list that is known to be missing or outdated is waited for.
 	listPatience = 2 * time.Second
-	// olderOfficeRetry is how long no snapshots are requested from an office that runs an older version.
-	olderOfficeRetry = time.Minute
 
 	maxCacheBytes = 32 << 20 // of all snapshots
 	// maxListBytes is more than mailstore allows a folder list to take.
@@ -69,10 +67,9 @@ type cacheEntry struct {
 	lastWrites int // marks change no folder, so the state does not reflect all writes
 	lastBytes  int
 
-	usedAt     time.Time
-	waiters    int
-	restart    func() // cancels the watch's current step; nil unless the mailbox is watched
-	olderUntil time.Time
+	usedAt  time.Time
+	waiters int
+	restart func() // cancels the watch's current step; nil unless the mailbox is watched
 }
 
 // Run lets the cache watch mailboxes until ctx is done.
@@ -310,21 +307,15 @@ func (e *cacheEntry) lastSnapshot() (s *snapshot, isAccurate bool) {
 	return e.last, e.last != nil && e.isCurrent && e.lastState == e.state && e.lastWrites == e.writes
 }
 
-// beginView precedes the request for a snapshot, and reports whether to make it. Without a snapshot, the page needs the watch's list.
-func (e *cacheEntry) beginView() (writes int, isSupported bool) {
+// beginView precedes the request for a snapshot. Without a snapshot, the page needs the watch's list.
+func (e *cacheEntry) beginView() (writes int) {
 	e.c.mu.Lock()
 	defer e.c.mu.Unlock()
 	if e.restart == nil {
 		e.dueBy = time.Now().Add(listPatience)
 	}
 	e.use()
-	return e.writes, time.Now().After(e.olderUntil)
-}
-
-func (e *cacheEntry) noteOlderOffice() {
-	e.c.mu.Lock()
-	defer e.c.mu.Unlock()
-	e.olderUntil = time.Now().Add(olderOfficeRetry)
+	return e.writes
 }
 
 // endView takes over the folder list of a snapshot, and stores the snapshot if it is that of a page.

@@ -25,8 +25,7 @@ type home struct {
 	*Mailbox
 
 	mu       sync.Mutex
-	served   Mail // nil refuses access
-	isOlder  bool
+	served   Mail     // nil refuses access
 	watchers []func() // of the rights
 	requests []string // except those of a watch
 }
@@ -67,12 +66,7 @@ func (h *home) RoundTrip(r *http.Request) (*http.Response, error) {
 		h.requests = append(h.requests, call)
 	}
 	h.mu.Unlock()
-	if r = r.Clone(r.Context()); h.isOlder {
-		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "IsStream", "Unknown", 1)
-		if call == "view" || call == "export" {
-			r.URL.Path += "-unknown"
-		}
-	}
+	r = r.Clone(r.Context())
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
@@ -142,13 +136,13 @@ func readPage(ctx context.Context, mail Mail, ref Ref) []any {
 }
 
 func TestPrefetchChangesNoResult(t *testing.T) {
-	for _, kind := range []string{"member", "reader", "older office"} {
+	for _, kind := range []string{"member", "reader"} {
 		t.Run(kind, func(t *testing.T) {
 			runWithCache(t, func(t *testing.T, h *home, request func(string) Mail) {
 				ctx := t.Context()
 				addText(t, h, inbox, simple("other"))
 				ref := addText(t, h, inbox, invoiceMessage)
-				if h.isOlder = kind == "older office"; kind == "reader" {
+				if kind == "reader" {
 					h.serve(ReadOnly(h.Mailbox))
 				}
 				want := readPage(ctx, request(""), ref)
@@ -160,7 +154,7 @@ func TestPrefetchChangesNoResult(t *testing.T) {
 					if got := readPage(ctx, mail, ref); !reflect.DeepEqual(got, want) {
 						t.Errorf("got %+v\nwant %+v", got, want)
 					}
-					if got := h.takeRequests(); got != "view" && !h.isOlder {
+					if got := h.takeRequests(); got != "view" {
 						t.Errorf("requests: %s", got)
 					}
 					if isSeen := valueOf(h.Message(ctx, ref.ID)).HasFlag(mailstore.Seen); isSeen == (kind == "reader") {

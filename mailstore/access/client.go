@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"sync/atomic"
 
 	"posthouse/mailstore"
 	"posthouse/mesh"
@@ -21,8 +20,7 @@ type Client struct {
 	office, base string
 	http         *http.Client
 	// onWrite, if not nil, is called with the result of each request that may have changed the mailbox.
-	onWrite        func(error)
-	refusesStreams atomic.Bool // the office runs an older version
+	onWrite func(error)
 }
 
 // NewClient returns a client for a mailbox at another office, which serves a Handler at path. The
@@ -140,98 +138,43 @@ func (c *Client) DeleteFolder(ctx context.Context, name string) error {
 	return err
 }
 
-// Search returns the messages that match q, in q.Order if the other office supports it. See Mail.Search.
+// Search returns the messages that match q, in q.Order. See Mail.Search.
 func (c *Client) Search(ctx context.Context, folder string, q Query, skip, limit int) (Page, error) {
-	if q.Order != NewestFirst {
-		page, err := rpcSearchSorted.call(ctx, c, searchRequest{folder, q, skip, limit})
-		if !errors.Is(err, errUnsupported) {
-			repairNames(page.Messages)
-			return page, err
-		}
-		q.Order = NewestFirst // see Page.Order
-	}
-	page, err := rpcSearch.call(ctx, c, searchRequest{folder, q, skip, limit})
-	repairNames(page.Messages)
-	return page, err
+	return rpcSearch.call(ctx, c, searchRequest{folder, q, skip, limit})
 }
 
-// repairNames converts the envelopes from an office that runs an older version, which sends them as they are stored.
-func repairNames(messages []Message) {
-	for i := range messages {
-		messages[i].Envelope = messages[i].Envelope.ForDisplay()
-	}
-}
-
-// SearchIDs returns the IDs, folders and flags of the messages that match q. At an office that runs
-// an older version, it falls back to the slower Search. See Mail.SearchIDs.
+// SearchIDs returns the IDs, folders and flags of the messages that match q. See Mail.SearchIDs.
 func (c *Client) SearchIDs(ctx context.Context, folder string, q Query, limit int) ([]Entry, error) {
-	q.Order = NewestFirst // an older office refuses the field
-	entries, err := rpcSearchIDs.call(ctx, c, searchRequest{Folder: folder, Query: q, Limit: limit})
-	if !errors.Is(err, errUnsupported) {
-		return entries, err
-	}
-	page, err := c.Search(ctx, folder, q, 0, limit)
-	for i := range page.Messages {
-		entries = append(entries, page.Messages[i].Entry())
-	}
-	return entries, err
+	return rpcSearchIDs.call(ctx, c, searchRequest{Folder: folder, Query: q, Limit: limit})
 }
 
-// Locate finds the messages that refs refer to. An office that runs an older version finds only
-// messages that have not moved. See Mail.Locate.
+// Locate finds the messages that refs refer to. See Mail.Locate.
 func (c *Client) Locate(ctx context.Context, refs []Ref) ([][]Entry, error) {
 	found, err := rpcLocate.call(ctx, c, refs)
-	if errors.Is(err, errUnsupported) {
-		return locateAtOlderOffice(ctx, c, refs)
-	}
 	if err == nil && len(found) != len(refs) {
 		return nil, fmt.Errorf("%s located %d messages instead of %d", c.office, len(found), len(refs))
 	}
 	return found, err
 }
 
-// Conversation fetches a message's thread. If the other office's version does not support
-// conversations, only the message itself is returned. See Mail.Conversation.
+// Conversation fetches a message's thread. See Mail.Conversation.
 func (c *Client) Conversation(ctx context.Context, id ID) ([]Message, error) {
-	all, err := rpcConversation.call(ctx, c, id)
-	if errors.Is(err, errUnsupported) {
-		return c.Messages(ctx, []ID{id})
-	}
-	repairNames(all)
-	return all, err
+	return rpcConversation.call(ctx, c, id)
 }
 
-// ConversationSummaries fetches a summary of each message's thread. If the other office's version
-// does not support conversations, every summary is the zero value. See Mail.ConversationSummaries.
+// ConversationSummaries fetches a summary of each message's thread. See Mail.ConversationSummaries.
 func (c *Client) ConversationSummaries(ctx context.Context, ids []ID) ([]ConversationSummary, error) {
-	all, err := rpcSummaries.call(ctx, c, ids)
-	if errors.Is(err, errUnsupported) {
-		return make([]ConversationSummary, len(ids)), nil
-	}
-	for i := range all {
-		if s := &all[i]; s.Refs == nil { // from an older version
-			for _, id := range s.InFolder {
-				s.Refs = append(s.Refs, Ref{ID: id})
-			}
-		}
-	}
-	return all, err
+	return rpcSummaries.call(ctx, c, ids)
 }
 
 // Messages returns the given messages without their Header and Body fields. See Mail.Messages.
 func (c *Client) Messages(ctx context.Context, ids []ID) ([]Message, error) {
-	all, err := rpcMessages.call(ctx, c, ids)
-	repairNames(all)
-	return all, err
+	return rpcMessages.call(ctx, c, ids)
 }
 
 // Message returns a message with its header and MIME structure. See Mail.Message.
 func (c *Client) Message(ctx context.Context, id ID) (*Message, error) {
-	m, err := rpcMessage.call(ctx, c, id)
-	if m != nil {
-		m.Envelope = m.Envelope.ForDisplay() // as in repairNames
-	}
-	return m, err
+	return rpcMessage.call(ctx, c, id)
 }
 
 // SetFlags sets, adds or removes flags. See Mail.SetFlags.

@@ -22,7 +22,7 @@ type rawMessage struct {
 	NewMessage
 }
 
-// rawMessages yields messages, and ends after the first error. It can be iterated more than once.
+// rawMessages yields messages, and ends after the first error.
 type rawMessages = iter.Seq2[rawMessage, error]
 
 // CopyBetween copies messages, with their flags, to a folder in another mailbox, which may be
@@ -50,7 +50,7 @@ type copiedBatch struct {
 func copyBatch(ctx context.Context, from, to Mail, ids []ID, folder string, begin func() error) (b copiedBatch, err error) {
 	batch := ids[:min(len(ids), batchSize)]
 	b.copies, err = addAll(ctx, to, folder, func(yield func(rawMessage, error) bool) {
-		b.originals, b.rest = nil, ids[len(batch):]
+		b.rest = ids[len(batch):]
 		var size int64
 		for m, err := range readAll(ctx, from, batch) {
 			if err == nil && begin != nil {

@@ -18,18 +18,15 @@ func TestCopyBetweenOffices(t *testing.T) {
 	for _, test := range []struct {
 		name            string
 		sizes           []int
-		isOlder         bool
 		quota           int64
 		exports, upload string
 	}{
-		{"one batch", []int{1, 2, 3}, false, 1 << 20, "export", "add"},
-		{"older offices", []int{1, 2}, true, 1 << 20, "export messages part part export messages part part", "add add add"},
-		{"large messages", []int{huge, huge, 1}, false, 1 << 30, "export export", "add add"},
-		{"full in the second batch", []int{huge, huge, 2 << 20}, false, batchSizeBytes + 1<<20, "export export", "add add delete"},
+		{"one batch", []int{1, 2, 3}, 1 << 20, "export", "add"},
+		{"large messages", []int{huge, huge, 1}, 1 << 30, "export export", "add add"},
+		{"full in the second batch", []int{huge, huge, 2 << 20}, batchSizeBytes + 1<<20, "export export", "add add delete"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			ctx, from, to := t.Context(), newHome(t, 1<<30), newHome(t, test.quota)
-			from.isOlder, to.isOlder = test.isOlder, test.isOlder
 			var ids []ID
 			for i, size := range test.sizes {
 				text := simple(fmt.Sprint(i)) + strings.Repeat("x", size)

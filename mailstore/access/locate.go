@@ -14,8 +14,7 @@ import (
 // be read.
 type Entry struct {
 	ID ID `json:"ID"`
-	// StableID identifies the message across moves. It is zero in the results of SearchIDs and from
-	// an office that runs an older version.
+	// StableID identifies the message across moves. It is zero in the results of SearchIDs.
 	StableID StableID `json:"StableID,omitzero"`
 	Folder   string   `json:"Folder"` // folder name
 	// Flags lists the message's flags. If StableID is zero, the list may lack the keywords that record
@@ -120,29 +119,4 @@ func (m *Mailbox) findByStableID(ctx context.Context, ids []StableID, folders []
 		}
 	}
 	return copies, nil
-}
-
-// locateAtOlderOffice implements Locate with the requests that every version supports. A Ref has a
-// StableID there only if the office was rolled back or the mailbox was moved to it.
-func locateAtOlderOffice(ctx context.Context, mail Mail, refs []Ref) ([][]Entry, error) {
-	ids := make([]ID, len(refs))
-	for i, ref := range refs {
-		ids[i] = ref.ID
-	}
-	messages, err := mail.Messages(ctx, ids)
-	if err != nil {
-		return nil, err
-	}
-	byID := map[ID]*Message{}
-	for i := range messages {
-		byID[messages[i].ID] = &messages[i]
-	}
-	found := make([][]Entry, len(refs))
-	for i, ref := range refs {
-		m := byID[ref.ID]
-		if m != nil && ref.mayBe(&mailstore.Info{Received: m.Received, Size: m.Size}) {
-			found[i] = []Entry{m.Entry()}
-		}
-	}
-	return found, nil
 }

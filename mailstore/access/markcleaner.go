@@ -18,7 +18,7 @@ import (
 
 const (
 	// crowdedKeywords is the number of keywords in use above which a folder's marks are moved from
-	// keywords to rows. Below it they stay, so that they are still visible after a rollback.
+	// keywords to rows.
 	crowdedKeywords = 32
 	// convertDelay is how long marks are collected before they are converted.
 	convertDelay = 10 * time.Second
@@ -27,8 +27,7 @@ const (
 	keepMissingMarks = 30 * 24 * time.Hour
 )
 
-// markCleaner tracks the mailboxes in which marks were set as keywords: by a delivery, a mail client
-// or an older version.
+// markCleaner tracks the mailboxes in which marks were set as keywords: by a delivery or a mail client.
 type markCleaner struct {
 	wake chan struct{} // a token: pending is not empty
 

@@ -19,7 +19,7 @@ import (
 
 // Marks are keywords that only the webmail reads. There is one for each user or folder, so they
 // would use up a folder's mailstore.MaxKeywords. Mailbox therefore stores them in rows, but accepts
-// and returns them as flags. Callers, including offices that run an older version, see no
+// and returns them as flags. Callers see no
 // difference, except that a Query does not match marks and that they do not change a ModSeq.
 const (
 	// WrittenByPrefix begins the keyword that records who wrote a message in a shared mailbox. The user's

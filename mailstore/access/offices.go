@@ -20,8 +20,7 @@ const (
 	// Path is the URL path for requests on behalf of users who may access a whole mailbox.
 	Path = "/offices/mail/"
 	// GrantedPath is the URL path for requests on behalf of users who may access only some folders of a
-	// mailbox; see GrantedMailbox. An office that runs an older version does not serve this path and
-	// therefore exposes nothing.
+	// mailbox; see GrantedMailbox.
 	GrantedPath = "/offices/granted-mail/"
 )
 
@@ -73,8 +72,7 @@ type (
 		Replaces ID               `json:"Older"`
 		Flags    []mailstore.Flag `json:"Flags"`
 		Received time.Time        `json:"Received"`
-		// IsStream says that the body holds any number of messages (see streamHeader), and the response their IDs. It has
-		// no path of its own, because an older office might close the connection without responding to a long request.
+		// IsStream says that the body holds any number of messages (see streamHeader), and the response their IDs.
 		IsStream bool `json:"IsStream,omitempty"`
 	}
 	changesRequest struct {
@@ -95,7 +93,7 @@ var (
 	rpcRenameFolder = rpc[renameRequest, none]{"rename-folder"}
 	rpcDeleteFolder = rpc[nameRequest, none]{"delete-folder"}
 	rpcSearch       = rpc[searchRequest, Page]{"search"}
-	rpcSearchSorted = rpc[searchRequest, Page]{"search-sorted"}
+	rpcSearchSorted = rpc[searchRequest, Page]{"search-sorted"} // 1.6 calls it for every order but NewestFirst
 	rpcSearchIDs    = rpc[searchRequest, []Entry]{"search-ids"}
 	rpcLocate       = rpc[[]Ref, [][]Entry]{"locate"}
 	rpcConversation = rpc[ID, []Message]{"conversation"}

@@ -21,25 +21,15 @@ type Part struct {
 	Number  string `json:"Number"`
 	Type    string `json:"Type"`    // lowercase media type, such as "text/html"
 	Charset string `json:"Charset"` // as declared by the sender
-	// Flowed is set for plain text with soft line breaks (format=flowed, RFC 3676).
-	Flowed bool `json:"Flowed"`
-	// DelSp is set if the space before a soft line break is not part of the text (delsp=yes, RFC
-	// 3676).
-	DelSp bool   `json:"Joined"`
-	Name  string `json:"Name"` // file name given by the sender, or ""
+	Name    string `json:"Name"`    // file name given by the sender, or ""
 	// Size is the approximate decoded size in bytes.
 	Size int64 `json:"Size"`
 	// ContentID is the ID, without angle brackets, by which HTML refers to an inline image
 	// ("cid:").
 	ContentID string `json:"ContentID"`
-	// IsAttachment is set if the part appears to be an attachment. The field exists only for offices that
-	// run an older version. Other code should use package mime/display, which is more accurate.
-	IsAttachment bool `json:"File"`
 	// Message is the envelope of an attached message.
 	Message *mime.Envelope `json:"Message"`
 	Parts   []Part         `json:"Parts"` // children of a multipart or an attached message
-
-	// The remaining fields are zero if the office runs an older version; see HasOffsets.
 
 	Params      []mime.Param `json:"Params,omitempty"`      // parameters of the Content-Type field
 	Disposition string       `json:"Disposition,omitempty"` // lowercase, such as "attachment"
@@ -55,53 +45,31 @@ type Part struct {
 
 // newPart converts a parsed part and its children. The number is that of p, or "" for the body of
 // a message; the children are numbered below prefix.
-func newPart(p, parent *mime.Part, number, prefix string) Part {
+func newPart(p *mime.Part, number, prefix string) Part {
 	join := func(n int) string { return strings.TrimPrefix(prefix+"."+strconv.Itoa(n), ".") }
 	if number == "" && (p.Type != "multipart" || len(p.Children) == 0) {
 		number = join(1) // RFC 9051 section 6.4.5.1: a message without parts is its own part 1
 	}
 	out := Part{
 		Number: number, Type: p.Type + "/" + p.Subtype, Charset: p.Param("charset"), Name: p.Filename(), Size: p.DecodedSize(),
-		ContentID: strings.Trim(p.ID, "<> "), IsAttachment: isReleasedAttachment(p, parent), Message: p.Envelope,
-		Flowed: strings.EqualFold(p.Param("format"), "flowed"), DelSp: strings.EqualFold(p.Param("delsp"), "yes"),
+		ContentID: strings.Trim(p.ID, "<> "), Message: p.Envelope,
 		Params: p.Params, Disposition: p.Disposition, Encoding: p.Encoding, Start: p.Body, End: p.End,
 	}
 	if p.IsMessage() {
 		for _, c := range p.Children {
-			out.Parts = append(out.Parts, newPart(c, nil, "", number))
+			out.Parts = append(out.Parts, newPart(c, "", number))
 		}
 		return out
 	}
 	for i, c := range p.Children {
 		n := join(i + 1)
-		out.Parts = append(out.Parts, newPart(c, p, n, n))
+		out.Parts = append(out.Parts, newPart(c, n, n))
 	}
 	return out
 }
 
-// isReleasedAttachment computes Part.IsAttachment. The parent is nil for the body of a message.
-func isReleasedAttachment(p, parent *mime.Part) bool {
-	switch {
-	case p.Type == "multipart":
-		return len(p.Children) == 0
-	case parent != nil && parent.Subtype == "signed" && p.Type == "application":
-		return false // the signature
-	case parent != nil && parent.Subtype == "related" && p.ID != "" && p.Disposition != "attachment":
-		return false
-	}
-	return p.Disposition == "attachment" || p.Filename() != "" || p.Type != "text"
-}
-
-// HasOffsets reports whether the part includes its byte offsets (Start and End), along with Params,
-// Disposition and Encoding. An office that runs an older version omits all five fields.
-func (p *Part) HasOffsets() bool { return p.Encoding != "" }
-
-// Tree converts the part and its children to a tree of mime.Part values. If the part comes from an
-// older version (see HasOffsets), the missing fields are approximated: each body is unencoded and
-// starts at offset 0, and the parameters are rebuilt from Charset, Flowed and DelSp.
-func (p *Part) Tree() *mime.Part { return p.tree("") }
-
-func (p *Part) tree(parentType string) *mime.Part {
+// Tree converts the part and its children to a tree of mime.Part values.
+func (p *Part) Tree() *mime.Part {
 	out := &mime.Part{
 		Params: p.Params, Disposition: p.Disposition, Encoding: p.Encoding, Body: p.Start, End: p.End, ID: p.ContentID, Envelope: p.Message,
 	}
@@ -109,23 +77,8 @@ func (p *Part) tree(parentType string) *mime.Part {
 	if p.Name != "" {
 		out.DispParams = []mime.Param{{Name: "filename", Value: p.Name}}
 	}
-	if !p.HasOffsets() {
-		out.End = p.Size
-		if p.Charset != "" {
-			out.Params = append(out.Params, mime.Param{Name: "charset", Value: p.Charset})
-		}
-		if p.Flowed {
-			out.Params = append(out.Params, mime.Param{Name: "format", Value: "flowed"})
-		}
-		if p.DelSp {
-			out.Params = append(out.Params, mime.Param{Name: "delsp", Value: "yes"})
-		}
-		if p.IsAttachment && (out.Type == "text" || parentType == "multipart/related" && p.ContentID != "") {
-			out.Disposition = "attachment"
-		}
-	}
 	for i := range p.Parts {
-		out.Children = append(out.Children, p.Parts[i].tree(p.Type))
+		out.Children = append(out.Children, p.Parts[i].Tree())
 	}
 	return out
 }
@@ -271,7 +224,7 @@ func (m *Mailbox) Message(_ context.Context, id ID) (*Message, error) {
 	for x := range mime.Fields(header) {
 		out.Header = append(out.Header, Field{string(x.Name), mime.DecodeText(x.Value)})
 	}
-	body := newPart(msg.Structure.Root, nil, "", "")
+	body := newPart(msg.Structure.Root, "", "")
 	body.IsCut = msg.Structure.Cut
 	out.Body = &body
 	return &out, nil

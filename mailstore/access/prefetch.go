@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"maps"
 	"reflect"
@@ -87,18 +86,12 @@ func (p *prefetched) fetch(ctx context.Context, open func(context.Context) (Mail
 	if err != nil || !isRemote {
 		return
 	}
-	writes, isSupported := p.entry.beginView()
-	if !isSupported {
-		return
-	}
+	writes := p.entry.beginView()
 	q := viewRequest{View: v}
 	last, _ := p.entry.lastSnapshot()
 	last = cmp.Or(last, &snapshot{})
 	q.Previews, q.Texts = slices.Collect(maps.Keys(last.Previews)), slices.Collect(maps.Keys(last.Texts))
 	s, err := rpcView.call(ctx, m.Client, q)
-	if errors.Is(err, errUnsupported) {
-		p.entry.noteOlderOffice()
-	}
 	if err != nil || s.Page != nil && len(s.Page.Messages) > v.Limit || len(s.Conversation) > maxSummarized {
 		return
 	}

@@ -90,7 +90,7 @@ func ParseStableID(s string) (id StableID, err error) {
 // message after a move; see Resolve.
 type Ref struct {
 	ID       ID       // where the message was last seen
-	StableID StableID // finds the message after a move; zero if the Ref comes from an older version
+	StableID StableID // finds the message after a move; zero if unknown, as in a Ref that an older version stored
 }
 
 // Ref returns a reference to the message.

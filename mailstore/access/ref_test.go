@@ -2,16 +2,12 @@ package access
 
 import (
 	"errors"
-	"net/http"
 	"net/url"
-	"path"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"posthouse/mailstore"
-	"posthouse/mesh"
 )
 
 var testDate = time.Date(2026, 2, 2, 9, 0, 0, 0, time.UTC)
@@ -44,21 +40,6 @@ func moveMessage(t testing.TB, mail Mail, id ID, to string) ID {
 	must(t, err)
 	return moved[0]
 }
-
-// olderOffice returns a client for a mailbox at an office that serves only the release's requests.
-func olderOffice(t *testing.T) *Client {
-	current, transport, _ := newRemoteMailbox(t)
-	return NewClient("plzen", Path, mesh.MailboxID{0: 1}, roundTripFunc(func(r *http.Request) (*http.Response, error) {
-		if slices.Contains([]string{"search-ids", "search-sorted", "locate"}, path.Base(r.URL.Path)) {
-			r.URL, _ = url.Parse(current.base + "unknown")
-		}
-		return transport.RoundTrip(r)
-	}))
-}
-
-type roundTripFunc func(*http.Request) (*http.Response, error)
-
-func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 // Stable IDs are stored in rows and URLs, so the same message must get the same one in every version.
 func TestStableIDFormat(t *testing.T) {
@@ -114,7 +95,8 @@ func TestResolvePrefersTheNamedCopy(t *testing.T) {
 }
 
 func TestResolveNeverReturnsAnotherMessage(t *testing.T) {
-	for name, mail := range map[string]Mail{"current": newOwner(t), "older": olderOffice(t)} {
+	remote, _, _ := newRemoteMailbox(t)
+	for name, mail := range map[string]Mail{"local": newOwner(t), "remote": remote} {
 		deleted, other := addMessage(t, mail, "INBOX", simple("deleted"), testDate), addMessage(t, mail, "INBOX", simple("other"), testDate)
 		must(t, mail.Delete(t.Context(), []ID{deleted.ID}))
 		if got, err := Resolve(t.Context(), mail, Ref{other.ID, deleted.StableID}); !errors.Is(err, mailstore.ErrExpunged) {

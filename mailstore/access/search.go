@@ -24,7 +24,7 @@ const (
 // Query selects the messages that meet all of its criteria. The zero Query matches every message.
 // Strings match as substrings, ignoring case and accents; if a field has several strings, all must
 // match. In From, To, Cc and Bcc, a value of Fields such as "<anna@example.net>" matches that address
-// exactly. An office that runs an older version finds it only if it has a display name.
+// exactly.
 type Query struct {
 	Participants []string  `json:"People"`    // matches names and addresses in From, To, Cc and Bcc
 	Subject      []string  `json:"Subject"`   // matches the Subject field

@@ -76,22 +76,18 @@ func readStream(r io.Reader) rawMessages {
 	}
 }
 
-// readAll fetches messages with one request, or with one each from an office that runs an older version.
+// readAll fetches messages with one request.
 func (c *Client) readAll(ctx context.Context, ids []ID) rawMessages {
 	return func(yield func(rawMessage, error) bool) {
-		var messages rawMessages
-		switch resp, err := c.post(ctx, pathExport, ids); {
-		case errors.Is(err, errUnsupported):
-			messages = readEach(ctx, c, ids)
-		case err != nil:
+		resp, err := c.post(ctx, pathExport, ids)
+		if err != nil {
 			yield(rawMessage{}, err)
 			return
-		default:
-			defer resp.Body.Close()
-			messages = readStream(resp.Body)
 		}
+		defer resp.Body.Close()
+
 		rest := ids
-		for m, err := range messages {
+		for m, err := range readStream(resp.Body) {
 			i := slices.Index(rest, m.ID)
 			if err == nil && i < 0 {
 				err = fmt.Errorf("%s sent message %s, which was not requested", c.office, m.ID)
@@ -103,22 +99,12 @@ func (c *Client) readAll(ctx context.Context, ids []ID) rawMessages {
 	}
 }
 
-// addAll adds all messages or none with one request. An office that runs an older version reads and
-// refuses that request, and then gets one for each message.
+// addAll adds all messages or none with one request.
 func (c *Client) addAll(ctx context.Context, folder string, messages rawMessages) (ids []ID, err error) {
 	if folder == "" {
 		return nil, mailstore.ErrNoFolder
 	}
-	if !c.refusesStreams.Load() {
-		if ids, err = c.addStream(ctx, folder, messages); !errors.Is(err, errUnsupported) {
-			return ids, err
-		}
-		c.refusesStreams.Store(true)
-	}
-	return addEach(ctx, c, folder, messages)
-}
 
-func (c *Client) addStream(ctx context.Context, folder string, messages rawMessages) (ids []ID, err error) {
 	r, w := io.Pipe()
 	var count int
 	written := make(chan error, 1)
