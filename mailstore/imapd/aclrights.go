@@ -101,7 +101,7 @@ func (x *Shared) rightsIn(f *access.Folder) rights {
 		return viewRights
 	case x.IsPartial:
 		return CanEdit.rightsIn(f.Name, strings.Contains(f.Name, "/"))
-	case x.ReadOnly: // f.ReadOnly may be cached from another user, and older offices do not set it
+	case x.ReadOnly: // f.ReadOnly may be cached from another user
 		return viewRights
 	case f.Name == inbox: // the other folders appear below it
 		return CanEdit.rightsIn(f.Name, false) | rightCreateFolder

@@ -97,7 +97,7 @@ func init() {
 }
 
 // capabilitiesAfterLogin are announced only by the mailbox's home, because the office that the
-// client connected to cannot know which version the home runs.
+// client connected to cannot know which version the home runs. 1.6 also reads them before it relays an extension.
 var capabilitiesAfterLogin = []string{
 	"ID", "QUOTA", "QUOTA=RES-STORAGE", "IMAP4rev2", "IMAP4rev1", "SASL-IR", "UNSELECT", "ENABLE", "IDLE", "UTF8=ACCEPT", "NAMESPACE",
 	"UIDPLUS", "ESEARCH", "SEARCHRES", "LIST-EXTENDED", "LIST-STATUS", "MOVE", "STATUS=SIZE", "BINARY", "CHILDREN", "SPECIAL-USE",

@@ -23,21 +23,8 @@ func (s *session) writeHighestModSeq() error {
 	return s.conn.status("*", imap.StatusResponseTypeOK, highestModSeq(s.view.synchronizedUpTo()), "Highest mod-sequence")
 }
 
-func (s *session) writeNoModSeq() error {
-	return s.conn.status("*", imap.StatusResponseTypeOK, "NOMODSEQ", "The office of this shared folder runs an older version")
-}
-
-// useModSeqs is called by a command that uses mod-sequences of the selected folder. It enables
-// CONDSTORE (section 3.1), and fails if the folder has none (section 3.1.2.2).
-func (s *session) useModSeqs() error {
-	if err := s.turnOn(extensions{condstore: true}); err != nil {
-		return err
-	}
-	if s.shared != nil && !s.shared.supports("CONDSTORE") {
-		return badRequest("This folder has no mod-sequences, because its office runs an older version")
-	}
-	return nil
-}
+// useModSeqs is called by a command that uses mod-sequences of the selected folder. It enables CONDSTORE (section 3.1).
+func (s *session) useModSeqs() error { return s.turnOn(extensions{condstore: true}) }
 
 var errNeedsQresync = bad("Use ENABLE QRESYNC first") // section 3.2.3
 

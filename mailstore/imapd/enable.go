@@ -54,7 +54,7 @@ func (s *session) turnOn(wanted extensions) error {
 	switch {
 	case s.enabled == before:
 	case s.shared != nil:
-		return s.enableAtHome(before)
+		return s.enableAtHome()
 	case s.view != nil && s.enabled.condstore && !before.condstore: // RFC 7162 section 3.1
 		return s.writeHighestModSeq()
 	}

@@ -49,8 +49,8 @@ func (p *parser) addFlag(flags []mailstore.Flag) []mailstore.Flag {
 	return flags
 }
 
-// hasC1Byte reports whether a keyword has a byte from 0x80 to 0x9f. The released versions cannot send
-// such a keyword, so they could not select its folder: neither after a rollback nor from another office.
+// hasC1Byte reports whether a keyword has a byte from 0x80 to 0x9f. These are not valid in an atom (RFC 9051
+// section 9), and parsers such as that of go-imap reject them as control characters.
 func hasC1Byte(keyword string) bool {
 	return slices.ContainsFunc([]byte(keyword), func(c byte) bool { return 0x80 <= c && c <= 0x9f })
 }

@@ -87,7 +87,7 @@ func (s *session) selectedEvents() events {
 
 // catchUp reports changes of the selected folder whether or not the client has asked for their events.
 func (s *session) catchUp(wanted events) error {
-	if s.shared != nil && s.shared.supports("NOTIFY") {
+	if s.shared != nil {
 		return s.startNotifyAtHome()
 	}
 	return s.reportEvents(wanted, true)

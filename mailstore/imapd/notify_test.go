@@ -1,8 +1,6 @@
 package imapd
 
 import (
-	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -370,60 +368,6 @@ func TestNotifyInAGrantedFolder(t *testing.T) {
 		office := w.client(w.open())
 		office.line()
 		office.no("NOTIFY SET STATUS (personal (MessageNew MessageExpunge))", "NO [NOPERM]")
-	})
-}
-
-// shareFromOlderOffice is share for a home that announces none of SORT, THREAD and NOTIFY. It fails
-// the test if the home gets one of these commands.
-func (w *world) shareFromOlderOffice() {
-	w.share(false)
-	dial := w.shared[0].Dial
-	w.shared[0].Dial = func(ctx context.Context) (io.ReadWriteCloser, error) {
-		conn, err := dial(ctx)
-		if err != nil {
-			return nil, err
-		}
-		r := bufio.NewReader(conn)
-		_, err = r.ReadString('\n')
-		greeting := strings.NewReader(SharedTag + " OK [CAPABILITY IMAP4rev1 IMAP4rev2 IDLE] Logged in\r\n")
-		return &homeWithoutExtensions{Reader: io.MultiReader(greeting, r), WriteCloser: conn, t: w.t}, err
-	}
-}
-
-type homeWithoutExtensions struct {
-	io.Reader
-	io.WriteCloser
-	t testing.TB
-}
-
-func (h *homeWithoutExtensions) Write(p []byte) (int, error) {
-	if regexp.MustCompile(` (SORT|THREAD|NOTIFY) `).Match(p) {
-		h.t.Errorf("the older home got %q", p)
-	}
-	return h.WriteCloser.Write(p)
-}
-
-func TestNotifyPollsAnOlderHome(t *testing.T) {
-	runNotifyTest(t, func(n *notifyTest) {
-		n.shareFromOlderOffice()
-		n.command("NOTIFY SET (selected (MessageNew MessageExpunge)) (mailboxes Sent (MessageNew MessageExpunge))")
-		n.ok("SELECT Shared/info")
-		n.add("bob", "INBOX")
-		n.add("ada", "Sent")
-		n.pushed(`* STATUS "Sent" (MESSAGES 1 UIDNEXT 2 UNSEEN 1)`)
-		time.Sleep(olderHomePollInterval)
-		n.pushed("* 1 EXISTS")
-		n.remove("bob", "INBOX", 1)
-		time.Sleep(olderHomePollInterval)
-		n.pushed("* 1 EXPUNGE")
-
-		n.add("bob", "INBOX")
-		n.command("NOTIFY SET (selected-delayed (MessageNew MessageExpunge))", "* 1 EXISTS")
-		n.remove("bob", "INBOX", 2)
-		n.add("bob", "INBOX")
-		time.Sleep(olderHomePollInterval)
-		n.pushed("* 2 EXISTS")
-		n.command("NOOP", "* 1 EXPUNGE")
 	})
 }
 

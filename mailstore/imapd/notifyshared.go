@@ -6,20 +6,16 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 )
 
 // This file has NOTIFY for shared folders, which are watched only while they are selected. The home
-// gets the client's group for the selected folder and sends the notifications itself. A home without
-// NOTIFY is polled, and its reports have no FETCH items for new messages.
-
-const olderHomePollInterval = 10 * time.Second
+// gets the client's group for the selected folder and sends the notifications itself.
 
 // startNotifyAtHome passes the client's request to the home, which reports all accumulated changes.
 func (s *session) startNotifyAtHome() error {
-	if s.notifier == nil || !s.shared.supports("NOTIFY") {
+	if s.notifier == nil {
 		return nil
 	}
 	s.shared.isNotifying = true
@@ -31,7 +27,7 @@ func (s *session) startNotifyAtHome() error {
 
 // stopNotifyAtHome makes the home of a selected shared folder withhold all changes until startNotifyAtHome.
 func (s *session) stopNotifyAtHome() error {
-	if s.notifier == nil || s.shared == nil || !s.shared.supports("NOTIFY") {
+	if s.notifier == nil || s.shared == nil {
 		return nil
 	}
 	if err := s.shared.do("NOTIFY NONE", s.forwardExcept(nil)); err != nil {
@@ -54,32 +50,11 @@ func (f *sharedFolder) send(command []byte) error {
 
 // pushShared forwards the changes of the selected shared folder while no command is in progress.
 func (s *session) pushShared() error {
-	f := s.shared
-	switch {
-	case f.isNotifying && f.readable == nil:
-		f.watch(s.conn.wake)
-		return nil
-	case f.isNotifying:
-		return s.forwardFollowed()
-	case f.pollTimer == nil:
-		f.nextPoll, f.pollTimer = time.Now().Add(olderHomePollInterval), time.AfterFunc(olderHomePollInterval, s.conn.wake)
-		return nil
-	case time.Now().Before(f.nextPoll):
+	if s.shared.readable == nil {
+		s.shared.watch(s.conn.wake)
 		return nil
 	}
-	command := "NOOP"
-	if s.notifier.delaysExpunges {
-		command = "SEARCH UID 4294967295" // any search reports all changes except expunges
-	}
-	err := f.do(command, s.forwardExcept(func(response []byte) bool {
-		return bytes.HasPrefix(response, []byte("* SEARCH")) || bytes.HasPrefix(response, []byte("* ESEARCH"))
-	}))
-	if err != nil {
-		return s.lostShared(err)
-	}
-	f.nextPoll = time.Now().Add(olderHomePollInterval)
-	f.pollTimer.Reset(olderHomePollInterval)
-	return nil
+	return s.forwardFollowed()
 }
 
 func isExpungeResponse(response []byte) bool {

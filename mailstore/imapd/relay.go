@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/emersion/go-imap/v2"
 
@@ -25,12 +23,11 @@ import (
 // a session at the mailbox's home, whose responses are streamed to the client. Commands that name a
 // folder are not relayed, because the folder has another name there: see shared.go.
 type sharedFolder struct {
-	of           *Shared
-	mail         access.Mail
-	conn         io.ReadWriteCloser
-	r            *bufio.Reader
-	unhook       func() bool // stops the end of the session from closing conn
-	capabilities []string    // of the home
+	of     *Shared
+	mail   access.Mail
+	conn   io.ReadWriteCloser
+	r      *bufio.Reader
+	unhook func() bool // stops the end of the session from closing conn
 
 	name       string // at the home
 	validity   uint32
@@ -43,9 +40,7 @@ type sharedFolder struct {
 	// isFirstPiece is set while readResponse passes on the start of a response.
 	isFirstPiece bool
 
-	isNotifying bool        // the home may send responses between commands
-	pollTimer   *time.Timer // wakes the session at nextPoll if the home lacks NOTIFY; may be nil
-	nextPoll    time.Time
+	isNotifying bool // the home may send responses between commands
 }
 
 const (
@@ -54,14 +49,7 @@ const (
 	maxRelayCopy = 100_000 // messages that one command copies out of a shared folder
 )
 
-func (f *sharedFolder) supports(capability string) bool {
-	return slices.Contains(f.capabilities, capability)
-}
-
 func (f *sharedFolder) close() {
-	if f.pollTimer != nil {
-		f.pollTimer.Stop()
-	}
 	f.unhook()
 	f.conn.Close()
 }
@@ -81,7 +69,7 @@ func (s *session) selectShared(x *Shared, inner string, sel selection) (readOnly
 		line = []byte("EXAMINE ")
 	}
 	line = appendFolder(line, inner, s.usesUTF8())
-	if sel.resync != nil && f.supports("QRESYNC") {
+	if sel.resync != nil {
 		line = fmt.Appendf(line, " (QRESYNC %s)", sel.resync)
 	}
 	err = f.do(string(line), s.forwardExcept(func(response []byte) bool {
@@ -94,9 +82,6 @@ func (s *session) selectShared(x *Shared, inner string, sel selection) (readOnly
 	}))
 	if err != nil {
 		return false, s.cannotOpen(x, err)
-	}
-	if s.enabled.condstore && !f.supports("CONDSTORE") { // RFC 7162 section 3.1.2.2
-		s.writeNoModSeq()
 	}
 	if s.enabled.rev2 {
 		s.writeList("LIST", &imap.ListData{Mailbox: sel.name})
@@ -121,9 +106,6 @@ func (s *session) dialShared(x *Shared) (*sharedFolder, error) {
 		f.close()
 		return nil, s.cannotOpen(x, err)
 	}
-	_, code, _ := strings.Cut(string(tagged), "[CAPABILITY ")
-	code, _, _ = strings.Cut(code, "]")
-	f.capabilities = strings.Fields(code)
 	return f, nil
 }
 
@@ -139,7 +121,7 @@ func (s *session) cannotOpen(x *Shared, err error) error {
 	return no(imap.ResponseCodeUnavailable, "The mailbox is temporarily unavailable, try again later")
 }
 
-// enable turns on extensions at the home. An older one ignores those that it does not know.
+// enable turns on extensions at the home.
 func (f *sharedFolder) enable(e extensions, each func([]byte) error) error {
 	if e == (extensions{}) {
 		return nil
@@ -148,13 +130,10 @@ func (f *sharedFolder) enable(e extensions, each func([]byte) error) error {
 }
 
 // enableAtHome passes on the extensions that were enabled while a shared folder is selected.
-func (s *session) enableAtHome(before extensions) error {
+func (s *session) enableAtHome() error {
 	isEnabled := func(response []byte) bool { return bytes.HasPrefix(response, []byte("* ENABLED")) }
 	if err := s.shared.enable(s.enabled, s.forwardExcept(isEnabled)); err != nil {
 		return s.lostShared(err)
-	}
-	if s.enabled.condstore && !before.condstore && !s.shared.supports("CONDSTORE") {
-		return s.writeNoModSeq()
 	}
 	return nil
 }
@@ -170,14 +149,6 @@ func (s *session) relay(c *command) error {
 	}
 	c.relayed = bytes.Clone(tagged)
 	return nil
-}
-
-// relayExtension is relay for a command that an older home does not know.
-func (s *session) relayExtension(c *command, capability string) error {
-	if !s.shared.supports(capability) {
-		return no(imap.ResponseCodeCannot, c.verb+" is not available in this folder, because its office runs an older version")
-	}
-	return s.relay(c)
 }
 
 // askHome sends a command of our own, and returns the home's refusal as an *imap.Error. Untagged

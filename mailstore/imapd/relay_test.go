@@ -11,7 +11,7 @@ import (
 	"posthouse/simtest/bufpipe"
 )
 
-// scriptHome replaces the home of the shared mailbox with one that has no extensions. respond returns
+// scriptHome replaces the home of the shared mailbox with a script. respond returns
 // the untagged responses to a command; if they end without a line ending, the home fails there.
 func (w *world) scriptHome(respond func(command string) string) {
 	w.share(false)
@@ -31,27 +31,6 @@ func (w *world) scriptHome(respond func(command string) string) {
 		}()
 		return front, nil
 	}
-}
-
-func TestOlderHomeHasNoModSeqs(t *testing.T) {
-	w := newWorld(t, Config{})
-	w.scriptHome(func(command string) string {
-		if strings.Contains(command, "(QRESYNC") || strings.Contains(command, "SINCE") || strings.Contains(command, "MODSEQ") {
-			t.Errorf("the older home was sent %q", command)
-		}
-		return ""
-	})
-	const noModSeq = "* OK [NOMODSEQ] The office of this shared folder runs an older version"
-	c := w.login("ada")
-	c.exactly("SELECT Shared/info", "OK [READ-WRITE]")
-	c.exactly("ENABLE QRESYNC", "* ENABLED QRESYNC", noModSeq, "OK")
-	c.has("SELECT Shared/info (QRESYNC (1 1))", noModSeq)
-	for _, command := range []string{
-		"FETCH 1 MODSEQ", "UID FETCH 1 FLAGS (CHANGEDSINCE 1 VANISHED)", "STORE 1 (UNCHANGEDSINCE 1) FLAGS ()", "SEARCH MODSEQ 1",
-	} {
-		c.no(command, "BAD This folder has no mod-sequences")
-	}
-	c.ok("FETCH 1 FLAGS")
 }
 
 func TestHomeThatFailsWithinALiteral(t *testing.T) {

@@ -37,7 +37,7 @@ func (s *session) sort(c *command) error {
 		}
 		order = append(order, sortthread.Criterion{Key: key, Reverse: isReverse})
 	})
-	uids, hasModSeq, err := s.findToSort(c, "SORT")
+	uids, hasModSeq, err := s.findToSort(c)
 	if err != nil || c.relayed != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (s *session) thread(c *command) error {
 	} else if algorithm != sortthread.OrderedSubject {
 		c.expected("REFERENCES or ORDEREDSUBJECT")
 	}
-	uids, _, err := s.findToSort(c, "THREAD="+string(algorithm))
+	uids, _, err := s.findToSort(c)
 	if err != nil || c.relayed != nil {
 		return err
 	}
@@ -95,8 +95,8 @@ const (
 )
 
 // findToSort reads the charset and search keys that end SORT and THREAD, and returns the matching messages. In a
-// shared folder it relays the command instead, provided that the home has the capability.
-func (s *session) findToSort(c *command, capability string) (uids []mailstore.UID, hasModSeq bool, err error) {
+// shared folder it relays the command instead.
+func (s *session) findToSort(c *command) (uids []mailstore.UID, hasModSeq bool, err error) {
 	c.space()
 	c.charset()
 	c.space()
@@ -108,7 +108,7 @@ func (s *session) findToSort(c *command, capability string) (uids []mailstore.UI
 		return nil, false, err
 	}
 	if s.shared != nil {
-		return nil, false, s.relayExtension(c, capability)
+		return nil, false, s.relay(c)
 	}
 	uids, err = s.find(&criteria.Query)
 	return uids, criteria.hasModSeq, err

@@ -87,19 +87,6 @@ func TestSortAndThreadInAGrantedFolder(t *testing.T) {
 	c.has("UID THREAD REFERENCES UTF-8 ALL", "* THREAD (1)")
 }
 
-func TestSortAndThreadAreRefusedForAnOlderHome(t *testing.T) {
-	w := newWorld(t, Config{})
-	w.shareFromOlderOffice()
-	w.putConversation("bob")
-	c := w.login("ada")
-	c.ok("SELECT Shared/info")
-	for _, command := range []string{"SORT (DATE) UTF-8 ALL", "UID SORT (DATE) UTF-8 MODSEQ 1", "THREAD REFERENCES UTF-8 ALL",
-		"UID THREAD ORDEREDSUBJECT UTF-8 SUBJECT {4+}\r\nplan"} {
-		c.no(command, "NO [CANNOT]")
-	}
-	c.has("SEARCH SUBJECT Budget", "* SEARCH 4")
-}
-
 // putThreads adds count messages in conversations of five, with subjects and dates in no particular order.
 func (w *world) putThreads(f *mailstore.Folder, count int) {
 	texts := make([]string, count)

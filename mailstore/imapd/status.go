@@ -88,10 +88,7 @@ func (s *session) sharedStatus(x *Shared, inner string, items []string) (folderS
 // statusOf returns the status of a shared folder under the name that the client uses.
 func (s *session) statusOf(x *Shared, f *access.Folder, items []string) (st folderStatus, err error) {
 	st.Status = mailstore.Status{Name: x.nameOf(f), UIDValidity: f.UIDValidity, UIDNext: f.UIDNext, Messages: uint32(f.Messages),
-		Unseen: uint32(f.Unread), Deleted: uint32(f.Deleted), Size: f.Size}
-	if f.HasCondstore { // otherwise SELECT reports NOMODSEQ (RFC 7162 section 3.1.7)
-		st.HighestModSeq = f.ModSeq
-	}
+		Unseen: uint32(f.Unread), Deleted: uint32(f.Deleted), Size: f.Size, HighestModSeq: f.ModSeq}
 	if f.Deleted > 0 && slices.Contains(items, "DELETED-STORAGE") {
 		st.deletedBytes, err = s.sharedDeletedBytes(x, f)
 	}
