@@ -56,7 +56,6 @@ type offices struct {
 	sent  []calendars.Mail
 	began time.Time
 	plain string // a user in whose name an office cannot send
-	older bool   // the other office is not updated yet
 }
 
 func (c *offices) now() time.Time { return now.Add(time.Since(c.began)) }
@@ -117,12 +116,7 @@ func (c *offices) open() *office {
 			if c.at[m] == o {
 				return nil
 			}
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				c.at[m].ServeHTTP(w, r)
-				if c.older {
-					w.Header().Del(organizerField)
-				}
-			})
+			return c.at[m]
 		}})
 	return o
 }

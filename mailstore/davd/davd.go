@@ -343,8 +343,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	t, err := s.find(me, r.URL.Path)
 	if errors.Is(err, errElsewhere) {
-		err = s.forwardToOwner(w, r)
-	} else if err == nil && s.isStoredElsewhere(t) {
+		s.d.Elsewhere(ownerOf(r.URL.Path)).ServeHTTP(w, r)
+		return
+	}
+	if err == nil && s.isStoredElsewhere(t) {
 		w.Header().Set("Retry-After", "5")
 		http.Error(w, "Your mailbox is now hosted at another office.", http.StatusServiceUnavailable)
 	} else if err == nil {

@@ -18,7 +18,6 @@ const (
 
 // redactedSuffix ends the sync token and the CTag of a calendar whose private items are hidden from the user. Both therefore
 // change when the user gains or loses access to the details, also on an upgrade from a version that showed them to all writers.
-// Such a version rejects the token, which makes the client synchronize again after a rollback.
 const redactedSuffix = "-r"
 
 // setObject sets the resource's object as the user may read it. Filters, sizes and ETags all derive from this copy.

@@ -11,8 +11,8 @@ import (
 )
 
 // organizerField is the header with which the home office of a user who writes a meeting into a colleague's calendar
-// informs the colleague's home. It is trusted only from the writer's home. In a response to OPTIONS, it signals
-// support.
+// informs the colleague's home. It is trusted only from the writer's home. 1.6 also requires it in the response
+// to OPTIONS before it forwards such a meeting.
 const organizerField = "X-Posthouse-Organiser"
 
 // Its values.
@@ -76,34 +76,6 @@ func (s *Server) announce(me Principal, r *http.Request) error {
 	r.Header.Set(organizerField, map[bool]string{true: forwardsReplies, false: isCopy}[noted])
 	return nil
 }
-
-// forwardToOwner passes a request to the owner's home office. An older version would store the writer's meeting without
-// sending invitations; it is recognized by the missing organizerField in its response to OPTIONS.
-func (s *Server) forwardToOwner(w http.ResponseWriter, r *http.Request) error {
-	owner := s.d.Elsewhere(ownerOf(r.URL.Path))
-	if r.Header.Get(organizerField) == forwardsReplies {
-		q := r.Clone(r.Context())
-		q.Method, q.Body, q.ContentLength = http.MethodOptions, http.NoBody, 0
-		can := headerRecorder{http.Header{}, http.StatusOK}
-		owner.ServeHTTP(&can, q)
-		if can.code == http.StatusOK && can.header.Get(organizerField) == "" {
-			return cannotInvite("The office that hosts this calendar must be updated before it can send these invitations. " +
-				"Create the meeting in your own calendar, or make the owner of this calendar the organizer.")
-		}
-	}
-	owner.ServeHTTP(w, r)
-	return nil
-}
-
-// headerRecorder is an http.ResponseWriter that keeps only the header and status.
-type headerRecorder struct {
-	header http.Header
-	code   int
-}
-
-func (a *headerRecorder) Header() http.Header         { return a.header }
-func (a *headerRecorder) WriteHeader(code int)        { a.code = code }
-func (a *headerRecorder) Write(b []byte) (int, error) { return len(b), nil }
 
 // organizer returns the organizer of the event that me writes into t, if that is not the owner.
 func (s *Server) organizer(me Principal, t *resource, r *http.Request, data []byte) (who calendars.Member, err error) {

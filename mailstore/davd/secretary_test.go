@@ -120,13 +120,9 @@ func TestMeetingIsRefusedIfInvitationsCannotBeSent(t *testing.T) {
 			t.Errorf("%d %s", code, text)
 		}
 		c.plain = ""
-		// Boris's office is not updated yet, so the request lacks the organizer header.
+		// The request has not passed through Boris's home, so it lacks the organizer header.
 		code, text = c.ask(c.at[anna.Mailbox], boris, "PUT", where, file(t, "secretary.ics"))
 		if code != 403 || !strings.Contains(text, "must be updated first") {
-			t.Errorf("%d %s", code, text)
-		}
-		c.older = true
-		if code, text = c.do(boris, "PUT", where, file(t, "secretary.ics")); code != 403 || !strings.Contains(text, "before it can send") {
 			t.Errorf("%d %s", code, text)
 		}
 		if len(c.events(anna)) > 0 {
