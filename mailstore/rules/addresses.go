@@ -110,7 +110,6 @@ func editRow(m mesh.MailboxID, key string, value []byte, address, text func(*str
 					condition(&l.Rules[i].If[j])
 				}
 			}
-			l.Rules = pack(l.Rules)
 			out, _ = json.Marshal(l)
 		}
 	}

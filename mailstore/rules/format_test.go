@@ -1,12 +1,11 @@
 package rules_test
 
 import (
-	"encoding/json"
-	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 )
 
@@ -15,86 +14,53 @@ const storedPackedList = `{"version":1,"rules":[{"if":[{"what":"packed","text":"
 	`{\"what\":\"body\",\"text\":\"offer\"},{\"what\":\"list\",\"text\":\"talk\"},{\"what\":\"anylist\",\"not\":true}]"}],` +
 	`"then":{"trash":true}}]}`
 
-// releasedList has the fields that release 1.1 reads and writes back.
-type releasedList struct {
-	Version int `json:"version"`
-	Rules   []struct {
-		Any bool `json:"any,omitempty"`
-		If  []struct {
-			What string `json:"what"`
-			Not  bool   `json:"not,omitempty"`
-			Text string `json:"text,omitempty"`
-			Size int64  `json:"size,omitempty"`
-		} `json:"if"`
-		Then rules.Action `json:"then"`
-	} `json:"rules"`
-}
-
-func (o *office) storedList() (row string, released releasedList) {
+func (o *office) putRow(name, value string) {
 	o.t.Helper()
-	b, err := o.rows.Get("rules/" + petr.String() + "/list/set")
-	if err == nil {
-		err = json.Unmarshal(b, &released)
-	}
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	return string(b), released
+	space := "rules/" + petr.String() + "/"
+	o.must(o.rows.Update(o.t.Context(), space, func(tx *rows.Tx) error {
+		tx.Put(space+name, []byte(value))
+		return nil
+	}))
 }
 
-func TestPackedRuleSurvivesTheReleaseAndFollowsRenames(t *testing.T) {
+// wantRow checks a stored row. want is "" for a missing one.
+func (o *office) wantRow(name, want string) {
+	o.t.Helper()
+	if got, err := o.rows.Get("rules/" + petr.String() + "/" + name); err != nil || string(got) != want {
+		o.t.Errorf("row %s is %q, %v; want %q", name, got, err, want)
+	}
+}
+
+func TestPackedRuleIsReadAndFollowsRenames(t *testing.T) {
 	o := openOffice(t)
+	o.putRow("list/set", storedPackedList)
 	want := []rules.Rule{{If: []rules.Condition{{What: rules.From, Text: "eva@x.test"}, {What: rules.Body, Text: "offer"},
 		{What: rules.List, Text: "talk"}, {What: rules.AnyList, Not: true}}, Then: rules.Action{Trash: true}}}
-	if err := o.SetList(t.Context(), petr, want); err != nil {
-		t.Fatal(err)
+	if got, err := o.List(petr); err != nil || !cmp.Equal(got, want) {
+		t.Errorf("read %+v, %v", got, err)
 	}
-	row, released := o.storedList()
-	if rewritten, _ := json.Marshal(released); row != storedPackedList || string(rewritten) != row {
-		t.Errorf("stored as %s, rewritten by the release as %s", row, rewritten)
-	}
-	if err := o.Rewrite(t.Context(), petr, rules.AddressChanges{Renamed: map[string]string{"eva@x.test": "ida@x.test"}}); err != nil {
-		t.Fatal(err)
-	}
+
+	o.must(o.Rewrite(t.Context(), petr, rules.AddressChanges{Renamed: map[string]string{"eva@x.test": "ida@x.test"}}))
 	want[0].If[0].Text, want[0].If[0].Former = "ida@x.test", []string{"eva@x.test"}
 	if got, err := o.List(petr); err != nil || !cmp.Equal(got, want) {
 		t.Errorf("after a rename: %+v, %v", got, err)
 	}
-	if row, released := o.storedList(); len(released.Rules[0].If) != 1 {
-		t.Errorf("a rename has unpacked the rule: %s", row)
-	}
 }
 
-func TestReleaseNeverDeletesOrForwardsMoreMail(t *testing.T) {
+// 1.6 reads these rows after a rollback or a move.
+func TestStoredRules(t *testing.T) {
 	o := openOffice(t)
-	rule := func(what rules.What, then rules.Action) rules.Rule {
-		return rules.Rule{If: []rules.Condition{{What: what, Text: "x"}}, Then: then}
-	}
-	trash, forward := rule(rules.From, rules.Action{Trash: true}), rule(rules.From, rules.Action{Forward: "eva@x"})
-	move := rule(rules.From, rules.Action{Folder: "Shop"})
-	for name, c := range map[string]struct {
-		list       []rules.Rule
-		wantActive []int // in the release
-	}{
-		"released conditions": {[]rules.Rule{move, trash, forward}, []int{0, 1, 2}},
-		"new rule flags":      {[]rules.Rule{rule(rules.Body, rules.Action{Flag: true}), trash, forward}, []int{1, 2}},
-		"new rule moves":      {[]rules.Rule{trash, rule(rules.List, move.Then), trash, forward, move}, []int{0, 3, 4}},
-		"new rule stops":      {[]rules.Rule{rule(rules.Body, rules.Action{Stop: true}), trash, forward, move}, []int{3}},
-		"ignored rule stops": {[]rules.Rule{rule(rules.List, move.Then), rule(rules.From, rules.Action{Trash: true, Stop: true}), forward},
-			nil},
-	} {
-		if err := o.SetList(t.Context(), petr, c.list); err != nil {
-			t.Fatal(err)
-		}
-		var active []int
-		_, released := o.storedList()
-		for i, r := range released.Rules {
-			if r.If[0].What != "packed" {
-				active = append(active, i)
-			}
-		}
-		if got, err := o.List(petr); err != nil || !cmp.Equal(got, c.list) || !slices.Equal(active, c.wantActive) {
-			t.Errorf("%s: the release applies the rules %v, want %v; read back %+v, %v", name, active, c.wantActive, got, err)
-		}
-	}
+	rule := rules.Rule{If: []rules.Condition{{What: rules.Body, Text: "offer"}}, Then: rules.Action{Label: "VIP"}}
+	o.must(o.SetList(t.Context(), petr, []rules.Rule{rule}))
+	o.wantRow("list/set", `{"version":1,"rules":[{"if":[{"what":"body","text":"offer"}],"then":{"label":"VIP"}}]}`)
+	o.wantRow("list-labels/set", "")
+}
+
+// 1.6 ends a reply that is only in reply/set.
+func TestStoredReplyIsInAllThreeRows(t *testing.T) {
+	o := openOffice(t)
+	o.setReply(rules.AutoReply{Text: "Away", InternalText: "Secret", From: "2027-01-04", Until: "2027-01-15"})
+	o.wantRow("set", "\xa2\x03\x64Away\x04\x6a2027-01-15")
+	o.wantRow("away/set", `{"version":1,"from":"2027-01-04"}`)
+	o.wantRow("reply/set", `{"version":1,"text":"Away","internal_text":"Secret","from":"2027-01-04","until":"2027-01-15"}`)
 }

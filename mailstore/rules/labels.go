@@ -1,34 +1,27 @@
 package rules
 
 import (
-	"encoding/json"
 	"slices"
 
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
 
-// Releases up to 1.4 ignore Action.Label and perform a rule's other actions, but drop the field when they rewrite the list.
-// A second row, which they keep, therefore holds each rule's conditions and label.
+// Releases up to 1.4 drop Action.Label when they rewrite the list, so 1.5 and 1.6 also store each rule's conditions and label in a
+// second row.
 
 func labelsKey(m mesh.MailboxID) string { return prefix(m) + "list-labels" + setSuffix }
 
 func hasLabel(r Rule) bool { return r.Then.Label != "" }
 
-// putLabels writes that row. Once it exists it is never deleted, so that a restore does not bring back an outdated one.
-func putLabels(t *rows.Tx, m mesh.MailboxID, rules []Rule) error {
+// clearLabels empties that row, or recoverLabels would bring back a removed label, here and in 1.6. The row itself stays, because
+// a restore would fill a missing one from the backup.
+func clearLabels(t *rows.Tx, m mesh.MailboxID) error {
 	old, err := t.Get(labelsKey(m))
-	if err != nil || old == nil && !slices.ContainsFunc(rules, hasLabel) {
+	if err != nil || old == nil {
 		return err
 	}
-
-	saved := list{Version: 1}
-	for _, r := range rules {
-		saved.Rules = append(saved.Rules, Rule{If: r.If, Then: Action{Label: r.Then.Label}})
-	}
-	value, err := json.Marshal(saved)
-	t.Put(labelsKey(m), value)
-	return err
+	return putJSON(t, labelsKey(m), false, list{Version: 1})
 }
 
 // recoverLabels puts the labels back into rules that an older release has rewritten, if their conditions are the same.

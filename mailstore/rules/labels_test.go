@@ -3,7 +3,6 @@ package rules_test
 import (
 	"testing"
 
-	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 	"posthouse/transport"
 )
@@ -23,16 +22,15 @@ func TestLabelsOfRulesSurviveAnOlderRelease(t *testing.T) {
 	o.must(o.SetList(t.Context(), petr, list))
 	wantDelivery("INBOX [VIP $label2]")
 
-	// The older release has reordered the rules, added an action and followed a rename.
-	space := "rules/" + petr.String() + "/"
-	o.must(o.rows.Update(t.Context(), space, func(tx *rows.Tx) error {
-		tx.Put(space+"list/set", []byte(`{"version":1,"rules":[{"if":[{"what":"subject","text":"order"}],"then":{"read":true}},
-			{"if":[{"what":"from","text":"eve@x.test","former":["eva@x.test"]}],"then":{}}]}`))
-		return nil
-	}))
+	// 1.6 has stored the copy. Then 1.4 has reordered the rules, added an action and followed a rename.
+	o.putRow("list-labels/set", `{"version":1,"rules":[{"if":[{"what":"from","text":"eva@x.test"}],"then":{"label":"VIP"}},
+		{"if":[{"what":"subject","text":"order"}],"then":{"label":"$label2"}}]}`)
+	o.putRow("list/set", `{"version":1,"rules":[{"if":[{"what":"subject","text":"order"}],"then":{"read":true}},
+		{"if":[{"what":"from","text":"eve@x.test","former":["eva@x.test"]}],"then":{}}]}`)
 	wantDelivery(`INBOX [\Seen VIP $label2]`)
 
 	list[0].Then = rules.Action{Flag: true}
 	o.must(o.SetList(t.Context(), petr, list[:1]))
 	wantDelivery(`INBOX [\Flagged]`)
+	o.wantRow("list-labels/set", `{"version":1,"rules":null}`) // 1.6 finds no label, and a restore finds no missing row
 }

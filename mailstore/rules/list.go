@@ -180,7 +180,7 @@ func (s *Store) names(c Condition, lists ...[]mime.Address) bool {
 	return false
 }
 
-// list is the JSON row of a user's rules. Some of the rules are packed; see pack.
+// list is the JSON row of a user's rules. Some of the rules may be packed; see unpack.
 type list struct {
 	Version int    `json:"version"`
 	Rules   []Rule `json:"rules"`
@@ -208,7 +208,7 @@ func (s *Store) SetList(ctx context.Context, m mesh.MailboxID, rules []Rule) err
 			MaxForwards)
 	}
 	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
-		return errors.Join(putJSON(t, listKey(m), len(rules) == 0, list{1, pack(rules)}), putLabels(t, m, rules))
+		return errors.Join(putJSON(t, listKey(m), len(rules) == 0, list{1, rules}), clearLabels(t, m))
 	})
 }
 

@@ -118,9 +118,9 @@ func (r AutoReply) InUse() AutoReply {
 	return r
 }
 
-// forOlderVersions returns what versions up to 1.4 may send. They reply to everyone, and they send a text for colleagues to
-// any address that a signed-in user writes from, even that of a group with external members.
-func (r AutoReply) forOlderVersions() AutoReply {
+// publicPart returns what the rows set and away/set hold of a reply: only the text that everyone may get. 1.6 takes anything else
+// in them for a later change, and so ends a reply that they lack.
+func (r AutoReply) publicPart() AutoReply {
 	if !r.IsEnabled() || r.Audience != Everyone {
 		return AutoReply{}
 	}
@@ -155,15 +155,15 @@ func (s *Store) AutoReply(m mesh.MailboxID) (AutoReply, error) {
 	if general.Vacation != "" {
 		older = AutoReply{Text: general.Vacation, InternalText: away.Colleagues, From: away.From, Until: general.Until}
 	}
-	if older == row.forOlderVersions() {
+	if older == row.publicPart() {
 		return row.AutoReply, err
 	}
 
-	// An older version or ApplyDecision has changed the reply since SetAutoReply.
+	// ApplyDecision, Set or a release up to 1.4 has changed the reply since SetAutoReply.
 	if older.Text == "" {
 		return row.TurnedOff(), err
 	}
-	if older.Text == row.forOlderVersions().Text {
+	if older.Text == row.publicPart().Text {
 		older.InternalText = cmp.Or(older.InternalText, row.InternalText)
 	}
 	return older, err
@@ -184,12 +184,12 @@ func (s *Store) SetAutoReply(ctx context.Context, m mesh.MailboxID, r AutoReply)
 		if err != nil {
 			return err
 		}
-		older := r.forOlderVersions()
-		general.Vacation = older.Text
-		general.Until = older.Until
+		public := r.publicPart()
+		general.Vacation = public.Text
+		general.Until = public.Until
 
 		generalValue, generalErr := cbor.Marshal(&general)
-		awayValue, awayErr := json.Marshal(awayRow{Version: 1, From: older.From})
+		awayValue, awayErr := json.Marshal(awayRow{Version: 1, From: public.From})
 		replyValue, replyErr := json.Marshal(replyRow{Version: 1, AutoReply: r})
 		if err := errors.Join(generalErr, awayErr, replyErr); err != nil {
 			return err

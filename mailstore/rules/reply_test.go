@@ -64,18 +64,18 @@ func TestAudiences(t *testing.T) {
 		if got := o.collectReplies(); got != strings.TrimSpace(want) {
 			t.Errorf("%s: sent %q, want %q", list, got, want)
 		}
-		o.checkOlderRows(audience == rules.Everyone)
+		o.checkPublicRows(audience == rules.Everyone)
 
 		o.setReply(reply.TurnedOff())
 		if got := o.collectReplies(); got != "" {
 			t.Errorf("%s, turned off: sent %q", list, got)
 		}
-		o.checkOlderRows(false)
+		o.checkPublicRows(false)
 	}
 }
 
-// checkOlderRows checks the rows from which versions up to 1.4 reply to every sender.
-func (o *office) checkOlderRows(wantsText bool) {
+// checkPublicRows checks the rows whose text every sender may get.
+func (o *office) checkPublicRows(wantsText bool) {
 	o.t.Helper()
 	all := ""
 	for _, name := range []string{"/set", "/away/set"} {
@@ -85,7 +85,7 @@ func (o *office) checkOlderRows(wantsText bool) {
 	}
 
 	if strings.Contains(all, "Secret") || strings.Contains(all, "Away") != wantsText {
-		o.t.Errorf("older versions read %q", all)
+		o.t.Errorf("the public rows hold %q", all)
 	}
 }
 
