@@ -47,7 +47,11 @@ func (p *pass) importArrivals(ctx context.Context) error {
 			if bad := p.finishStoring(); bad != nil {
 				return cmp.Or(err, bad)
 			}
-			if err := cmp.Or(err, p.saveMemory(ctx, f)); err != nil {
+			f.coverMemory()
+			if len(messages) > 0 {
+				err = cmp.Or(err, p.state.save(ctx))
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -3,8 +3,6 @@ package imapfetch
 import (
 	"context"
 	"slices"
-
-	"github.com/fxamacker/cbor/v2"
 )
 
 // pass lists the source once and merges what it finds.
@@ -47,9 +45,9 @@ type sourceFolder struct {
 	arrivals  []remoteMessage // the messages without an entry, by UID
 	resolved  map[uint32]bool // the arrivals that have an entry now
 	postponed []remoteMessage
-	known     int    // messages that had an entry
-	highest   uint32 // UID
+	known     int // messages that had an entry
 	memory    memory
+	memoryEnd uidPosition // of the stored memory row, even if memory was discarded
 
 	refusedFlags map[string]bool
 	tooLarge     int
@@ -153,43 +151,12 @@ func (p *pass) finishInterrupted(ctx context.Context) error {
 	return err
 }
 
-// saveMemory saves the state, and then what older releases need to know about a folder.
-func (p *pass) saveMemory(ctx context.Context, f *sourceFolder) error {
-	if !f.isComplete || f.highest == 0 && f.memory.Validity == f.status.Validity && f.memory.Version != 0 {
-		return nil
+// coverMemory retires the folder's memory row once all that it lists has an entry.
+func (f *sourceFolder) coverMemory() {
+	lacksEntry := func(a remoteMessage) bool { return !f.resolved[a.uid] && f.wasImported(a.uid) }
+	if f.isComplete && f.memoryEnd.Validity != 0 && !slices.ContainsFunc(f.arrivals, lacksEntry) {
+		f.state.Covered = f.memoryEnd
 	}
-	m := memory{Version: memoryVersion, Validity: f.status.Validity, UpTo: f.highest}
-	if f.memory.Validity == m.Validity {
-		m.UpTo = max(m.UpTo, f.memory.UpTo)
-	}
-	covered := m.UpTo
-	for _, a := range f.arrivals {
-		switch {
-		case f.resolved[a.uid]:
-		case f.wasImported(a.uid):
-			covered = min(covered, a.uid-1)
-		case len(m.Left) < maxMemoryLeft:
-			m.Left = append(m.Left, a.uid)
-		default:
-			m.UpTo = min(m.UpTo, a.uid-1)
-		}
-	}
-	for len(m.Left) > 0 && m.Left[len(m.Left)-1] == m.UpTo {
-		m.Left, m.UpTo = m.Left[:len(m.Left)-1], m.UpTo-1
-	}
-	if f.state.Covered.Validity == m.Validity {
-		covered = max(covered, f.state.Covered.UID)
-	}
-	f.state.Covered = uidPosition{m.Validity, min(covered, m.UpTo)}
-	if old := &f.memory; old.Version != 0 && old.Validity == m.Validity && old.UpTo == m.UpTo && slices.Equal(old.Left, m.Left) {
-		return nil
-	}
-	value, err := cbor.Marshal(&m)
-	if err != nil {
-		return err
-	}
-	f.memory = m
-	return p.state.save(ctx, rowChange{p.state.memoryKey(f.name), value})
 }
 
 // markSettled records the folders that later runs need not list until they change.

@@ -137,10 +137,9 @@ func (p *pass) scanFolder(ctx context.Context, f *sourceFolder, entries map[fold
 	if f.memory, err = p.state.loadMemory(f.name); err != nil {
 		return err
 	}
+	f.memoryEnd = uidPosition{f.memory.Validity, f.memory.UpTo}
 	if isUnchanged(l.status) {
-		for _, e := range entries[f.state.id] {
-			f.known, f.highest = f.known+1, max(f.highest, e.uid)
-		}
+		f.known += len(entries[f.state.id])
 		return ctx.Err()
 	}
 	f.state.Settled = folderStatus{}
@@ -175,9 +174,6 @@ func (p *pass) compare(f *sourceFolder, messages []remoteMessage, entries []*ent
 		case f.isComplete:
 			p.markGone(e)
 		}
-	}
-	if len(messages) > 0 {
-		f.highest = messages[len(messages)-1].uid
 	}
 	if f.arrivals = messages; f.known > 0 {
 		f.arrivals = nil

@@ -14,11 +14,11 @@ func (c *connection) mayListShares() bool {
 
 // shareWarning returns a sentence if shares cannot be told from the user's folders, and otherwise "".
 func (c *connection) shareWarning() string {
-	if !c.mayListShares() || c.w.caps["ACL"] { // an older relay does not offer ACL, and would end the session
+	if !c.mayListShares() || c.w.caps["ACL"] {
 		return ""
 	}
 	return "folders that other users have shared could not be told from the user's own, and are imported too. Exclude them, or enable " +
-		"the ACL extension on the old server and update all offices"
+		"the ACL extension on the old server"
 }
 
 // withoutShares removes the folders that belong to other users, and those whose owner the server does not tell.

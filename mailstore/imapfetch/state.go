@@ -363,8 +363,8 @@ func (s *state) save(ctx context.Context, more ...rowChange) error {
 	return s.write(ctx, append(changes, more...))
 }
 
-// memory is all that older releases know about a folder of the source: every UID up to UpTo was imported, except those in
-// Left. It is read to adopt their imports, and written so that an office that is rolled back imports nothing twice.
+// memory is what releases up to 1.6 record about a folder of the source: every UID up to UpTo was imported, except those in
+// Left. It is only read, to adopt their imports.
 type memory struct {
 	_        struct{} `cbor:",toarray"`
 	Version  uint8
@@ -373,11 +373,7 @@ type memory struct {
 	Left     []uint32 // ascending
 }
 
-const (
-	memoryVersion = 1
-	// maxMemoryLeft keeps a memory row below the limit of a row.
-	maxMemoryLeft = 500_000
-)
+const memoryVersion = 1
 
 func (m *memory) covers(uid uint32) bool {
 	_, isLeft := slices.BinarySearch(m.Left, uid)

@@ -355,7 +355,7 @@ func TestImportsOfReleasesAreAdopted(t *testing.T) {
 		m.sync(imapfetch.HoldDeletions)
 		m.expect("Mine INBOX0", `INBOX INBOX2 \Seen`, "Filed INBOX3", "INBOX added")
 
-		// The office is rolled back, imports more, and is updated again.
+		// The data is from an office that was rolled back to such a release, and imported more.
 		kept := s.add("Filed", sample("kept", 30))
 		m.importAsRelease("Filed", kept, s.add("Filed", sample("dropped", 40)))
 		m.userDeletes(m.local("dropped"))
@@ -364,15 +364,32 @@ func TestImportsOfReleasesAreAdopted(t *testing.T) {
 	})
 }
 
-func TestReleasesCanReadWhatWasImported(t *testing.T) {
+// 1.6 continues from the entries. It would take a message without one for deleted by the user if a memory row listed it and
+// folderRow.Covered did not.
+func TestEntriesReplaceTheMemoryRow(t *testing.T) {
 	withMigration(t, func(m *migration, s *fakeSource) {
-		s.add("INBOX", sample("one", 10))
-		s.add("INBOX", sample("large", 2<<20))
-		s.add("INBOX", sample("three", 10))
+		m.importAsRelease("INBOX", s.fill("INBOX", 2)...)
+		s.add("New", sample("new", 10))
 		m.sync(imapfetch.HoldDeletions)
-		got, err := m.r.Get(m.memoryKey("INBOX"))
-		if want := "\x84\x01\x01\x03\x81\x02"; err != nil || string(got) != want { // version, UIDVALIDITY, up to 3, without 2
-			m.t.Errorf("%q, %v", got, err)
+		if row, err := m.r.Get(m.memoryKey("New")); row != nil || err != nil {
+			m.t.Errorf("a memory row was written: %q, %v", row, err)
+		}
+
+		var covered []uint32
+		hasEntries := false
+		m.must(m.r.Scan(m.space()+"sync/", func(key string, value []byte) bool {
+			var folder struct {
+				Covered map[int]uint32 `cbor:"10,keyasint"`
+			}
+			if strings.Contains(key, "/folder/") {
+				m.must(cbor.Unmarshal(value, &folder))
+				covered = append(covered, folder.Covered[2])
+			}
+			hasEntries = hasEntries || strings.Contains(key, "/messages/")
+			return true
+		}))
+		if !hasEntries || !slices.Contains(covered, 2) {
+			m.t.Errorf("has entries: %t; the folders are covered up to the UIDs %v", hasEntries, covered)
 		}
 	})
 }
