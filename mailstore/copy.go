@@ -339,7 +339,7 @@ type Copied struct {
 	Received  time.Time
 	Draft     *log.Draft
 	Structure *mime.Structure
-	// Origin is the message's Origin.ID at the source, or nil if that runs an older version.
+	// Origin is the message's Origin.ID at the source, or nil if it is unknown.
 	Origin *transport.MessageID
 }
 

@@ -102,7 +102,7 @@ type DeltaMessage struct {
 	Sum []byte `cbor:"10,keyasint,omitempty"`
 	// IsDamaged replaces Sum if the source cannot read the message. The replica then goes by date and size.
 	IsDamaged bool `cbor:"11,keyasint,omitempty"`
-	// Offer is set if other mailboxes probably have the same bytes. Older versions ignore it.
+	// Offer is set if other mailboxes probably have the same bytes.
 	Offer *BodyOffer `cbor:"12,keyasint,omitempty"`
 
 	ref log.Ref // only at the source

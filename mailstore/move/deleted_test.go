@@ -104,32 +104,6 @@ func TestDeletedMailMovesWithItsMailbox(t *testing.T) {
 	}
 }
 
-func TestAnOlderDestinationIsSentNoDeletedMail(t *testing.T) {
-	from, m := open(t), mesh.MailboxID{1}
-	source := from.mailbox(t, m)
-	from.put(t, source, "INBOX", "deleted")
-	removeMessages(t, source, "INBOX", 1)
-	var replies, sent bytes.Buffer
-	for range 2 { // an older version that lacks nothing, and then confirms the round
-		if err := Write(&replies, struct{}{}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if omitted, err := Send(t.Context(), from, NewConn(stream{&replies, &sent}), m, true, ignoreProgress); omitted != 1 || err != nil {
-		t.Fatalf("%d omitted, %v", omitted, err)
-	}
-	var releasedPlan struct {
-		State mailstore.State `cbor:"2,keyasint"`
-	}
-	var end item
-	if err := Read(&sent, &releasedPlan); err != nil {
-		t.Fatal(err)
-	}
-	if err := Read(&sent, &end); err != nil || end.Deleted != nil || Read(&sent, &end) != io.EOF {
-		t.Errorf("the plan is followed by %+v, %v", end, err)
-	}
-}
-
 // writeRecorder stores each write before it passes it on.
 type writeRecorder struct {
 	io.ReadWriter

@@ -26,7 +26,7 @@ type Baseline struct {
 	HasForked bool
 	// Behind has the folders in which the replica had every change only up to a lower mod-sequence than in Position.
 	Behind []mailstore.FolderPosition
-	// AcceptsFiling is the new home's Handover.AcceptsFiling. It is false if that office runs a release before 1.6.
+	// AcceptsFiling is the new home's Handover.AcceptsFiling.
 	AcceptsFiling bool
 }
 

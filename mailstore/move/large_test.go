@@ -18,17 +18,6 @@ func TestIntegrationMoveOfMoreRowsThanAFrameLists(t *testing.T) {
 	rowstest.Fill(t, from.Rows, prefix+strings.Repeat("k", 950), n, []byte("v"))
 	rowstest.Fill(t, to.Rows, prefix+"stale", 1, nil)
 
-	// An older destination would delete all rows at the end of the round, so the round must not end.
-	older := bytes.NewBuffer(frames(t, &lack{AcceptsDeleted: true}))
-	var sent bytes.Buffer
-	_, err := Send(t.Context(), from, NewConn(stream{older, &sent}), m, true, noProgress)
-	if err == nil || !strings.Contains(err.Error(), "older version") {
-		t.Fatalf("with an older destination: %v", err)
-	}
-	if err := Read(&sent, &plan{}); err != nil || sent.Len() > 0 {
-		t.Errorf("%d bytes follow the plan (%v)", sent.Len(), err)
-	}
-
 	copyRound(t, from, to, m, true)
 	if got := rowstest.Count(t, to.Rows, prefix); got != n {
 		t.Errorf("the copy has %d rows, want %d", got, n)

@@ -91,7 +91,6 @@ type plan struct {
 	Bytes int64           `cbor:"3,keyasint"` // of all messages
 	Rows  []rows.Name     `cbor:"4,keyasint,omitempty"`
 	// Deleted holds the keys of the recoverable deleted messages, and DeletedBytes their total size.
-	// Older versions neither send nor read these fields.
 	Deleted      [][]byte `cbor:"5,keyasint,omitempty"`
 	DeletedBytes int64    `cbor:"6,keyasint,omitempty"`
 	// HasRowPages replaces Rows if they do not fit. The pages of rows.Store.SendPages then follow the last item.
@@ -103,11 +102,10 @@ type lack struct {
 	Error    string       `cbor:"1,keyasint,omitempty"`
 	Messages []lackFolder `cbor:"2,keyasint,omitempty"`
 	Rows     []int        `cbor:"3,keyasint,omitempty"` // indexes in plan.Rows
-	// Deleted holds indexes into plan.Deleted. AcceptsDeleted is false if the destination runs an older
-	// version.
-	Deleted        []int `cbor:"4,keyasint,omitempty"`
-	AcceptsDeleted bool  `cbor:"5,keyasint,omitempty"`
-	// AcceptsRowPages confirms plan.HasRowPages. An older version would delete its rows at the end of that round.
+	Deleted  []int        `cbor:"4,keyasint,omitempty"` // indexes in plan.Deleted
+	// AcceptsDeleted is always set. Without it, 1.6 reports the deleted messages as left behind.
+	AcceptsDeleted bool `cbor:"5,keyasint,omitempty"`
+	// AcceptsRowPages confirms plan.HasRowPages. Without it, 1.6 ends the move.
 	AcceptsRowPages bool `cbor:"6,keyasint,omitempty"`
 }
 
@@ -128,7 +126,7 @@ type item struct {
 	// Deleted and Flags replace Folder and UID for a deleted message. Deleted is its key.
 	Deleted []byte           `cbor:"7,keyasint,omitempty"`
 	Flags   []mailstore.Flag `cbor:"8,keyasint,omitempty"`
-	// Origin lets a later handover recognize the message, if a relay has sent it again. Versions before 1.6 omit it.
+	// Origin lets a later handover recognize the message, if a relay has sent it again.
 	Origin *transport.MessageID `cbor:"9,keyasint,omitempty"`
 }
 
@@ -212,9 +210,6 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	}
 	if l.Error != "" {
 		return 0, &Refusal{l.Error}
-	}
-	if p.HasRowPages && !l.AcceptsRowPages {
-		return 0, rows.ErrPagesUnsupported
 	}
 	if !l.AcceptsDeleted {
 		omitted = len(deleted)

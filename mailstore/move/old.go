@@ -67,7 +67,7 @@ type folderBatch struct {
 	Messages []oldMessage `cbor:"2,keyasint,omitempty"`
 	// Use is the folder's special use. Merge applies it only if Folder is the whole destination name.
 	Use mailstore.SpecialUse `cbor:"3,keyasint,omitempty"`
-	// IDs corresponds to Messages, and is zero for one that was not delivered. Older versions ignore it and Delivered.
+	// IDs corresponds to Messages, and is zero for one that was not delivered.
 	IDs []transport.MessageID `cbor:"4,keyasint,omitempty"`
 	// Delivered is Part.Delivered in the last batch.
 	Delivered []byte `cbor:"5,keyasint,omitempty"`

@@ -97,7 +97,7 @@ func TestMarkThatTheHomeLacksIsAFork(t *testing.T) {
 	}
 }
 
-// A home on a full disk or an older version sends no mark, and an older holder drops it.
+// A home on a full disk sends no mark, and a checkpoint that an older version stored has none.
 func TestMissingMarkIsNoFork(t *testing.T) {
 	p, h := newMarkedPair(t)
 	p.mark = Mark{}

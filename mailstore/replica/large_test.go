@@ -18,18 +18,6 @@ func TestIntegrationReplicaOfMoreRowsThanAFrameLists(t *testing.T) {
 	p.deliver(100)
 	rowstest.Fill(t, p.home.Rows, rowPrefix+strings.Repeat("k", 1000), 66_000, []byte("v"))
 
-	// An older office must see a request for its checkpoint, which changes nothing.
-	r, err := p.source.Next(t.Context(), 1, 1<<20, false)
-	must(t, err)
-	older := bytes.NewReader(encodeExchange(t, &reply{Answers: []answer{{Checkpoint: &p.holder.checkpoint}}}))
-	var sent bytes.Buffer
-	must(t, NewConn(stream{older, &sent}).Send([]*Round{r}, Mark{}))
-	var q request
-	must(t, readFrame(&sent, &q))
-	if r.Err == nil || !strings.Contains(r.Err.Error(), "older version") || q.Plans[0].Delta != nil || sent.Len() > 0 {
-		t.Fatalf("an older office gets the delta %v and %d more bytes: %v", q.Plans[0].Delta, sent.Len(), r.Err)
-	}
-
 	p.catchUp()
 	p.checkEqual()
 }

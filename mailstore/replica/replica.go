@@ -59,7 +59,7 @@ type Checkpoint struct {
 	// Mark follows the last round in the home's history. It means nothing to another home. It is older, or zero, if the home
 	// sent none with that round.
 	Mark Mark `cbor:"6,keyasint,omitzero"`
-	// Incarnation counts the home's rollbacks before the last round. The Holder sets it; an older version does not.
+	// Incarnation counts the home's rollbacks before the last round. The Holder sets it; it is nil if an older version stored the checkpoint.
 	Incarnation *uint64 `cbor:"7,keyasint,omitempty"`
 }
 
@@ -105,8 +105,7 @@ type plan struct {
 	WantsDigest bool `cbor:"9,keyasint,omitempty"`
 	// IsDiverged replaces a delta that cannot be made; see mailstore.ErrDiverged.
 	IsDiverged bool `cbor:"10,keyasint,omitempty"`
-	// PagedDelta replaces Delta if RowList does not fit. The pages of rows.Store.SendPages then follow the messages. An older
-	// version sees no delta, so it changes nothing and answers with its checkpoint.
+	// PagedDelta replaces Delta if RowList does not fit. The pages of rows.Store.SendPages then follow the messages.
 	PagedDelta *mailstore.Delta `cbor:"11,keyasint,omitempty"`
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/log"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
 
@@ -106,10 +105,6 @@ func (c *Conn) exchange(rounds []*Round, mark Mark) ([]answer, error) {
 	var accepted []int
 	for i, r := range rounds {
 		if r.plan.Delta == nil || answers[i].err() != nil {
-			continue
-		}
-		if r.hasRowPages && answers[i].Checkpoint != nil {
-			r.Err = rows.ErrPagesUnsupported
 			continue
 		}
 		accepted = append(accepted, i)

@@ -12,9 +12,6 @@ import (
 // Moves and replicas compare a mailbox's rows by a list of names. A list that does not fit in one frame travels in pages, in
 // key order. The receiver answers each page with the indexes of the rows that differ, and the sender with their values.
 
-// ErrPagesUnsupported reports that a list needs pages, which the other office does not understand.
-var ErrPagesUnsupported = errors.New("the mailbox is too large for an older version of Posthouse")
-
 // pageBytes is the size at which a page ends.
 const pageBytes = 1 << 20
 
