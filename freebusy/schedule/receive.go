@@ -363,7 +363,7 @@ func (c *Calendar) ShareAnswers(object *ical.Component, answered []string) (out 
 	isSeries := IsRecurring(object)
 	recipients = slices.DeleteFunc(recipients, func(to string) bool {
 		if isSeries && c.isBookable(to) {
-			return true // an older release would decide again, and decline a series that exceeds its horizon
+			return true // its booking does not depend on the responses
 		}
 		isOnlyRespondent := len(respondents) == 1 && respondents[c.primaryAddress(to)]
 		return !c.Ours(to) || isOnlyRespondent

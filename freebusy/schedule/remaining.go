@@ -47,8 +47,8 @@ func (c *Calendar) tellRemainingDates(to string, oldObject, newObject *ical.Comp
 	if !c.Ours(to) {
 		return []Message{cancellation, request}
 	}
-	// An office on an older release applies a cancellation that arrives last to the remaining dates too. This message has
-	// the final state, so its calendar ends up right in any order.
+	// A cancellation that overtakes the invitation has no effect. This message has the final state, so a colleague's
+	// calendar ends up right in any order.
 	state := message("REQUEST", to, newObject, append(cancellation.Data.Events(), events...)...)
 	for _, zone := range zones(oldObject) {
 		if !hasZone(newObject, zone) {

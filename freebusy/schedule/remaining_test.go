@@ -53,7 +53,6 @@ func TestGuestWhoLeavesASeriesKeepsOnlyTheException(t *testing.T) {
 	}
 }
 
-// A released office applies a series' cancellation to all its dates, unless it already has that revision of the series.
 func TestMessagesWhenAGuestLeavesASeries(t *testing.T) {
 	w := newCompany(t)
 	exception := date2(secondLater, "jan@x", "leaves@y", "stays@y")

@@ -421,16 +421,6 @@ func (d *decision) answer() Answer {
 	for _, event := range d.replies {
 		d.invited(event).SetParam(replied, d.ledger.Replied)
 	}
-	// Releases before 1.1 may apply the answer to the series first, copy it to a date, and then ignore
-	// an answer to that date that is not later.
-	if series := d.replies.series(); series != nil {
-		stamp := d.answerStamp(d.invited(series))
-		for date, event := range d.replies {
-			if date != seriesKey {
-				d.invited(event).SetParam(replied, stamp)
-			}
-		}
-	}
 	answer.Tell = d.Calendar.answer(d.object, d.replies)
 	if d.news.Reason != "" || len(d.news.Dates) > 0 {
 		d.news.Object = d.object.Clone()

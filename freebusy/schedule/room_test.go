@@ -308,7 +308,7 @@ func TestOlderSeriesWinsWhenTwoFirstCollideLater(t *testing.T) {
 	})
 }
 
-// An older office sends only the dates that have changed.
+// A mail client may send only the dates that have changed.
 func TestMessagesAboutSingleDatesArriveInAnyOrder(t *testing.T) {
 	const third = "RECURRENCE-ID:20270125T090000Z\nDTSTART:20270125T090000Z\nDURATION:PT1H"
 	messages := []struct{ method, event string }{

@@ -126,7 +126,7 @@ func TestExceptionsShareTheFilesOfTheirSeries(t *testing.T) {
 		override.Add(&ical.Property{Name: "ATTENDEE", Value: "mailto:anna@company.test"})
 	})
 	if size := len(w.pendingParts("jan@x")["calendar"]); size == 0 || size > 5000 {
-		t.Errorf("an older office would add %d bytes to its copy", size)
+		t.Errorf("a colleague's update has %d bytes", size)
 	}
 	if w.pendingParts("pat@example.net")["pdf"] != string(agenda) {
 		t.Error("the external guest's update lacks the file")

@@ -6,7 +6,6 @@ import (
 
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
-	"posthouse/freebusy/schedule"
 	"posthouse/mesh"
 )
 
@@ -69,11 +68,6 @@ func (x *change) busy(c *Collection, o *Object, data *ical.Component) {
 	if !c.Free {
 		// If the recurrence cannot be fully expanded, the rest of its busy time is unknown.
 		busy, _ := data.Busy(x.now, x.timeZone(x.p, c), me)
-		if x.p.Room != nil && schedule.IsRecurring(data) {
-			// After a rollback, the older release books by these times alone, and may not recompute them for a long time.
-			later, _ := data.Busy(x.now.Add(freebusy.Known), x.timeZone(x.p, c), me)
-			busy = append(busy, later...)
-		}
 		if len(busy) > 0 {
 			packed = freebusy.Pack(freebusy.Merge(busy))
 		}

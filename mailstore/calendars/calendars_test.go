@@ -46,7 +46,6 @@ type office struct {
 
 	panicsFor      mesh.MailboxID // looking up its owner panics
 	isCalendarOnly bool           // the users have turned off mail for invitations
-	hasOlderOffice bool
 }
 
 type text string
@@ -89,7 +88,7 @@ func (w *office) open() {
 	}
 	w.s = calendars.New(calendars.Deps{
 		Rows: w.rows, Now: func() time.Time { return now.Add(w.later) }, Delegate: addressOfDelegate,
-		TrustedNow: func() time.Time { return now.Add(w.later - w.clockError) }, HasOlderOffice: func() bool { return w.hasOlderOffice },
+		TrustedNow: func() time.Time { return now.Add(w.later - w.clockError) },
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			for a, b := range people {
 				if b == m {

@@ -126,8 +126,7 @@ type CopyState struct {
 	Withdrawn string          `json:"withdrawn,omitempty"` // see schedule.Calendar
 	Busy      []freebusy.Busy `json:"busy,omitempty"`      // on the day of the event, in any time zone
 
-	// Releases before 1.5 omit the rest.
-	CanAct     bool                    `json:"canAct,omitempty"` // the office implements Act
+	CanAct     bool                    `json:"canAct,omitempty"` // always set; without it, 1.6 offers no Action
 	Collection string                  `json:"collection,omitempty"`
 	Name       string                  `json:"name,omitempty"`
 	Secretary  string                  `json:"secretary,omitempty"` // an address
@@ -227,8 +226,6 @@ func (s *Store) CopiedMeeting(owner Person, state CopyState, data []byte) *sched
 	meeting.Name = state.Name
 	meeting.CanAdd = state.CanAdd
 	meeting.CanDelete = state.CanDelete
-	meeting.CanRemove = meeting.CanRemove && state.CanAct
-	meeting.CanApply = meeting.CanApply && state.CanAct
 	return meeting
 }
 

@@ -26,7 +26,7 @@ func (noUsers) ID(string) string              { return "" }
 func (noUsers) Address(string, string) string { return "" }
 func (noUsers) IsDeleted(string) bool         { return false }
 
-// Properties of the VCALENDAR in scheduling messages to colleagues. Older versions ignore them.
+// Properties of the VCALENDAR in scheduling messages to colleagues.
 const (
 	// userProperty has the ID and the address of a participant, separated by a space. Offices learn of
 	// an address change at different times, so the recipient may know the participant by another address.

@@ -71,11 +71,6 @@ func TestWeeklySeriesWithoutAnEndBooksARoom(t *testing.T) {
 	}
 	w.check("anna@company.test", "y-weekly-room ACCEPTED 2.0")
 
-	// After a rollback, the older release books by the stored busy times alone.
-	secondYear := freebusy.Interval{Start: now.Add(364 * oneDay), End: now.Add(728 * oneDay)}
-	if busy, err := w.s.Busy(people["room@x"], secondYear); err != nil || len(busy) != 52 {
-		t.Errorf("%d busy times in the second year: %v", len(busy), err)
-	}
 	w.later = 3 * 365 * oneDay // the busy times have run out
 	w.must(w.write("jan@x", "2", roomRequest("2", "jan@x", "20300109T143000Z", "")))
 	w.post()

@@ -164,13 +164,12 @@ func (s *Store) expireSome(t *rows.Tx, m mesh.MailboxID, id string, newest uint6
 func (s *Store) advance(before tombstoneLog, newest uint64) tombstoneLog {
 	log, now := tombstoneLog{Horizon: before.Horizon}, s.d.Now().Unix()
 	expiredAt := s.d.TrustedNow().Add(-KeptFor).Unix()
-	mayExpire := s.d.HasOlderOffice == nil || !s.d.HasOlderOffice()
 
 	marked := before.Horizon
 	for _, mark := range before.Marks {
 		marked = max(marked, mark.Rev)
 		mark.At = min(mark.At, now) // the clock may have been ahead
-		if mayExpire && mark.At <= expiredAt {
+		if mark.At <= expiredAt {
 			log.Horizon = max(log.Horizon, mark.Rev)
 		} else {
 			log.Marks = append(log.Marks, mark)

@@ -63,7 +63,7 @@ func TestTombstonesLevelOff(t *testing.T) {
 	w.wantGone(calendars.DefaultContacts, after[19], "")
 }
 
-func TestTombstonesWaitForTheTrustedClockAndForOlderOffices(t *testing.T) {
+func TestTombstonesWaitForTheTrustedClock(t *testing.T) {
 	w := newOffice(t)
 	w.set(calendars.DefaultContacts, "a", "Jan")
 	w.set(calendars.DefaultContacts, "a", "")
@@ -73,12 +73,8 @@ func TestTombstonesWaitForTheTrustedClockAndForOlderOffices(t *testing.T) {
 	w.passWeeks(1)
 	w.wantGone(calendars.DefaultContacts, 1, "a")
 
-	w.later, w.clockError, w.hasOlderOffice = week, 0, true
-	w.passWeeks(10)
-	w.wantGone(calendars.DefaultContacts, 1, "a")
-
-	w.hasOlderOffice = false
-	w.passWeeks(1)
+	w.later, w.clockError = week, 0
+	w.passWeeks(11)
 	w.wantGone(calendars.DefaultContacts, 1, "expired")
 }
 
