@@ -51,7 +51,7 @@ type Collection struct {
 	// LeftOut, if set, is the reason why the collection cannot be read, for example that it belongs to a colleague.
 	LeftOut string `json:"leftOut,omitempty"`
 	// IsIntended means that leaving the collection out loses nothing, because it is known to be a colleague's, a subscription or
-	// generated. An office with an older release never sets it.
+	// generated.
 	IsIntended bool `json:"isIntended,omitempty"`
 }
 

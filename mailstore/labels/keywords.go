@@ -61,7 +61,7 @@ func IsUsable(flag mailstore.Flag) bool {
 	if text == "" || len(text) > mailstore.MaxKeyword || strings.ContainsFunc(text, isSpecial) {
 		return false
 	}
-	if slices.ContainsFunc([]byte(text), func(c byte) bool { return 0x80 <= c && c <= 0x9f }) { // older releases cannot send these
+	if slices.ContainsFunc([]byte(text), func(c byte) bool { return 0x80 <= c && c <= 0x9f }) { // IMAP refuses these
 		return false
 	}
 	return defaultNumber(flag) > 0 || !internalKeyword.MatchString(text)

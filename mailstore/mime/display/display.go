@@ -182,8 +182,7 @@ func (r *reader) newContent(e *mime.Envelope) *Content {
 }
 
 // checkLimits reports whether the parser stopped listing parts. If it ran out of parts, the last
-// one has the rest of the message appended and is returned as damaged. The tree itself is examined
-// because older offices do not report Structure.Cut.
+// one has the rest of the message appended and is returned as damaged.
 func checkLimits(s *mime.Structure) (isIncomplete bool, damaged *mime.Part) {
 	count, addresses := 0, 0
 	countAddresses := func(e *mime.Envelope) {
