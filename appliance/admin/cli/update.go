@@ -31,9 +31,6 @@ office is offline for a few seconds while it restarts, and the other offices que
 					apitypes.FormatTime(x.At, time.Now()),
 					printable(x.Text), printable(x.NextStep))
 			}
-			if s.Finalization != nil {
-				a.printFinalization(*s.Finalization)
-			}
 			if s.File != nil {
 				fmt.Fprintf(a.Out, "The uploaded update file has version %s.\n", printable(s.File.Version))
 			}

@@ -11,7 +11,6 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
@@ -154,13 +153,9 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 	if count < limits.AlertValues {
 		return
 	}
-	c := alerts.Warningf(alerts.SettingsNearlyFull, "", "The company settings contain %d values. No more can be added beyond %d.",
+	add(alerts.Warningf(alerts.SettingsNearlyFull, "", "The company settings contain %d values. No more can be added beyond %d.",
 		count, limits.OrdinaryValues).
-		WithNext("Remove catch-all addresses, footers and mail domains that are no longer needed.").WithSince(now)
-	if !state.IsFinalized() {
-		c = c.WithNext("%v %v", c.NextPhrase(), officelevel.FinalizingAdvice())
-	}
-	add(c)
+		WithNext("Remove catch-all addresses, footers and mail domains that are no longer needed.").WithSince(now))
 }
 
 // CheckLanguage returns a user-facing error unless code is "" or the code of a supported language.
@@ -184,7 +179,7 @@ const minMessageLimitBytes = 64 << 10
 
 // checkMessageLimit rejects a maximum message size that the relay between offices could not carry.
 // Earlier versions accepted up to 2 GiB. Such a value stays in effect and may be submitted again,
-// also rounded to MiB, because older consoles and scripts submit it with every other setting.
+// also rounded to MiB, because the console and scripts submit it with every other setting.
 func checkMessageLimit(requested *int64, current int64) error {
 	if requested == nil || *requested >= minMessageLimitBytes && *requested <= relay.MaxMessageBytes {
 		return nil

@@ -81,7 +81,6 @@ var results = map[string]string{
 	"api-token-revoke": i18n.Text("The token was revoked and can no longer be used."),
 	"office-replace":   i18n.Text("The users were reassigned. Next, restore their mail from a backup."),
 	"node-lead":        i18n.Text("The master role was transferred."),
-	"updates-finalize": i18n.Text("The update was already finalized."),
 	"acknowledge":      i18n.Text("The alert was acknowledged."),
 	"forked-done":      i18n.Text("The discarded changes were marked as resolved."),
 	"protect-decline":  i18n.Text("The protection was declined. You can still turn it on here."),

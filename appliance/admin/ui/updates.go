@@ -5,11 +5,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 
 	"posthouse/appliance/cluster/updates/updatefile"
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
@@ -28,7 +26,6 @@ type updates struct {
 	Updatable       int                    // number of offices that can be updated from the console
 	HasChecked      bool                   // at least one office has reached its repository
 	Postponed       string                 // the master, while it should wait for offices that are still copying the file
-	IsNearlyFull    bool                   // the company's settings need the room that finalizing makes
 	Schedule        schedule
 	Restarts        apitypes.Restarts
 	RestartSchedule schedule
@@ -102,7 +99,6 @@ func (s *Server) updatesPage(ctx context.Context, x *frame, _ *http.Request) (er
 			out.Updatable++
 		}
 	}
-	out.IsNearlyFull = slices.ContainsFunc(x.Status.Conditions, func(c alerts.Condition) bool { return c.Name == alerts.SettingsNearlyFull })
 	out.Restarts, err = api.Restarts.Call(ctx, s.node)
 	out.Schedule, out.RestartSchedule = newSchedule(out.Hour), newSchedule(out.Restarts.Hour)
 	x.Body = out
@@ -155,9 +151,6 @@ func (s *Server) routeUpdates(mux router) {
 			return done{Back: updatesPath}, err
 		}
 		return done{Back: updatesPath, Message: "Saved."}, api.ChangeUpdates.Do(ctx, s.node, apitypes.UpdatesChange{Hour: &hour})
-	}
-	acts["updates-finalize"] = func(ctx context.Context, _ *http.Request) (done, error) {
-		return done{Back: updatesPath}, api.FinalizeUpdate.Do(ctx, s.node, api.None{})
 	}
 	acts["restart"] = func(ctx context.Context, r *http.Request) (done, error) {
 		return done{Back: restartsPath}, api.RestartOffice.Do(ctx, s.node, apitypes.RestartRequest{Office: r.PostFormValue("name")})

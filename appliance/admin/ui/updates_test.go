@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 )
 
@@ -86,21 +85,6 @@ func TestUpdateFileIsUploadedOnlyByAnAdministrator(t *testing.T) {
 	}
 }
 
-func TestUpdatesPageOffersFinalizingOnce(t *testing.T) {
-	s, ops := newServer(t)
-	h := s.PublicHandler()
-	cookie := login(t, h)
-	for _, finalization := range []*apitypes.Finalization{nil, {At: time.Now(), MaxValues: 4096, MaxAttributes: 256}} {
-		ops.updates.Finalization = finalization
-		body, _ := io.ReadAll(browser(h, "GET", updatesPath, "", cookie).Body)
-		hasButton := strings.Contains(string(body), "Finalize the update</button>")
-		hasLimits := strings.Contains(string(body), "The limits are 4")
-		if hasButton != (finalization == nil) || hasLimits == hasButton {
-			t.Errorf("with %+v, the button is shown: %v; the limits: %v", finalization, hasButton, hasLimits)
-		}
-	}
-}
-
 func TestUnknownMachineFactsAreNotGreen(t *testing.T) {
 	s, ops := newServer(t)
 	h := s.PublicHandler()
@@ -132,7 +116,6 @@ func TestUpdatesPageOffersOnlyWhatFits(t *testing.T) {
 	const (
 		masterButton = "Update hq</button>"
 		obstacle     = "touch /etc/posthouse/allow-restart"
-		finalizing   = `id="finalize" open`
 	)
 	ready := func(office string, notes ...string) apitypes.OfficeUpdate {
 		return apitypes.OfficeUpdate{Office: office, Version: "0.1", Newest: "0.2", State: apitypes.UpdateIdle, ReleaseNotes: notes}
@@ -148,15 +131,13 @@ func TestUpdatesPageOffersOnlyWhatFits(t *testing.T) {
 		name         string
 		updates      apitypes.Updates
 		restarts     apitypes.Restarts
-		alert        string
 		shown, never []string
 	}{
 		{name: "a new company", restarts: apitypes.Restarts{Offices: forbidden(apitypes.RestartNotNeeded)},
-			shown: []string{"need no restart of the server"}, never: []string{finalizing, obstacle}},
+			shown: []string{"need no restart of the server"}, never: []string{obstacle}},
 		{name: "a new kernel", restarts: apitypes.Restarts{Offices: forbidden(apitypes.RestartNeeded)}, shown: []string{obstacle}},
 		{name: "nightly restarts", restarts: apitypes.Restarts{Hour: new(4), Offices: forbidden(apitypes.RestartNotNeeded)},
 			shown: []string{obstacle}},
-		{name: "many settings", alert: alerts.SettingsNearlyFull, shown: []string{finalizing}},
 		{name: "a branch copies the file",
 			updates: apitypes.Updates{Offices: []apitypes.OfficeUpdate{copying, ready("hq")}, File: &apitypes.UpdateFile{}},
 			shown:   []string{"Update all offices", "The master is updated last.", "Its signature is valid.", "notes appear when"},
@@ -172,7 +153,7 @@ func TestUpdatesPageOffersOnlyWhatFits(t *testing.T) {
 		s, ops := newServer(t)
 		ops.updates = c.updates
 		ops.restarts = c.restarts
-		ops.status = &apitypes.Status{Node: "hq", Master: "hq", Conditions: []alerts.Condition{{Name: c.alert}}}
+		ops.status = &apitypes.Status{Node: "hq", Master: "hq"}
 		h := s.PublicHandler()
 		body, _ := io.ReadAll(browser(h, "GET", updatesPath, "", login(t, h)).Body)
 		for _, text := range slices.Concat(c.shown, c.never) {
