@@ -75,6 +75,7 @@ import (
 	"posthouse/appliance/security/signins"
 	"posthouse/appliance/security/sso"
 	"posthouse/appliance/security/theft"
+	"posthouse/appliance/upgrade"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
@@ -118,7 +119,7 @@ var Declared = slices.Concat(
 	onboarding.Declared, outbox.Declared, rulejob.Declared, signatures.Declared, snooze.Declared, webmail.Declared, websignin.Declared,
 	whatif.Declared, securing.Declared,
 	removal.Declared,
-	localstore.Declared,
+	localstore.Declared, upgrade.Declared,
 )
 
 // makeParts lists the node's features. The order matters only for hooks: delivery hooks run from first to last, and
@@ -257,6 +258,7 @@ func makeParts(n *Node) (parts, error) {
 		maintenancePart(n),
 		updatesPart(n, server.Local),
 		n.outage.Part(), // after the webmail and the calendars, whose pages it serves
+		upgrade.New(n.host("upgrade"), upgrade.Deps{Audit: n.audit, Outbox: n.outbox, AllowImages: webmail.AllowImages}).Part(),
 		n.setup.Part(),
 	}
 	return all, err

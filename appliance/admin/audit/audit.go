@@ -36,10 +36,9 @@ type Log struct {
 
 	actions               atomic.Uint32 // since the start
 	collectWake, copyWake task.Signal
-	// collecting is a lock that is held while collect runs. It guards published and wasCandidate.
+	// collecting is a lock that is held while collect runs. It guards wasCandidate.
 	collecting   chan struct{}
-	published    map[mesh.NodeID][32]byte // the hash of each office's publication, once it is carried over
-	wasCandidate bool                     // at the previous call of collect
+	wasCandidate bool // at the previous call of collect
 
 	mu           sync.Mutex
 	proposals    map[mesh.ID]proposal
@@ -52,7 +51,7 @@ type Log struct {
 
 // New returns the audit log of one office.
 func New(h part.Host, d Deps) *Log {
-	return &Log{h: h, d: d, collecting: make(chan struct{}, 1), published: map[mesh.NodeID][32]byte{}, proposals: map[mesh.ID]proposal{},
+	return &Log{h: h, d: d, collecting: make(chan struct{}, 1), proposals: map[mesh.ID]proposal{},
 		isJournalDue: true, copied: map[mesh.NodeID]string{}}
 }
 

@@ -2,11 +2,9 @@ package audit
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,21 +25,9 @@ import (
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/users/sizelimit"
 	"posthouse/mailstore/journal/journaltest"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/publish"
 )
-
-// memoryRows implements publish.Rows for a publisher that starts empty.
-type memoryRows map[string][]byte
-
-func (m memoryRows) Get(key string) ([]byte, error)              { return m[key], nil }
-func (memoryRows) Scan(string, func(string, []byte) error) error { return nil }
-func (m memoryRows) Update(_ context.Context, rows map[string][]byte) error {
-	maps.Copy(m, rows)
-	return nil
-}
 
 type testOffice struct {
 	*parttest.Office
@@ -59,12 +45,6 @@ func must(t testing.TB, err error) {
 // prepare returns an office that has not started yet. Its log describes only the commands that have an actor.
 func prepare(t testing.TB, o *parttest.Office) *testOffice {
 	o.Declare(accounts.Declared, credentials.Declared, sharing.Declared, sizelimit.Declared)
-	if o.Publisher == nil {
-		var err error
-		o.Publisher, err = publish.New(publish.Deps{Self: o.ID, Rows: memoryRows{}, Now: time.Now, Changed: func() {},
-			Kinds: map[string]publish.Audience{PublicationKind: publish.Candidates}, Name: mesh.NodeID.String, Logger: o.Env.Logger})
-		must(t, err)
-	}
 	return &testOffice{o, New(o.Host(), Deps{Describe: func(_ *domain.Machine, e domain.Entry) string {
 		if e.Actor == "" {
 			return ""
@@ -286,34 +266,6 @@ func TestBranchCanOnlyAddItsOwnActions(t *testing.T) {
 		time.Sleep(24 * time.Hour)
 		settle()
 		hq.expect("limit", "plzen|petr|203.0.113.7|over the limit|")
-	})
-}
-
-func TestExistingEntriesAreCarriedOverOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hq := prepare(t, parttest.NewOffice(t))
-		hq.rename("eva", "Anna")
-		index, _ := hq.State.Applied()
-		commands, _ := hq.State.CommandsSince(index - 1)
-		details, _ := cbor.Marshal(map[int]any{1: 1, 2: commands[0].ID, 3: []string{"name: none → Anna", "password link: none → 5ecre7"}})
-		event := map[int]any{1: time.Now().Unix() - 5, 2: "Started an export", 3: "eva"}
-		events, _ := cbor.Marshal(map[int]any{1: 1, 2: []any{event, event}})
-		must(t, hq.Publisher.Set(t.Context(), "audit/events", events))
-		hq.Open()
-		must(t, hq.Rows.Update(t.Context(), "", func(t *rows.Tx) error {
-			t.Put(fmt.Sprintf("audit/changes/%016x", index), details)
-			return nil
-		}))
-		for range 2 {
-			hq.Stop()
-			hq.Disk.Close(t)
-			hq = start(t, hq.Office)
-			hq.expect("5ecre7")
-			hq.expect("export", "hq|eva||Started an export|", "hq|eva||Started an export|")
-			if all := hq.find(apitypes.AuditSearch{Words: "name"}).Entries; len(all) != 1 || all[0].Details[0] != "name: none → Anna" {
-				t.Errorf("got %+v", all)
-			}
-		}
 	})
 }
 

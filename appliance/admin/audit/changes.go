@@ -2,39 +2,22 @@ package audit
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// PublicationKind is the category of the publication in which older offices share their latest 500 actions.
-const PublicationKind = "audit"
-
 const (
-	publicationName = PublicationKind + "/events"
-	// oldDetailsPrefix is followed by a command's index. Older versions store the details of the latest changes there.
-	oldDetailsPrefix = "audit/changes/"
 	// maxPending bounds the changes in memory while the disk is slow or full.
 	maxPending = 5 * domain.JournalSize
 	// proposalLifetime is far longer than a proposal can remain undecided.
 	proposalLifetime = time.Hour
-)
-
-var (
-	// oldDetailsRows are the details of changes as 1.1 and 1.2 store them. They are carried over and left in place.
-	oldDetailsRows = setting.Row{Name: oldDetailsPrefix}
-	// oldActions are an office's latest actions, as 1.1 and 1.2 publish them. They are carried over and left in place.
-	oldActions = setting.Publication{Name: PublicationKind, IsForCandidates: true}
 )
 
 // proposal is a command that this office has submitted for a client.
@@ -89,7 +72,7 @@ func (l *Log) enqueue(c domain.Change) {
 	}
 }
 
-// collect stores the changes that this office has applied, and the actions that older offices have published.
+// collect stores the changes that this office has applied.
 func (l *Log) collect(ctx context.Context) error {
 	select {
 	case l.collecting <- struct{}{}:
@@ -112,7 +95,7 @@ func (l *Log) collect(ctx context.Context) error {
 		changes = slices.Clip(changes) // enqueue appends to the same array
 		for _, e := range journal {
 			if stored, err := read(l.h.Store.Rows(), keyOf(e)); stored == nil && err == nil {
-				changes = append(changes, change{Entry: e, details: l.oldDetails(e)})
+				changes = append(changes, change{Entry: e})
 			}
 		}
 	}
@@ -127,7 +110,7 @@ func (l *Log) collect(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("write the audit log: %w", err)
 	}
-	return l.collectPublished(ctx)
+	return nil
 }
 
 func entryOf(e domain.Entry) entry {
@@ -169,61 +152,6 @@ func (l *Log) storeChanges(ctx context.Context, changes []change) error {
 func (l *Log) Details(e domain.Entry) []string {
 	if stored, _ := read(l.h.Store.Rows(), keyOf(e)); stored != nil {
 		return stored.Details
-	}
-	return nil
-}
-
-func (l *Log) oldDetails(e domain.Entry) []string {
-	var row struct {
-		Command mesh.ID  `cbor:"2,keyasint"`
-		Details []string `cbor:"3,keyasint"`
-	}
-	value, err := l.h.Store.Rows().Get(fmt.Sprintf("%s%016x", oldDetailsPrefix, e.Index))
-	if value == nil || err != nil || cbor.Unmarshal(value, &row) != nil || row.Command != e.ID { // a promotion can replace the command
-		return nil
-	}
-	return row.Details
-}
-
-// collectPublished carries over the publications that have changed. Every candidate derives the same IDs from them.
-func (l *Log) collectPublished(ctx context.Context) error {
-	type event struct {
-		Time  int64  `cbor:"1,keyasint"` // Unix seconds
-		Text  string `cbor:"2,keyasint"`
-		Actor string `cbor:"3,keyasint"`
-	}
-	for _, office := range l.h.Company.State().Members() {
-		publication, _ := l.h.Store.Publisher().Get(office.ID, publicationName)
-		hash := sha256.Sum256(publication.Data)
-		if publication.Data == nil || hash == l.published[office.ID] {
-			continue
-		}
-		var list struct {
-			Events []event `cbor:"2,keyasint"`
-		}
-		if err := cbor.Unmarshal(publication.Data, &list); err != nil {
-			l.h.Log.Warn("cannot decode an office's audit events", "peer", office.Name, "err", err)
-		}
-		var entries []entry
-		repeats := map[event]int{}
-		for _, x := range list.Events[max(0, len(list.Events)-batchRows):] {
-			repeats[x]++
-			sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %q", repeats[x], x.Actor, x.Text))
-			entries = append(entries, entry{Time: x.Time * 1000, Office: office.ID, ID: mesh.ID(sum[:]), Actor: x.Actor, Text: x.Text})
-		}
-		var from *sender
-		if office.ID != l.h.Offices.Self() {
-			if from = (&sender{office: office.ID, isBranch: !office.Candidate()}); l.isOverLimit(from) {
-				continue
-			}
-			if from.isBranch {
-				entries = l.distrust(office.ID, entries)
-			}
-		}
-		if err := l.store(ctx, l.withoutExpired(entries), from); err != nil {
-			return fmt.Errorf("carry over the audit events of %s: %w", office.Name, err)
-		}
-		l.published[office.ID] = hash
 	}
 	return nil
 }

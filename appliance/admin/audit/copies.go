@@ -74,7 +74,6 @@ func (l *Log) sendCopies(ctx context.Context) (next time.Duration, err error) {
 			continue
 		}
 		switch failure := l.copyTo(ctx, office.ID); {
-		case errors.Is(failure, peer.ErrOlder): // an update restarts it, which calls recheck
 		case errors.Is(failure, peer.ErrOffline), errors.Is(failure, peer.ErrForbidden): // the latter while it lags behind a change of roles
 			next = copyRetry
 		case failure != nil:

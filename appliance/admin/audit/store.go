@@ -50,7 +50,7 @@ const (
 var logRows = setting.Row{Name: "audit/"}
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(logRows, oldDetailsRows, oldActions)
+var Declared = setting.Declare(logRows)
 
 // entry is an entry as offices store and exchange it.
 type entry struct {

@@ -8,15 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/outbox/outboxtest"
 	"posthouse/mailstore"
-	"posthouse/mailstore/access"
 	"posthouse/mailstore/log/simfs"
 	"posthouse/mailstore/rows"
-	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -156,30 +152,20 @@ func TestCrashDuringRefusal(t *testing.T) {
 	})
 }
 
-// releasedRow is the row that release 1.1 writes under webmail/send/.
-type releasedRow struct {
-	User    mesh.ID        `cbor:"1,keyasint"`
-	Mailbox mesh.MailboxID `cbor:"2,keyasint"`
-	Draft   access.ID      `cbor:"3,keyasint"`
-	Answers access.ID      `cbor:"4,keyasint"`
-	At      int64          `cbor:"5,keyasint"`
-	Leaves  bool           `cbor:"6,keyasint,omitempty"`
-}
-
-func (o *office) putReleasedRow(row releasedRow) {
-	row.Mailbox, row.At = anna.Mailbox, time.Now().Add(5*time.Second).UnixMilli()
-	value, err := cbor.Marshal(row)
-	o.must(err)
-	o.must(o.rows.Update(o.t.Context(), "webmail/send/", func(t *rows.Tx) error { t.Put("webmail/send/KEY", value); return nil }))
-}
-
-func TestCrashWhileSendingReleasedRow(t *testing.T) {
+func TestCrashWhileAdoptingADraft(t *testing.T) {
+	const key = "queued/a"
+	dequeue := func(t *rows.Tx) error { t.Delete(key); return nil }
 	crashAtEveryStep(t, func(o *office, arm func()) func() {
-		o.open()
-		o.putReleasedRow(releasedRow{Draft: o.put(drafts, content("a"), mailstore.Draft).ID, Answers: o.put("INBOX", content("question")).ID})
+		o.start()
+		d := outbox.QueuedDraft{ID: key, Mailbox: anna.Mailbox, Due: time.Now().Add(5 * time.Second),
+			Draft: o.put(drafts, content("a"), mailstore.Draft).ID, Answers: o.put("INBOX", content("question")).ID}
+		o.must(o.rows.Update(o.t.Context(), key, func(t *rows.Tx) error { t.Put(key, []byte("1")); return nil }))
 		arm()
-		o.run()
+		_ = o.out.Adopt(o.t.Context(), d, dequeue) // the power may be cut
 		return func() {
+			if len(o.keys(key)) > 0 {
+				o.must(o.out.Adopt(o.t.Context(), d, dequeue))
+			}
 			o.wait(time.Minute)
 			o.expect("after the restart", counts{Queued: 1, InSent: 1})
 			for _, got := range o.queue.Submitted() {
@@ -190,38 +176,9 @@ func TestCrashWhileSendingReleasedRow(t *testing.T) {
 			if !o.list("INBOX")[0].HasFlag(mailstore.Answered) {
 				o.t.Error("the original is not marked as answered")
 			}
-			if left := o.keys("webmail/send/"); len(left) > 0 {
+			if left := o.keys(key); len(left) > 0 {
 				o.t.Errorf("rows are left: %v", left)
 			}
 		}
 	})
-}
-
-func TestReleasedRowThatCannotBeSent(t *testing.T) {
-	deleteDraft := func(o *office) { o.must(o.mail.Delete(o.t.Context(), []access.ID{o.list(drafts)[0].ID})) }
-	for _, test := range []struct {
-		name   string
-		leaves bool
-		event  func(*office)
-		want   counts
-	}{
-		{"draft deleted", false, deleteDraft, counts{Notices: 1}},
-		{"already sent", true, deleteDraft, counts{}},
-		{"refused", false, func(o *office) { o.queue.Fail(transport.Faultf(550, "5.7.1", "No")) }, counts{InDrafts: 1, Notices: 1}},
-		{"restored", false, func(o *office) { o.must(o.rows.Renew(o.t.Context())) }, counts{InDrafts: 1, Notices: 1}},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			inOffice(t, func(o *office) {
-				o.open()
-				o.putReleasedRow(releasedRow{Draft: o.put(drafts, content("a"), mailstore.Draft).ID, Leaves: test.leaves})
-				test.event(o)
-				o.run()
-				o.wait(time.Minute)
-				o.expect("at the end", test.want)
-				if left := o.keys("webmail/send/"); len(left) > 0 {
-					t.Errorf("rows are left: %v", left)
-				}
-			})
-		})
-	}
 }

@@ -28,8 +28,8 @@ const (
 // Run sends messages as they become due, until ctx is done. Each message that needs work gets its
 // own goroutine, so none delays another. A scheduled message has none while it waits.
 //
-// At shutdown, Run sends the messages that are still in their undo period. The node might restart
-// with an older version, which would ignore them.
+// At shutdown, Run sends the messages that are still in their undo period, because the node
+// may stay stopped for a long time.
 func (o *Outbox) Run(ctx context.Context) error {
 	if o.h.Company.WaitUntilReady(ctx) != nil {
 		return nil
@@ -38,7 +38,6 @@ func (o *Outbox) Run(ctx context.Context) error {
 	o.mu.Lock()
 	o.spawn = func(id entryID, wake *task.Signal) { workers.Go(func() { o.work(ctx, id, wake) }) }
 	o.mu.Unlock()
-	o.adoptLegacyRows(ctx, &workers)
 	workers.Go(func() { task.Runner{Log: o.h.Log}.Run(ctx, o.timetableTask()) })
 	for ctx.Err() == nil {
 		for _, m := range o.d.Mailboxes() {

@@ -30,7 +30,7 @@ const chunkBytes = 1536 << 10
 var outboxRows = setting.MailboxRow{Name: "outbox/"}
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(outboxRows, legacyRows)
+var Declared = setting.Declare(outboxRows)
 
 // RowPrefix returns the prefix of the keys under which a mailbox's outbox is stored in the key-value store.
 func RowPrefix(m mesh.MailboxID) string { return outboxRows.Key(m) }
@@ -76,7 +76,7 @@ type entry struct {
 	// MayHaveLeft is set for a Failed message that came out of a backup or a replica.
 	MayHaveLeft bool  `cbor:"11,keyasint,omitempty"`
 	SentMs      int64 `cbor:"12,keyasint,omitempty"` // Unix time
-	// LegacyDraft is the draft of a message that an older version or SendForClient queued, as the text of an
+	// LegacyDraft is the draft of a message that Adopt or SendForClient queued, as the text of an
 	// access.Ref. The outbox removes and restores such a draft itself.
 	LegacyDraft string `cbor:"13,keyasint,omitempty"`
 	// Forwards is Message.Forwards as text.

@@ -13,7 +13,7 @@ const conversationsOff = "off"
 var conversationsRow = setting.MailboxRow{Name: "webmail/conversations"}
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(conversationsRow, imageRows, releasedImageRows)
+var Declared = setting.Declare(conversationsRow, imageRows)
 
 // conversationsKey returns the row that exists while a user has turned conversations off.
 func conversationsKey(m mesh.MailboxID) string { return conversationsRow.Key(m) }

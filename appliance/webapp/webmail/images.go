@@ -13,17 +13,8 @@ import (
 	"posthouse/mesh"
 )
 
-// releasedImagesPrefix starts the rows webmail/pictures/MAILBOX/ADDRESS, in which released versions
-// store the senders whose images are always shown. Those rows do not move with the mailbox.
-const releasedImagesPrefix = "webmail/pictures/"
-
-var (
-	// imageRows are the senders whose images are always shown.
-	imageRows = setting.MailboxRow{Name: "webmail/images/"}
-	// releasedImageRows are the senders whose images are always shown, as 1.1 stores them. They are moved at startup, so an office
-	// that rolls back to 1.1 hides those images again.
-	releasedImageRows = setting.Row{Name: releasedImagesPrefix}
-)
+// imageRows are the senders whose images are always shown.
+var imageRows = setting.MailboxRow{Name: "webmail/images/"}
 
 // MailboxRows returns the key prefix of the webmail's settings for a mailbox.
 func MailboxRows(m mesh.MailboxID) []string { return []string{path.Dir(conversationsKey(m)) + "/"} }
@@ -34,29 +25,8 @@ func imagesKey(m mesh.MailboxID, sender string) string {
 	return key[:min(len(key), rows.MaxKey)]
 }
 
-// migrateImageRows moves the rows of released versions to where they travel with the mailbox. A row
-// that cannot be moved now stays until the next start.
-func (s *Webmail) migrateImageRows(ctx context.Context) {
-	var keys []string
-	err := s.h.Store.Rows().Scan(releasedImagesPrefix, func(key string, _ []byte) bool { keys = append(keys, key); return true })
-	for _, key := range keys {
-		id, sender, _ := strings.Cut(strings.TrimPrefix(key, releasedImagesPrefix), "/")
-		m, bad := mesh.ParseID(id)
-		if bad != nil {
-			continue
-		}
-		if failed := s.h.Store.Rows().Update(ctx, part.SettingsRows(mesh.MailboxID(m)), func(t *rows.Tx) error {
-			t.Put(imagesKey(mesh.MailboxID(m), sender), []byte("1"))
-			t.Delete(key)
-			return nil
-		}); failed != nil {
-			err = failed
-		}
-	}
-	if err != nil && ctx.Err() == nil {
-		s.h.Log.Warn("cannot migrate the senders whose images are always shown", "err", err)
-	}
-}
+// AllowImages stores that a sender's remote images are always shown.
+func AllowImages(t *rows.Tx, m mesh.MailboxID, sender string) { t.Put(imagesKey(m, sender), []byte("1")) }
 
 // applyImageSettings determines whether a message's remote images are shown.
 func (s *Webmail) applyImageSettings(v *request, x *message) (err error) {
@@ -79,18 +49,17 @@ func (s *Webmail) imageSettings(v *request, from sender, m access.Ref) (isTruste
 	return isTrusted, isTrusted || isRequested, err
 }
 
-// saveImageSetting stores whether a sender's remote images are always shown. It also stores the
-// conversation setting, because an older office in front does not forward new paths.
+// saveImageSetting stores whether a sender's remote images are always shown. It also stores the conversation setting.
 func (s *Webmail) saveImageSetting(v *request) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
 	sender := v.PostFormValue("sender")
 	err := s.h.Store.Rows().Update(context.WithoutCancel(v.Context()), part.SettingsRows(v.User.Mailbox), func(t *rows.Tx) error {
 		if v.PostForm.Has("conversations") {
 			putConversationSetting(t, v.User.Mailbox, v.PostForm.Get("conversations"))
-		} else if key := imagesKey(v.User.Mailbox, sender); v.PostFormValue("do") == "always" {
-			t.Put(key, []byte("1"))
+		} else if v.PostFormValue("do") == "always" {
+			AllowImages(t, v.User.Mailbox, sender)
 		} else {
-			t.Delete(key)
+			t.Delete(imagesKey(v.User.Mailbox, sender))
 		}
 		return nil
 	})

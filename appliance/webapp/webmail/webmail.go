@@ -83,10 +83,7 @@ func (s *Webmail) Part(sessions *portal.Portal) part.Part {
 }
 
 // Run maintains the drafts until ctx ends.
-func (s *Webmail) Run(ctx context.Context) error {
-	s.migrateImageRows(ctx)
-	return s.drafts.Run(ctx)
-}
+func (s *Webmail) Run(ctx context.Context) error { return s.drafts.Run(ctx) }
 
 // Static serves scripts and styles. They are the same for all users.
 func Static() http.Handler { return layout.FileServer(static, "static", staticPath) }
