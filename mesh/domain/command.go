@@ -62,7 +62,8 @@ const (
 // Level 6 adds restores that keep delivery IDs, company mail rules, collected mailboxes, and Finalize.
 // Level 7 adds sending on behalf of a colleague, metered lines and compressed backups.
 // Level 8 adds the branches' names for clients, copies of waiting mail, and automatic failover.
-const Level uint32 = 8
+// Level 9 stores each removal of messages as its own value.
+const Level uint32 = 9
 
 type kindInfo struct {
 	name string
