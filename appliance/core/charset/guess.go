@@ -47,7 +47,8 @@ func decodeWord(word []byte, table *charmap.Charmap) []rune {
 	return letters
 }
 
-// guess returns the single-byte encoding in which the words of data look most like words.
+// guess returns the single-byte encoding in which the words of data look most like words. The Go ports of chardet and of
+// ICU's detector are no substitute: they misread most lists of Central European names, and lack the DOS 850 and 852 code pages.
 func guess(data []byte) string {
 	words := sampleWords(data)
 	preferred := centralOrWestern(words)

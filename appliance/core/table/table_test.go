@@ -41,6 +41,7 @@ func TestText(t *testing.T) {
 		"a,b\n\"Bob\" Smith,d":                "1:a|b 2:\"Bob\" Smith|d",
 		"\"a,b\";\n\n\"c,d\";":                "1:a|b 3:c|d",
 		"a,b,,,,,,\nc,d,,,,,,":                "1:a|b 2:c|d",
+		"\"A B\" <a@x>\n\"C D\" <c@x>":        "1:\"A B\" <a@x> 2:\"C D\" <c@x>", // encoding/csv merges these lines
 		"a,b\nc,d,,,e":                        "line 2: more than 4 cells in a row",
 		"a" + strings.Repeat(",", 20_000):     "line 1: more than 4 cells in a row",
 		"a,b\nc," + strings.Repeat("x", 31):   "line 2: more than 30 bytes in a cell",

@@ -48,7 +48,7 @@ func TestCredentialsInAWorkbookWithASheetOfNotes(t *testing.T) {
 	}
 }
 
-func TestCredentialsThatVersion15Accepted(t *testing.T) {
+func TestCredentialsInIrregularLists(t *testing.T) {
 	for text, want := range map[string]string{
 		"anna;a,b,c\nboris;d,e,f\n":                      "anna/a,b,c\nboris/d,e,f",
 		"anna,a;b|c\td\n":                                "anna/a;b|c\td",

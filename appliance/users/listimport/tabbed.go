@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// requoteTabbed rewrites the quotation marks of a tab-separated list as RFC 4180 requires. Release 1.5 accepted stray ones there, as in
-// "a"b", and took one after a space literally. Any other file is returned as it is, and so is a list with a line break in a value.
+// requoteTabbed rewrites the quotation marks of a tab-separated list as RFC 4180 requires. A password in such a list may have a stray
+// one, as in "a"b", or begin with a space and a quotation mark. Any other file is returned as it is, and so is a list with a line break
+// in a value.
 func requoteTabbed(data []byte) []byte {
 	isBinary := bytes.IndexByte(data, 0) >= 0 // a workbook, or UTF-16
 	if isBinary || firstSeparator(data) != '\t' {
