@@ -241,9 +241,6 @@ func (a *app) printArchiveCheck(v apitypes.ArchiveCheck) error {
 	if len(v.Unreachable) > 0 {
 		fmt.Fprintf(a.Err, "No response from %s.\n", apitypes.FormatList(v.Unreachable))
 	}
-	if len(v.Outdated) > 0 {
-		fmt.Fprintf(a.Err, "The version at %s reports neither progress nor earlier results.\n", apitypes.FormatList(v.Outdated))
-	}
 	if slices.ContainsFunc(v.Archives, func(x apitypes.VerifiedArchive) bool { return len(x.Problems) > 0 }) {
 		return &ExitError{Code: 1}
 	}

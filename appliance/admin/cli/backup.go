@@ -148,7 +148,7 @@ The numbers count points, not days, so none expires while an office makes no bac
 		})})
 	bucketFlags(on, &access)
 	on.Flags().Var(&budget, "verify-budget", "how much of the bucket the drills may read back in a month; 20G at first, 0 for nothing")
-	on.Flags().BoolVar(&compress, "compress", false, "compress backups to a bucket; Posthouse 1.4 and older cannot restore them")
+	on.Flags().BoolVar(&compress, "compress", false, "compress backups to a bucket")
 	on.Flags().Var(&lock, "lock", "keep the backups in a bucket locked against deletion for this long, such as 30d, or off")
 	on.Flags().StringVar(&via, "via", "", "master candidate that copies the backups to the bucket (default: the storing office, or this one)")
 	on.Flags().BoolVar(&newKey, "new-key", false, "replace a lost backup key; all mail is backed up again with the new key")
@@ -351,7 +351,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 				return err
 			}
 		}
-		if r.IsEarlier() { // nothing else needs confirmation, and an older node cannot say so
+		if r.IsEarlier() { // nothing else needs confirmation
 			if err := api.Restore.Confirm(c.Context(), n, r); err != nil {
 				return err
 			}

@@ -48,9 +48,6 @@ column shows:
 					}
 					add(o.Office, o.Source, names, until)
 				}
-				for _, office := range s.Outdated {
-					add(office, "unknown (older version)", "-", "-")
-				}
 				for _, office := range s.Unreachable {
 					add(office, "not responding", "-", "-")
 				}

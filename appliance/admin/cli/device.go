@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -28,9 +27,6 @@ func (a *app) showDevice() *cobra.Command {
 		}
 		a.printKeyExchange(d)
 		found, err := api.DeviceTLSFailures.Call(c.Context(), n, apitypes.DeviceRef{Name: d.Name})
-		if errors.Is(err, api.ErrUnknownPath) { // the office runs an older version
-			return nil
-		}
 		for _, f := range found.Failures {
 			fmt.Fprintf(a.Out, "\nTLS failed at %s (%s from %s to %s):\n%s %s\n", f.At.Format("2006-01-02 15:04"), printable(f.Protocol),
 				printable(f.Address), f.Office, f.Text, f.NextStep)

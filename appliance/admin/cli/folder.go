@@ -52,9 +52,6 @@ Deleting it ends the sharing.`,
 					return err
 				}
 				fmt.Fprintf(a.Out, said, args[2], f.Folder, args[0])
-				for _, office := range f.Outdated {
-					fmt.Fprintf(a.Out, "%s runs an older version. Its users will see the folder once it is updated.\n", office)
-				}
 				return nil
 			})}
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -91,9 +90,6 @@ func (a *app) printLegalHolds(ctx context.Context, n *api.Client, q apitypes.Hol
 	}
 	if len(list.Unreachable) > 0 {
 		fmt.Fprintf(a.Err, "No response from %s.\n", apitypes.FormatList(list.Unreachable))
-	}
-	if len(list.Outdated) > 0 {
-		fmt.Fprintf(a.Err, "The version at %s copies no mailbox for a hold. Update it.\n", strings.Join(list.Outdated, ", "))
 	}
 	fmt.Fprintln(a.Out, "Nothing in the archive expires while a legal hold exists.")
 	return nil

@@ -347,9 +347,7 @@ func (r *importRun) importMailbox(ctx context.Context, request apitypes.ImportRe
 			fmt.Fprintln(r.Out, printable("Skipped: "+line))
 		}
 	}
-	// Older offices use the second wording.
-	s.Error = strings.NewReplacer("specify its fingerprint:", "add --fingerprint", "name its fingerprint:",
-		"add --fingerprint").Replace(s.Error)
+	s.Error = strings.ReplaceAll(s.Error, "specify its fingerprint:", "add --fingerprint")
 	return s, s.AsError("import")
 }
 

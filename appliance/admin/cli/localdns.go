@@ -64,7 +64,7 @@ func (a *app) printDNSConfig(o apitypes.OfficeLocalUse, server string) error {
 func (a *app) printLocalUse(use apitypes.LocalUse, showsAllEntries bool) error {
 	err := a.print(use, "OFFICE GIVEN-NAME LOCAL DETOUR REMOTE STATE", func(add func(...any)) {
 		for _, o := range use.Offices {
-			if o.Reason == apitypes.UseUnreachable || o.Reason == apitypes.UseOutdated {
+			if o.Reason == apitypes.UseUnreachable {
 				add(o.Office, dash(o.GivenName), "-", "-", "-", describeLocalUse(o))
 			} else {
 				add(o.Office, dash(o.GivenName), o.LocalUsers, o.DetouredUsers, o.RemoteUsers, describeLocalUse(o))
@@ -99,7 +99,6 @@ func describeLocalUse(o apitypes.OfficeLocalUse) string {
 		apitypes.UseNoSignIns:   "no sign-in from its network",
 		apitypes.UseNoAddress:   "its public address is unknown",
 		apitypes.UseUnreachable: "not responding",
-		apitypes.UseOutdated:    "older version",
 	}[o.Reason]
 }
 
@@ -133,7 +132,7 @@ func localDNSAdvice(o apitypes.OfficeLocalUse) (lines []string) {
 
 func explainMissingEntry(o apitypes.OfficeLocalUse) string {
 	if o.LocalName == "" {
-		return fmt.Sprintf("%s has no name for clients yet. It gets one when all offices run the current version.", o.Office)
+		return fmt.Sprintf("%s has no name for clients yet.", o.Office)
 	}
 	return fmt.Sprintf("The local address of %s is not known. In its local DNS server, point %s to the address of its machine.",
 		o.Office, o.LocalName)

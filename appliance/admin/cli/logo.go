@@ -34,7 +34,7 @@ func (a *app) logo() *cobra.Command {
 				fmt.Fprintf(a.Out, "The logo has %d × %d pixels (%s).\n", logo.Width, logo.Height, apitypes.FormatSize(int64(logo.Bytes)))
 			}
 			if len(logo.MissingAt) > 0 {
-				fmt.Fprintf(a.Out, "Not yet received, or not supported by an older version, at: %s.\n", strings.Join(logo.MissingAt, ", "))
+				fmt.Fprintf(a.Out, "Not yet received at: %s.\n", strings.Join(logo.MissingAt, ", "))
 			}
 			return nil
 		})})

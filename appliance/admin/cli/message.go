@@ -71,9 +71,6 @@ func (a *app) printPreview(p apitypes.RemovalPreview) error {
 	for _, f := range p.Forwards {
 		a.line(printable(fmt.Sprintf("%s has forwarded it out of the company, to %s.", f.User, f.To)))
 	}
-	if len(p.Older) > 0 {
-		fmt.Fprintf(a.Err, "An older version, which cannot search or remove, runs at %s.\n", strings.Join(p.Older, ", "))
-	}
 	a.warnIncomplete(p.Unreachable)
 	return nil
 }
@@ -148,7 +145,6 @@ func (a *app) printRemoval(r apitypes.MessageRemoval) {
 	lineIf(len(r.Reclaimed) > 0, "Erased before the undo: %s", strings.Join(r.Reclaimed, ", "))
 	lineIf(len(r.Confirmed) > 0, "Confirmed by: %s", strings.Join(r.Confirmed, ", "))
 	lineIf(len(r.Pending) > 0, "Not confirmed yet: %s", strings.Join(r.Pending, ", "))
-	lineIf(len(r.Older) > 0, "Only after an update: %s", strings.Join(r.Older, ", "))
 	lineIf(r.Held > 0, "Put on hold for external recipients: %d; see posthouse queue list", r.Held)
 	lineIf(!r.UndoUntil.IsZero(), "To undo until %s: posthouse message undo %s", apitypes.FormatTime(r.UndoUntil, now), r.ID)
 	lineIf(!r.UndoUntil.IsZero(), "To see who has read it: posthouse message search --sender '%s' --since %dd", sender,

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -20,11 +19,11 @@ func (a *app) showOffice(c *cobra.Command, n *api.Client, args []string) error {
 		return err
 	}
 	health, err := api.OfficeHealth.Call(c.Context(), n, m.Name)
-	if err != nil && !errors.Is(err, api.ErrUnknownPath) { // the service may not have restarted since an update
+	if err != nil {
 		return err
 	}
 	machine, err := api.Machine.Call(c.Context(), n, m.Name)
-	if err != nil && !errors.Is(err, api.ErrUnknownPath) {
+	if err != nil {
 		return err
 	}
 	return a.print(struct {

@@ -67,7 +67,7 @@ func loadOfficeNeeds(ctx context.Context, n *api.Client, office string) (o offic
 	}
 
 	internet, err := api.Internet.Call(ctx, n, apitypes.InternetRequest{Office: o.Office})
-	if err != nil { // the records of an unreachable or older office are still known
+	if err != nil { // the records of an unreachable office are still known
 		o.PortsError = err.Error()
 	}
 	o.LocalAddress, o.TCPPorts, o.UDPPort = internet.LocalAddress, internet.TCPPorts, internet.UDPPort

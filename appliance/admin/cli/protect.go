@@ -325,7 +325,7 @@ func (r *protectRun) printProtection(p apitypes.PlannedProtection) {
 }
 
 // leadToProtection names the undecided protections before DNS records that include an MX record to publish. prefix begins
-// each line. A node that cannot tell, such as an older one, prints nothing.
+// each line. A node that cannot tell prints nothing.
 func (a *app) leadToProtection(ctx context.Context, n *api.Client, records []apitypes.DNSRecord, prefix string) {
 	if !slices.ContainsFunc(records, func(r apitypes.DNSRecord) bool { return r.Type == "MX" && r.State != apitypes.RecordOK }) {
 		return

@@ -262,8 +262,6 @@ func (a *app) printReplicas(list apitypes.Replicas) error {
 			}
 			if o.FirstCopy != nil {
 				state += " " + describeCopyProgress(o.FirstCopy)
-			} else if o.State == apitypes.ReplicasCopying && o.TotalBytes > 0 { // the office runs an older version
-				state += fmt.Sprintf(" %s of %s", apitypes.FormatSize(o.CopiedBytes), apitypes.FormatSize(o.TotalBytes))
 			}
 			complete := o.Mailboxes - len(o.Incomplete)
 			if complete > 0 {

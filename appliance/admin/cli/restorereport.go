@@ -153,9 +153,6 @@ func (a *app) printRestoreReport(r apitypes.RestoreReport, skipped []string) {
 func findRestoreReport(ctx context.Context, n *api.Client, office string, backupTime time.Time) (
 	report apitypes.RestoreReport, ok bool, err error) {
 	list, err := api.RestoreReports.Call(ctx, n)
-	if errors.Is(err, api.ErrUnknownPath) { // the running node is older than this command
-		return report, false, nil
-	}
 	list.Reports = slices.DeleteFunc(list.Reports, func(r apitypes.RestoreReport) bool { return r.IsRevert })
 	isOther := func(r apitypes.RestoreReport) bool { return !r.BackupTime.Equal(backupTime) }
 	if same := slices.DeleteFunc(slices.Clone(list.Reports), isOther); len(same) > 0 {

@@ -42,11 +42,6 @@ func (a *app) rulesFlags(c *cobra.Command) func(ctx context.Context, n *api.Clie
 			return false, nil
 		}
 		got, err := api.ChangeMailRules.Call(ctx, n, r)
-		later := r.CalendarOnly != nil || cmp.Or(r.InternalAutoReply, r.AutoReplyAudience, r.From) != nil
-		if e, refused := errors.AsType[*apitypes.Error](err); refused && e.Code == "request" && later {
-			return true, apitypes.Errorf(apitypes.Usage, "request",
-				"The office that hosts %s runs an older version that does not support all of these settings. Update that office first.", address)
-		}
 		if err != nil {
 			return true, err
 		}
@@ -89,8 +84,6 @@ func forwarded(r apitypes.MailRules) string {
 // describeRules returns the "rules" row of user show, or "" if the user has no rules.
 func describeRules(s apitypes.RuleSummary) string {
 	switch {
-	case s.Outdated:
-		return "unknown: " + s.Office + " runs an older version, which applies rules even while sign-in is disabled"
 	case s.Unreachable:
 		return "unknown: " + s.Office + " is unreachable"
 	case s.Count == 0:
@@ -168,8 +161,7 @@ ID that posthouse user entry remove and posthouse user entry transfer take.`,
 			References  []userEntry          `json:"references"`
 			Unchecked   []string             `json:"unchecked_offices,omitempty"` // offices whose references are missing
 		}{}
-		// The node may still be running an older version than this program.
-		if all.UserDetails, err = api.UserDetails.Call(c.Context(), n, u.Address); err != nil && !errors.Is(err, api.ErrUnknownPath) {
+		if all.UserDetails, err = api.UserDetails.Call(c.Context(), n, u.Address); err != nil {
 			return err
 		}
 		all.User = u
@@ -185,8 +177,7 @@ ID that posthouse user entry remove and posthouse user entry transfer take.`,
 			all.Rules, mail, vacation, text = &r, forwarded(r), onVacation(r), r.AutoReply
 			invitations = invitedBy(r)
 			if all.RuleSummary, err = api.RuleSummary.Call(c.Context(), n, u.Address); err != nil {
-				all.RuleSummary = apitypes.RuleSummary{Office: u.Home, Outdated: errors.Is(err, api.ErrUnknownPath)}
-				all.RuleSummary.Unreachable = !all.RuleSummary.Outdated
+				all.RuleSummary = apitypes.RuleSummary{Office: u.Home, Unreachable: true}
 			}
 		} else if refused && e.Code == "node.plain" {
 			mail, vacation = "not shown", "not shown"

@@ -118,9 +118,6 @@ func (a *app) printReview(r apitypes.AccountReview) {
 	for _, office := range r.Unconfirmed {
 		offices = append(offices, office+" has not confirmed. It applies the change by itself when it reconnects.")
 	}
-	for _, office := range r.Outdated {
-		offices = append(offices, office+" runs an older version, which only blocks sign-in. It applies the rest after its update.")
-	}
 	for _, m := range r.Mail {
 		state := map[bool]string{true: "on hold", false: "waiting"}[m.IsHeld]
 		if m.IsForward {

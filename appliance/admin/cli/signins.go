@@ -79,9 +79,6 @@ func (a *app) printSignIns(list apitypes.SignInList) error {
 	if list.NextPage != "" {
 		fmt.Fprintln(a.Err, "There are older entries. To list them all, add --limit 0.")
 	}
-	if len(list.Outdated) > 0 {
-		fmt.Fprintf(a.Err, "An older version, which keeps no sign-in history, runs at %s.\n", apitypes.FormatList(list.Outdated))
-	}
 	a.warnIncomplete(list.Unreachable)
 	return nil
 }

@@ -47,9 +47,6 @@ temporarily rejected, and sent on means forwarded.`,
 			if t.IsLimited {
 				fmt.Fprintln(a.Err, "Only the newest matches are shown. Narrow the search to see the others.")
 			}
-			if len(t.Outdated) > 0 {
-				fmt.Fprintf(a.Err, "An older version, which does not record the From address, runs at %s.\n", apitypes.FormatList(t.Outdated))
-			}
 			a.warnIncomplete(t.Unreachable)
 			return nil
 		})})
