@@ -49,7 +49,7 @@ func chooseAddresses(o Options) (addresses, error) {
 	return a, err
 }
 
-// findPorts selects random ports. Released versions reject the keys pop3s and ldaps, so the demo leaves them out, and
+// findPorts selects random ports. The configuration has no keys pop3s and ldaps, so it
 // picks a port for IMAPS from which a node derives the other two.
 func (a *addresses) findPorts() error {
 	host := loopback.Host(a.prefix, firstOfficeHost)

@@ -117,7 +117,7 @@ func (a *app) writeSupportReport(ctx context.Context, d doctor.Deps, found []doc
 	report, err := api.SupportReport.Call(ctx, d.Node, api.None{})
 	if err != nil {
 		stored, readErr := logs.ReadStored(d.Config.DataDir, regularFiles{}.Read)
-		report = supportreport.WithoutNode(d.Config, a.version, stored, err)
+		report = supportreport.WithoutNode(d.Config, a.version, stored)
 		if readErr != nil {
 			report.Notes = append(report.Notes, fmt.Sprintf("The stored warnings and errors cannot be read: %v.", readErr))
 		}

@@ -4,7 +4,6 @@ package activity
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -188,10 +187,7 @@ func callOffice[Q, R any](ctx context.Context, h part.Host, x *domain.Node, op a
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	result, err = op.Call(ctx, h.Offices.APIClient(ctx, x), request)
-	switch {
-	case errors.Is(err, api.ErrUnknownPath):
-		return result, apitypes.Errorf(apitypes.Conflict, "activity.older", "The version at the office %s cannot measure its lines.", x.Name)
-	case err != nil && ctx.Err() != nil:
+	if err != nil && ctx.Err() != nil {
 		return result, errSilent
 	}
 	return result, err

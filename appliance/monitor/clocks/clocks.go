@@ -111,7 +111,7 @@ func ConfirmedNow(ctx context.Context, h part.Host, server apitypes.Machine) (ti
 	return times[(len(times)-1)/2], true
 }
 
-// poll sets differing and isDisputed, and returns the largest difference. Offices that are unreachable or older do not count.
+// poll sets differing and isDisputed, and returns the largest difference. Offices that are unreachable do not count.
 func (m *monitor) poll(ctx context.Context) (largest time.Duration) {
 	m.comparedAt, m.comparedWall, m.differing = time.Now(), m.h.Now(), nil
 	agreeing := 0

@@ -3,6 +3,7 @@ package connections
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"posthouse/appliance/core/api"
@@ -37,16 +38,12 @@ func (s *Service) find(ctx context.Context, q apitypes.DisconnectRequest) (x sel
 
 // missingError explains why no connection was closed, or returns nil if every office has responded.
 func missingError(missing apitypes.MissingOffices) error {
-	switch {
-	case len(missing.Unreachable) > 0:
-		return apitypes.Errorf(apitypes.Unavailable, "connections.unreachable",
-			"No connection was found, but there was no response from %s. Try again later.", strings.Join(missing.Unreachable, ", "))
-	case len(missing.Outdated) > 0:
-		return apitypes.Errorf(apitypes.Unavailable, "connections.older",
-			"No connection was found, but offices on older versions do not report their connections. Update %s first.",
-			strings.Join(missing.Outdated, ", "))
+	offices := slices.Concat(missing.Unreachable, missing.Outdated)
+	if len(offices) == 0 {
+		return nil
 	}
-	return nil
+	return apitypes.Errorf(apitypes.Unavailable, "connections.unreachable",
+		"No connection was found, but there was no response from %s. Try again later.", strings.Join(offices, ", "))
 }
 
 func (s *Service) confirm(ctx context.Context, q apitypes.DisconnectRequest) (apitypes.Confirmation, error) {

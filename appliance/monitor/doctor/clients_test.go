@@ -132,7 +132,7 @@ func TestABranchIsJudgedByTheNameThatUsersAreGiven(t *testing.T) {
 		{"it has no name", func(d *doctor) {
 			d.setup.OfficeLocalUse = apitypes.OfficeLocalUse{GivenName: sharedName}
 			d.internalRecord = nil
-		}, "when all offices run the current version"},
+		}, "from the master"},
 		{"it has no local entry", func(d *doctor) {
 			d.Resolver = known{hosts: map[string][]string{branchName: {"192.0.2.7"}}}
 		}, "resolve " + branchName + " to 192.168.2.10"},

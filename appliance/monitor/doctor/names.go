@@ -69,7 +69,7 @@ func (s *clientSetup) sentElsewhere(check string) Finding {
 	f := noted(check).WithText("This office's users are given the name %s, which it cannot serve, so they have no mail "+
 		"during an Internet outage.", s.GivenName)
 	if s.BranchName == "" {
-		return f.WithNext("It gets a name of its own when all offices run the current version.")
+		return f.WithNext("It gets a name of its own from the master.")
 	}
 	return f.WithNext("Its own name, %s, needs its public alias (posthouse domain dns) and its local entry (posthouse local-dns).",
 		s.BranchName)

@@ -58,13 +58,6 @@ func (s *Service) State() (_ apitypes.InternetState, isDeclined bool) {
 
 	hasSent := !known.SentAt.IsZero()
 	hasReceived := !known.ReceivedAt.IsZero()
-	for _, x := range s.state.Members() {
-		if s.isOlder(x) { // it may carry all the mail without saying so
-			hasSent = hasSent || s.d.IsGateway(x)
-			hasReceived = hasReceived || x.MX
-		}
-	}
-
 	isDeclined = isUnwanted.Get(s.state)
 	switch {
 	case hasSent && hasReceived:
@@ -77,15 +70,6 @@ func (s *Service) State() (_ apitypes.InternetState, isDeclined bool) {
 		return apitypes.InternetReceiveOnly, isDeclined
 	}
 	return apitypes.InternetUnproven, isDeclined
-}
-
-// isOlder reports whether an office runs a version that publishes no evidence and accepts no reply at its host name.
-func (s *Service) isOlder(x *domain.Node) bool {
-	if !s.hasOtherVersion(x) {
-		return false
-	}
-	_, hasPublished := s.h.Store.Publisher().Get(x.ID, PublicationKind)
-	return !hasPublished
 }
 
 func (s *Service) hasOtherVersion(x *domain.Node) bool {
@@ -264,7 +248,8 @@ func (s *Service) publish(ctx context.Context) error {
 
 	own := ownEvidence.Get(s.h.LastStatus)
 	members := s.state.Members()
-	isNeeded := own != (evidence{}) || slices.ContainsFunc(members, s.hasOtherVersion) // see isOlder
+	// 1.6 takes an office with another version and no publication for an old one.
+	isNeeded := own != (evidence{}) || slices.ContainsFunc(members, s.hasOtherVersion)
 	if !isNeeded || len(members) < 2 {
 		return nil
 	}

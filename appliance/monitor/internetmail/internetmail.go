@@ -7,7 +7,6 @@ package internetmail
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"sync"
 	"time"
@@ -125,18 +124,10 @@ func callOffice[Q, R any](ctx context.Context, h part.Host, x *domain.Node, op a
 	ctx, cancel := context.WithTimeout(ctx, officeTimeout)
 	defer cancel()
 	result, err = op.Call(ctx, h.Offices.APIClient(ctx, x), request)
-	switch {
-	case errors.Is(err, api.ErrUnknownPath):
-		return result, errOlderOffice(x)
-	case err != nil && ctx.Err() != nil:
+	if err != nil && ctx.Err() != nil {
 		return result, errSilent
 	}
 	return result, err
-}
-
-func errOlderOffice(x *domain.Node) error {
-	return apitypes.Errorf(apitypes.Conflict, "internet.older", "The version at the office %s cannot test Internet mail.", x.Name).
-		WithNext("Update that office first.")
 }
 
 // describe implements api.Internet.

@@ -106,9 +106,6 @@ func (s *Service) replyDomain(ctx context.Context, self *domain.Node) (string, e
 
 	relay := slices.IndexFunc(offices, func(x *domain.Node) bool { return s.state.IsRelay(x.ID) })
 	receiver := offices[max(relay, 0)]
-	if s.isOlder(receiver) {
-		return "", errOlderOffice(receiver)
-	}
 	return mesh.DomainKey(receiver.Host), nil
 }
 

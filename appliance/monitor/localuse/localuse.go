@@ -191,8 +191,6 @@ func (s *Service) describe(office *domain.Node, a answer) apitypes.OfficeLocalUs
 func (s *Service) judge(office *domain.Node, a answer) (apitypes.LocalUseState, apitypes.LocalUseReason) {
 	_, hosted := s.state.UserCount(office.ID)
 	switch {
-	case errors.Is(a.err, peer.ErrOlder):
-		return apitypes.UseUnknown, apitypes.UseOutdated
 	case a.err != nil:
 		return apitypes.UseUnknown, apitypes.UseUnreachable
 	case a.Detoured > 0:

@@ -192,14 +192,13 @@ func TestUnknownOfficesSayWhy(t *testing.T) {
 	c.ofPlzen() // an earlier answer must not stand in for an unreachable office
 	c.plzen.IsCutOff.Store(true)
 	c.open(c.hq.AddOffice("brno", false), "192.168.3.10", "2001:db8:3::10")
-	c.hq.AddOffice("older", false)
 	c.hq.AddUnverifiedOffice("unverified")
 
 	var got []string
 	for _, o := range c.report(c.hq, apitypes.LocalUseRequest{AllowCached: true}) {
 		got = append(got, o.Office+" "+string(o.State)+" "+string(o.Reason))
 	}
-	want := []string{"brno unknown no-users", "hq unknown no-sign-ins", "older unknown outdated", "plzen unknown unreachable"}
+	want := []string{"brno unknown no-users", "hq unknown no-sign-ins", "plzen unknown unreachable"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

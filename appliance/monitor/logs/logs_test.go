@@ -145,17 +145,10 @@ func TestWholeAddressFindsOnlyItsEntries(t *testing.T) {
 	log.Info("a", "login", "anna@company.test")
 	log.Info("b", "login", "joanna@company.test")
 
-	hq := parttest.NewOffice(t)
-	s.Host = hq.Host()
-	hq.AddOffice("older", true).Serve(part.Part{Ops: []api.Route{
-		api.SearchOfficeLog.Handle(func(ctx context.Context, _ apitypes.LogSearch) (apitypes.Log, error) {
-			return s.searchLocal(ctx, apitypes.LogSearch{Text: "anna@"})
-		}),
-	}})
-
+	s.Host = parttest.NewOffice(t).Host()
 	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
 	found, err := s.Search(ctx, apitypes.LogSearch{Text: "anna@company.test"})
-	if err != nil || len(found.Entries) != 2 || found.Entries[0].Message+found.Entries[1].Message != "aa" {
+	if err != nil || len(found.Entries) != 1 || found.Entries[0].Message != "a" {
 		t.Errorf("found %+v, %v", found.Entries, err)
 	}
 }

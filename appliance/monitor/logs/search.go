@@ -46,9 +46,7 @@ func (s Service) Search(ctx context.Context, q apitypes.LogSearch) (apitypes.Log
 	}
 	out.MissingOffices, err = api.Collect(ctx, s.Offices, q.Office,
 		func(ctx context.Context, c *api.Client) (apitypes.Log, error) {
-			found, err := api.SearchOfficeLog.Call(ctx, c, q)
-			found.Entries = slices.DeleteFunc(found.Entries, f.isNearMiss)
-			return found, err
+			return api.SearchOfficeLog.Call(ctx, c, q)
 		},
 		func(ctx context.Context) (apitypes.Log, error) { return s.searchLocal(ctx, q) },
 		func(office string, found apitypes.Log) { merge(&out, office, found, f.limit) })
@@ -134,11 +132,6 @@ func (f filter) matches(e entry) bool {
 		return false
 	}
 	return f.words.IsEmpty() || f.words.Matches(e.message+" "+e.details)
-}
-
-// isNearMiss reports whether an older office has found e only because it has a longer address than the one searched for.
-func (f filter) isNearMiss(e apitypes.LogEntry) bool {
-	return f.words.IsNearMiss(e.Message + " " + e.Details)
 }
 
 // parseLevel returns slog.LevelInfo and false for an unknown name.

@@ -89,9 +89,6 @@ func (m *Monitor) describe(ctx context.Context, office string) (apitypes.Machine
 		ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 		defer cancel()
 		facts, err := api.Machine.Call(ctx, m.h.Offices.APIClient(ctx, x), "")
-		if errors.Is(err, api.ErrUnknownPath) {
-			return apitypes.Machine{Office: x.Name, WhyUnknown: "The installed version does not report on the operating system."}, nil
-		}
 		if err == nil {
 			facts.Office = x.Name
 			return shorten(facts), nil

@@ -194,7 +194,6 @@ func TestOtherOfficesAreDescribedOrUnknown(t *testing.T) {
 		return m
 	}
 	check(hq, "hq", "This server does not report")
-	check(hq, "zlin", "The installed version does not report")
 	check(zlin, "", "")
 	check(zlin, "hq", "branch-only")
 	zlin.Serve(zlin.Part())

@@ -2,7 +2,6 @@ package meshhealth
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -15,7 +14,6 @@ import (
 
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
-	"posthouse/transport/link"
 )
 
 // service sends a report and closes the stream. There is no request.
@@ -42,16 +40,12 @@ const (
 type cached struct {
 	report  report
 	askedAt time.Time
-	// refusedBy identifies the run of an older version, which is not asked again because it logs each refusal.
-	refusedBy string
 }
 
 type fetch struct {
 	office mesh.Member
 	done   chan<- struct{} // has room for a value
 }
-
-func runOf(x mesh.Member) string { return x.Version + " " + x.Since.String() }
 
 // collect returns the latest report of each office that has one, after fetching those that are due. focus is the
 // office to prefer, or 0.
@@ -96,7 +90,7 @@ func (m *Monitor) takeDue(own report, focus mesh.NodeID) (due []mesh.Member) {
 		if m.offices[x.ID] == nil {
 			m.offices[x.ID] = new(cached)
 		}
-		return x.ID == view.Self || !isOnline(x) || m.offices[x.ID].refusedBy == runOf(x)
+		return x.ID == view.Self || !isOnline(x)
 	})
 	cost := time.Duration(fetchBytes+linkBytes*len(view.Members)) * time.Second / bytesPerSecond
 	round := cost * time.Duration(len(others))
@@ -159,11 +153,7 @@ func (m *Monitor) update(ctx context.Context, x mesh.Member) error {
 	r, err := m.download(ctx, x.ID)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch c := m.offices[x.ID]; {
-	case c == nil: // it has been removed
-	case errors.Is(err, link.ErrNoService):
-		c.report, c.refusedBy = report{}, runOf(x)
-	case err == nil:
+	if c := m.offices[x.ID]; c != nil && err == nil { // c is nil if the office has been removed
 		r.asOf = m.h.Now()
 		c.report = r
 	}

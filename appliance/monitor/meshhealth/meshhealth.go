@@ -74,7 +74,7 @@ func New(h part.Host, d Deps) *Monitor {
 func (m *Monitor) Part() part.Part {
 	serve := func(ctx context.Context, c *link.Conn) error { return m.serve(ctx, c, c.Peer()) }
 	return part.Part{Name: "mesh", Ops: []api.Route{api.MeshHealth.Handle(m.DescribeMesh), api.OfficeHealth.Handle(m.describeOffice)},
-		// Registering early ensures that only an older version refuses the stream.
+		// 1.6 takes an office that refuses the stream for an old one, and does not ask it again.
 		Services: []part.Service{{Name: service, Serve: serve, RegisterEarly: true, AdmitsUnverified: true}},
 		Run:      []func(context.Context) error{m.runFetches, m.logOutages},
 		// An office that fails while no page is open should still have a last report.

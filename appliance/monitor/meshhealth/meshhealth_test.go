@@ -34,7 +34,6 @@ type testOffice struct {
 	*Monitor
 	queued     []queue.DestRow
 	flows      metrics.Flows
-	isOlder    bool
 	isReverted bool
 	isHanging  atomic.Bool // it accepts streams, but never responds
 	requests   atomic.Int64
@@ -79,9 +78,7 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 			},
 			Dial: func(ctx context.Context, to mesh.NodeID, _ string) (net.Conn, error) {
 				x := all[to-1]
-				if x.requests.Add(1); x.isOlder {
-					return nil, link.ErrNoService
-				}
+				x.requests.Add(1)
 				client, server := net.Pipe()
 				if !x.isHanging.Load() {
 					wg.Go(func() { x.serve(ctx, server, o.ID) })
@@ -123,7 +120,6 @@ func TestUnreachableOfficeKeepsItsLastReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := newMesh(t, 4)
 		hq := all[0]
-		all[3].isOlder = true
 		first := hq.summary(t, 1)
 		toHQ := apitypes.OfficeLink{To: "hq", Route: "direct", RTTMillis: 9}
 		if first.FreeDiskBytes != 101 || len(first.Links) != 3 || first.Links[0] != toHQ {
@@ -146,9 +142,6 @@ func TestUnreachableOfficeKeepsItsLastReport(t *testing.T) {
 		}
 		if !hq.health(t, all[1].Name).IsOld || hq.health(t, all[2].Name).IsOld {
 			t.Error("only the dead office's report is old")
-		}
-		if got := hq.summary(t, 3); !got.AsOf.IsZero() || len(got.Links) != 0 || all[3].requests.Load() != 1 {
-			t.Errorf("the older office was asked %d times and has %+v", all[3].requests.Load(), got)
 		}
 	})
 }

@@ -38,9 +38,6 @@ func (o *Monitor) callOffice(ctx context.Context, office string, call func(conte
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	err = call(ctx, o.h.Offices.APIClient(ctx, x))
-	if errors.Is(err, api.ErrUnknownPath) {
-		return false, apitypes.Errorf(apitypes.Unavailable, "office.older", "%s runs an older version and must be updated first.", x.Name)
-	}
 	if _, isRefusal := errors.AsType[*apitypes.Error](err); err != nil && !isRefusal {
 		return false, apitypes.Errorf(apitypes.Unavailable, "office.away", "%s is not responding.", x.Name)
 	}

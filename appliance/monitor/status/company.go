@@ -125,7 +125,7 @@ func (o *Monitor) publish(ctx context.Context) error {
 	return nil
 }
 
-// others returns the reports of the other offices. Older versions publish none.
+// others returns the reports of the other offices.
 func (o *Monitor) others() (out []OfficeReport) {
 	for _, x := range o.h.Company.State().Members() {
 		if x.ID == o.h.Offices.Self() {

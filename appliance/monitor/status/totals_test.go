@@ -21,7 +21,7 @@ func TestCompanyTotalsUseOnlyCurrentAndPlausibleCounts(t *testing.T) {
 	}
 	queued, quarantined := companyTotals(Report{Queue: Backlog{Messages: 1}, Quarantined: 2}, []OfficeReport{
 		office(`{"v":1,"queue":{"messages":10},"quarantined":20}`, 0),
-		office(`{"v":1}`, 0), // an older version
+		office(`{"v":1}`, 0), // a report without totals
 		office(`{"v":1,"queue":{"messages":100},"quarantined":200}`, time.Hour),
 		office(`{"v":1,"queue":{"messages":-5},"quarantined":9000000000000000000}`, 0),
 	}, now)

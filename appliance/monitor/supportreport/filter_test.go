@@ -62,7 +62,7 @@ func TestChecksThatQuoteAServerAreFiltered(t *testing.T) {
 func TestReportWithoutNodeHasTheNewestEntries(t *testing.T) {
 	stored := make([]apitypes.LogEntry, 2*maxEntriesPerOffice)
 	stored[len(stored)-1] = apitypes.LogEntry{At: time.Now(), Message: "newest"}
-	log := WithoutNode(&config.Config{}, "1.6", stored, errors.New("refused")).Offices[0].Log
+	log := WithoutNode(&config.Config{}, "1.6", stored).Offices[0].Log
 	if len(log) != maxEntriesPerOffice || !strings.HasSuffix(log[len(log)-1], "newest") {
 		t.Errorf("%d entries, ending with %q", len(log), log[len(log)-1])
 	}

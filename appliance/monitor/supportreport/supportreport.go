@@ -5,7 +5,6 @@ package supportreport
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -91,17 +90,13 @@ func (s *Service) create(ctx context.Context, _ api.None) (apitypes.SupportRepor
 	wg.Wait()
 
 	for i, x := range others {
-		switch {
-		case errors.Is(errs[i], peer.ErrOlder):
-			report.Outdated = append(report.Outdated, x.Name)
-			report.Notes = append(report.Notes, x.Name+" is missing, because it runs an older version.")
-		case errs[i] != nil:
+		if errs[i] != nil {
 			report.Unreachable = append(report.Unreachable, x.Name)
 			report.Notes = append(report.Notes, x.Name+" is missing, because it is unreachable or did not respond.")
-		default:
-			parts[i].Name = x.Name // an office cannot speak for another
-			report.Offices = append(report.Offices, parts[i])
+			continue
 		}
+		parts[i].Name = x.Name // an office cannot speak for another
+		report.Offices = append(report.Offices, parts[i])
 	}
 	return report, nil
 }
@@ -175,21 +170,17 @@ func newOffice(cfg *config.Config, version string) apitypes.ReportedOffice {
 	return apitypes.ReportedOffice{Name: cfg.Name, Host: cfg.Host, Version: version, Platform: platform}
 }
 
-// WithoutNode returns the report of an office whose node has not provided one, for the reason in err. stored holds its log
-// entries, oldest first.
-func WithoutNode(cfg *config.Config, version string, stored []apitypes.LogEntry, err error) apitypes.SupportReport {
+// WithoutNode returns the report of an office whose node has not provided one. stored holds its log entries, oldest first.
+func WithoutNode(cfg *config.Config, version string, stored []apitypes.LogEntry) apitypes.SupportReport {
 	office := newOffice(cfg, version)
 	recent := stored[max(0, len(stored)-maxEntriesPerOffice):]
 	office.Log = lines(recent, maxEntriesPerOffice, newFilter(cfg, apitypes.Status{}, nil).logEntry)
 
-	note := "Posthouse is not running or did not respond"
-	if errors.Is(err, api.ErrUnknownPath) {
-		note = "The running Posthouse is older than this command"
-	}
+	const note = "Posthouse is not running or did not respond, so this report has only the checks and the stored warnings and errors."
 	return apitypes.SupportReport{
 		Notice:    Notice,
 		CreatedAt: time.Now().UTC(),
-		Notes:     []string{note + ", so this report has only the checks and the stored warnings and errors."},
+		Notes:     []string{note},
 		Offices:   []apitypes.ReportedOffice{office},
 	}
 }

@@ -22,7 +22,6 @@ func TestReportNamesTheMissingOffices(t *testing.T) {
 	}
 	hq := parttest.NewOffice(t)
 	serve(hq.AddOffice("brno", false))
-	hq.AddOffice("older", true)
 	hq.AddOffice("cut", false).IsCutOff.Store(true)
 
 	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
@@ -30,7 +29,7 @@ func TestReportNamesTheMissingOffices(t *testing.T) {
 	if err != nil || len(report.Offices) != 2 || report.Offices[1].Name != "brno" {
 		t.Fatalf("%+v, %v", report, err)
 	}
-	if !slices.Equal(report.Outdated, []string{"older"}) || !slices.Equal(report.Unreachable, []string{"cut"}) {
+	if !slices.Equal(report.Unreachable, []string{"cut"}) {
 		t.Errorf("missing: %+v", report.MissingOffices)
 	}
 }

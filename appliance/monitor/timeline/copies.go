@@ -168,7 +168,7 @@ func (s *Service) storeCopies(ctx context.Context, offices []*domain.Node, batch
 	return next
 }
 
-// fetch returns the most complete batch that the sources have. An office that is starting or older has none.
+// fetch returns the most complete batch that the sources have. An office that is starting has none.
 func (s *Service) fetch(ctx context.Context, office mesh.NodeID, sources []mesh.NodeID, since int64) (best batch) {
 	now := s.h.Now()
 	since = min(max(since, now.Add(-hours.keep).Unix()), now.Unix())

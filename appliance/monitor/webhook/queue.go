@@ -216,7 +216,7 @@ func (s *Service) check(ctx context.Context, n notification) (isPosted bool, riv
 			continue
 		}
 		r, err := checkCall.Local(s.serveCheck).Do(ctx, s.h.Offices, x.ID, checkRequest{alertmail.KeyOf(n.Condition)})
-		if err != nil { // it is unreachable or older; a duplicate call is better than none
+		if err != nil { // a duplicate call is better than none
 			continue
 		}
 		if r.IsPosting && x.ID != s.h.Offices.Self() && (rival == 0 || x.ID < rival) {

@@ -85,8 +85,6 @@ var cases = []struct {
 		"brno cut users.detoured problem local-dns brno"},
 	{"no sign-in", func(c company) { c.brno.Local = apitypes.OfficeLocalUse{Reason: apitypes.UseNoSignIns} },
 		"brno cut users.no-sign-ins unknown local-dns brno"},
-	{"an older office", func(c company) { c.brno.Local = apitypes.OfficeLocalUse{Reason: apitypes.UseOutdated} },
-		"brno cut users.outdated unknown"},
 	{"no report", func(c company) { c.brno.Local = apitypes.OfficeLocalUse{} }, "brno cut users.unknown unknown"},
 	{"a report from before an outage", func(c company) { c.brno.DownSince = earlier },
 		"brno cut users.unreachable unknown inspect-office brno"},
@@ -161,7 +159,7 @@ var cases = []struct {
 	{"an empty queue", func(company) {}, "hq destroyed queued.none ok"},
 	{"queued mail", func(c company) { c.hq.Waiting.Queued = 3 }, "hq destroyed queued.waiting warning queue hq"},
 	{"quarantined mail", func(c company) { c.hq.Waiting.Quarantined = 1 }, "hq destroyed queued.quarantined warning quarantine hq"},
-	{"an older office's queue", func(c company) { c.brno.Waiting = nil }, "brno destroyed queued.unknown unknown"},
+	{"an unknown queue", func(c company) { c.brno.Waiting = nil }, "brno destroyed queued.unknown unknown"},
 	{"an unreachable queue", func(c company) { c.brno.Waiting, c.brno.DownSince = nil, earlier },
 		"brno destroyed queued.unreachable unknown inspect-office brno"},
 

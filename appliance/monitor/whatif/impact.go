@@ -139,7 +139,7 @@ func describeInternetMail(incoming, outgoing apitypes.Answer, hasObstacle, isAlo
 		sentences = append(sentences, phrase.New("Mail to the Internet still leaves."))
 	case outgoing.Level == problem:
 		sentences = append(sentences, phrase.New("Mail to the Internet waits."))
-	case outgoing.Level == unknown: // an older office does not report its connections
+	case outgoing.Level == unknown:
 		sentences = append(sentences, phrase.New("It is not confirmed that mail to the Internet leaves through %s.", outgoing.Remedy.Office))
 	case outgoing.Level == warning:
 		sentences = append(sentences, outgoing.Phrase())

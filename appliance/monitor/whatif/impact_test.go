@@ -66,7 +66,7 @@ func TestImpactOfEachSituation(t *testing.T) {
 		{name: "all branches of a single candidate", change: func(c company) { c.star(); lose(c.plzen, c.praha, c.brno) }, want: mayFlow},
 		{name: "a single office without Internet", change: func(c company) { c.alone(); c.hq.IsOffline = true }, hasObstacle: true,
 			want: "!Mail to the Internet waits."},
-		{name: "an older office takes over", change: func(c company) {
+		{name: "an untested office takes over", change: func(c company) {
 			replaceMaster(c)
 			c.plzen.HasConnected, c.plzen.SMTPPort = false, PortUntested
 		}, want: "Mail from the Internet goes to plzen, whose port 25 has not been tested. " +

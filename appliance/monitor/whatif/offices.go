@@ -59,8 +59,6 @@ func (f fault) usersWhileCut() apitypes.Answer {
 		return advise("users.detoured", problem, text, localDNS)
 	case local.Reason == apitypes.UseNoSignIns:
 		return advise("users.no-sign-ins", unknown, phrase.New("No user has connected from its own network recently."), localDNS)
-	case local.Reason == apitypes.UseOutdated:
-		return answer("users.outdated", unknown, phrase.New("How its users connect is unknown: it runs an older version."))
 	}
 	return answer("users.unknown", unknown, phrase.New("How its users connect is unknown: it has not responded."))
 }

@@ -233,7 +233,7 @@ func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
 	return o
 }
 
-// waitingAt returns nil if the office is unreachable or older.
+// waitingAt returns nil if the office is unreachable.
 func (s *Service) waitingAt(ctx context.Context, office mesh.NodeID) *apitypes.WaitingMail {
 	waiting, err := countWaiting.Local(s.serveWaiting).Do(ctx, s.h.Offices, office, peer.None{})
 	if err != nil {
