@@ -19,23 +19,12 @@ func withBucket(c apitypes.Confirmation, now apitypes.Backup, r apitypes.BackupC
 		now.Bucket.URL)
 }
 
-// withCompression adds to the confirmation of a backup change that compression begins or ends.
+// withCompression adds to the confirmation of a backup change that compression ends.
 func withCompression(c apitypes.Confirmation, now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {
 	isOn := now.Bucket != nil && now.Bucket.IsCompressed
-	willBeOn := isOn
-	if r.Compress != nil {
-		willBeOn = *r.Compress
-	}
-	willBeOn = willBeOn && apitypes.IsBucketURL(r.To)
-
-	switch {
-	case r.To == "" || willBeOn == isOn:
+	staysOn := apitypes.IsBucketURL(r.To) && (r.Compress == nil || *r.Compress)
+	if r.To == "" || !isOn || staysOn {
 		return c
-	case willBeOn:
-		if c.Text == "" {
-			c = apitypes.Confirmf("The offices will compress what they add to their backups.").WithAction("Compress the backups")
-		}
-		return c.WithLine("Posthouse 1.4 and older cannot restore compressed backups, or continue them in the bucket.")
 	}
 
 	if c.Text == "" {

@@ -7,14 +7,14 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-func TestOnlyAChangeOfCompressionIsConfirmed(t *testing.T) {
+func TestOnlyTheEndOfCompressionIsConfirmed(t *testing.T) {
 	const bucket = "s3://offsite/mail"
 	for _, c := range []struct {
 		isOn   bool
 		change apitypes.BackupChange
 		want   string
 	}{
-		{false, apitypes.BackupChange{To: bucket, Compress: new(true)}, "1.4 and older cannot restore"},
+		{false, apitypes.BackupChange{To: bucket, Compress: new(true)}, ""},
 		{false, apitypes.BackupChange{To: bucket, Compress: new(false)}, ""},
 		{true, apitypes.BackupChange{To: bucket}, ""},
 		{true, apitypes.BackupChange{To: bucket, Compress: new(false)}, "again at full size"},

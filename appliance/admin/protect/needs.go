@@ -169,11 +169,6 @@ func (e *estimator) estimateReplicas(p *assessment) {
 		p.note(findingf("Replicas need a second office.").WithNext("They are proposed when one has joined."))
 		return
 	}
-	if outdated := e.names(func(o office) bool { return o.isOutdated }); len(outdated) > 0 {
-		p.fail(findingf("Replicas require every office to run a current version of Posthouse.").
-			WithNext("Update %s first.", apitypes.FormatList(outdated)))
-		return
-	}
 
 	for _, o := range e.offices {
 		stored := e.replicaBytes(o)

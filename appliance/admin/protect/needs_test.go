@@ -61,8 +61,6 @@ func TestEstimates(t *testing.T) {
 			want: []string{"hq: 450.0 GB of disk space", "hq: 2.0 GB of memory"}},
 		"no candidate has room": {protection: "replicas", change: func(_, plzen *office) { plzen.replicasAt = "" }, isBlocked: true,
 			want: []string{"!No master candidate that responds has 15.0 GB free for the replicas of the office plzen."}},
-		"an older office": {protection: "replicas", change: func(_, plzen *office) { plzen.isOutdated = true }, isBlocked: true,
-			want: []string{"Update plzen first."}},
 		"backups include the replicas": {protection: "backups", want: []string{"hq: 12.0 GB of disk", "plzen: 60.0 GB of disk"}},
 		"backups without replicas":     {protection: "backups", declined: "replicas", want: []string{"plzen: 50.0 GB of disk"}},
 		"a small disk": {protection: "backups", change: func(_, plzen *office) { plzen.freeBytes = 20 * gib }, isBlocked: true,

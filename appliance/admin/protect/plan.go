@@ -20,7 +20,6 @@ type office struct {
 	canStore    bool // it is neither a relay server nor unverified
 	keepsCopies bool // it can store the replicas and archives of others
 	isMaster    bool
-	isOutdated  bool // its version has no replicas
 
 	isMeasured  bool // it has reported mailBytes and freeBytes
 	mailBytes   int64
@@ -129,7 +128,6 @@ func (s *Service) measureOffices(ctx context.Context, backups apitypes.Backup) (
 			canStore:    placement.Check(state, x.ID) == nil,
 			keepsCopies: placement.CanKeepCopies(state, x),
 			isMaster:    x.ID == s.h.Offices.Master(),
-			isOutdated:  x.Level < replicas.RequiredLevel,
 			isMeasured:  isMeasured,
 			mailBytes:   u.MailBytes,
 			freeBytes:   u.FreeBytes,

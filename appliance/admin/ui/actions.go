@@ -188,8 +188,8 @@ func (s *Server) acts() map[string]action {
 		"directory-add": s.addDirectory, "directory-set": s.changeDirectory, "directory-sync": s.syncDirectory,
 		"directory-delete": simple(s, "/people/directories", api.DeleteDirectory),
 		"group-put":        s.putGroup, "group-delete": s.deleteObject(groupKind, api.DeleteGroup),
-		"group-join": s.changeMember(true), "group-quit": s.changeMember(false),
-		"alias-add": s.putAlias(api.CreateAlias), "alias-set": s.putAlias(api.ChangeAlias),
+		"group-join": s.joinGroup,
+		"alias-add":  s.putAlias(api.CreateAlias), "alias-set": s.putAlias(api.ChangeAlias),
 		"alias-delete": s.deleteObject(aliasKind, api.DeleteAlias),
 
 		"shared-add": s.changeShared(api.CreateSharedMailbox), "shared-set": s.changeShared(api.ChangeSharedMailbox),
@@ -219,7 +219,7 @@ func (s *Server) acts() map[string]action {
 		"old-mail-schedule": s.changeImportSchedule, "old-mail-deletions": s.decideImportDeletions, "old-mail-cutover": s.startCutover,
 		"old-mail-accept": s.acceptCutoverItem,
 		"office-new":      s.changeNewPeople, "office-set": s.changeOffice, "office-name": s.nameOffice, "office-host": s.changeOfficeHost,
-		"office-stolen": s.sayStolen, "stolen-letters": s.stolenLetters, "office-replace": s.replaceOffice,
+		"office-stolen": s.sayStolen, "stolen-letters": s.stolenLetters,
 		"twin-choose": s.chooseTwin, "twin-decline": simple(s, "/system", api.DeclineTwin),
 		"node-drain": s.drainOffice, "node-resume": s.resumeOffice, "recover": s.recoverOffice,
 		"node-lead":   simple(s, "/system", api.TransferMaster),
@@ -239,11 +239,10 @@ func (s *Server) acts() map[string]action {
 	}
 }
 
-// limit reads the mailbox quota from the form. An empty field "largest" means 0, but an empty field "quota", which older pages
-// use, means no change.
+// limit reads the mailbox quota from the form. An empty field means 0, and an absent one means no change.
 func limit(r *http.Request) (*int64, error) {
 	if !r.PostForm.Has("largest") {
-		return megabytes(r, "quota")
+		return nil, nil
 	}
 	if given(r, "largest") == nil {
 		return new(int64), nil

@@ -9,7 +9,6 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/mesh/identity"
 )
 
@@ -99,15 +98,6 @@ func (s *Server) addOffice(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: addOfficePath + "?token=" + t.ID, Quiet: true}, nil
 }
 
-// addJoinToken serves the form of released versions, whose response contains the command.
-func (s *Server) addJoinToken(ctx context.Context, r *http.Request) (done, error) {
-	t, err := api.CreateToken.Call(ctx, s.node, apitypes.TokenRequest{BranchOnly: r.PostFormValue("member") != ""})
-	return done{Back: addOfficePath, Lines: []string{newJoinCommand(t).text},
-		Text: i18n.Text("Run this command on the new office's server within 24 hours.") + " " +
-			i18n.Text("Or open the new server's address in a browser (using https://) and select “Join existing offices”.") + " " +
-			i18n.Text("The command can be used once and will not be shown again.")}, err
-}
-
 func (s *Server) approveJoin(ctx context.Context, r *http.Request) (done, error) {
 	if err := s.checkJoinCode(ctx, r); err != nil {
 		return afterJoinDecision(r), err
@@ -127,20 +117,15 @@ func afterJoinDecision(r *http.Request) done {
 	return done{Back: "/"}
 }
 
-// checkJoinCode compares the typed code with that of the join request. The forms of earlier releases have no such field.
+// checkJoinCode compares the typed code with that of the join request.
 func (s *Server) checkJoinCode(ctx context.Context, r *http.Request) error {
-	code := ifPresent(r, "code")
-	if code == nil {
-		return nil
-	}
-
 	pending, err := api.PendingNodes.Call(ctx, s.node)
 	if err != nil {
 		return err
 	}
 
 	matches := func(p apitypes.PendingJoin) bool {
-		return p.ID == r.PostFormValue("id") && identity.SameCode(*code, p.Code)
+		return p.ID == r.PostFormValue("id") && identity.SameCode(r.PostFormValue("code"), p.Code)
 	}
 	if !slices.ContainsFunc(pending, matches) {
 		return errWrongJoinCode()

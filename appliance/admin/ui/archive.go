@@ -135,9 +135,6 @@ func (s *Server) searchArchive(ctx context.Context, b *archiveBody, r *http.Requ
 // checkArchive returns the state of the running or last verification, or nil if there was none.
 func (s *Server) checkArchive(ctx context.Context, starts bool) (*apitypes.ArchiveCheck, error) {
 	check, err := api.ArchiveVerification.Call(ctx, s.node, apitypes.ArchiveCheckRequest{Start: starts})
-	if err == nil && starts && len(check.Outdated) > 0 { // those offices verify only while the caller waits
-		check, err = api.VerifyArchive.Call(ctx, s.node)
-	}
 	if err != nil || len(check.Archives)+len(check.Running) == 0 {
 		return nil, err
 	}

@@ -62,7 +62,7 @@ func (s *Server) addDevice(ctx context.Context, r *http.Request) (done, error) {
 func (s *Server) putDevice(ctx context.Context, r *http.Request) (done, error) {
 	dropUnchanged(r)
 	d := apitypes.Device{Name: r.PostFormValue("name"), Network: strings.TrimSpace(r.PostFormValue("from")), Sender: s.address(ctx, r, "as")}
-	if r.PostForm.Has("has-tls") { // an unchecked box is absent, as it is from the request of an older page or script
+	if r.PostForm.Has("has-tls") { // an unchecked box is absent, as it is from a script's request
 		d.AllowsRSAKeyExchange = checkbox(r, "rsa-key-exchange")
 	}
 	saved, err := api.PutDevice.Call(ctx, s.node, d)

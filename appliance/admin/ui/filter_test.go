@@ -17,7 +17,7 @@ func TestFilterPage(t *testing.T) {
 		Offices: []apitypes.OfficeFilter{
 			{Office: "hq", ScannerStatus: apitypes.ScannerStatus{State: apitypes.ScannersWorking, Text: "rspamd and ClamAV are running"}},
 			{Office: "plzen", ScannerStatus: apitypes.ScannerStatus{State: apitypes.ScannersUnavailable, Text: "rspamd is <b>not</b> installed",
-				NextStep: "sudo apt install rspamd"}}}}
+				NextStep: "As root: apt install rspamd"}}}}
 	page := func(path string) string {
 		body, _ := io.ReadAll(browser(h, "GET", path, "", cookie).Body)
 		return string(body)

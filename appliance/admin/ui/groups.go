@@ -67,17 +67,10 @@ func (s *Server) putGroup(ctx context.Context, r *http.Request) (done, error) {
 	return groupKind.afterSave(cmp.Or(saved.Address, c.Address), c.New, err)
 }
 
-// changeMember adds a user to a group, or removes the user.
-func (s *Server) changeMember(in bool) action {
-	return func(ctx context.Context, r *http.Request) (done, error) {
-		who, c := r.PostFormValue("who"), apitypes.MembersChange{Group: r.PostFormValue("group")}
-		if in {
-			c.Add = []string{who}
-		} else {
-			c.Remove = []string{who}
-		}
-		return done{Back: person(who) + "#in-groups"}, api.ChangeMembers.Do(ctx, s.node, c)
-	}
+func (s *Server) joinGroup(ctx context.Context, r *http.Request) (done, error) {
+	who := r.PostFormValue("who")
+	c := apitypes.MembersChange{Group: r.PostFormValue("group"), Add: []string{who}}
+	return done{Back: person(who) + "#in-groups"}, api.ChangeMembers.Do(ctx, s.node, c)
 }
 
 // findPeople suggests users and groups for the beginning of a name; see people.js.

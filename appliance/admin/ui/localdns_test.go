@@ -20,7 +20,7 @@ func hostileLocalUse(context.Context, apitypes.LocalUseRequest) (apitypes.LocalU
 			LastDetourAt: time.Now(), GivenName: shared, LocalName: branch, BranchName: branch,
 			Record: &apitypes.LocalDNSRecord{Name: branch, Address: "192.168.2.10"}},
 		{Office: "praha", State: apitypes.UseUnknown, Reason: apitypes.UseUnreachable, GivenName: evil, LocalName: evil},
-		{Office: "brno", State: apitypes.UseUnknown, Reason: apitypes.UseOutdated, GivenName: shared},
+		{Office: "brno", State: apitypes.UseUnknown, Reason: apitypes.UseNoUsers, GivenName: shared},
 	}}, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -36,9 +35,6 @@ type queuedAt struct {
 }
 
 func (s *Server) queuePage(ctx context.Context, x *frame, r *http.Request) (err error) {
-	if strings.TrimSpace(r.FormValue("q")) != "" { // the trace's URL in earlier versions
-		return s.tracePage(ctx, x, r)
-	}
 	x.Title, x.Page, x.Command, x.JSON = "Queue", "mail", "posthouse queue list", "/api/v1/queue/company"
 	b := &queueBody{Only: r.URL.Query().Get("to")}
 	if b.Only == "" {

@@ -41,10 +41,8 @@ func (s *Server) loadRouteCards(ctx context.Context) (cards []routeCard, _ error
 func (s *Server) routeMailRoutes(mux router) {
 	d := done{Back: mailSettingsPath}
 	s.routeActions(mux, map[string]action{
-		"provider": func(ctx context.Context, r *http.Request) (done, error) { // released forms name no domain
-			c := routeChange(r)
-			c.Domain = cmp.Or(c.Domain, apitypes.DefaultRoute)
-			return done{Back: mailSettingsPath, Message: i18n.Text("Saved.")}, api.ChangeMailRoute.Do(ctx, s.node, c)
+		"provider": func(ctx context.Context, r *http.Request) (done, error) {
+			return done{Back: mailSettingsPath, Message: i18n.Text("Saved.")}, api.ChangeMailRoute.Do(ctx, s.node, routeChange(r))
 		},
 		"route-add": func(ctx context.Context, r *http.Request) (done, error) {
 			return d, api.AddMailRoute.Do(ctx, s.node, routeChange(r))

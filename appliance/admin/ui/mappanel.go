@@ -72,7 +72,7 @@ func bothEnds(office, peer string, f func(i int, request apitypes.LineRequest)) 
 	wg.Wait()
 }
 
-// activity returns no minutes if the office is unreachable or older.
+// activity returns no minutes if the office is unreachable.
 func (s *Server) activity(ctx context.Context, request apitypes.LineRequest) apitypes.Activity {
 	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
 	defer cancel()

@@ -14,10 +14,10 @@ import (
 	"posthouse/appliance/webapp/browsertest"
 )
 
-// activity has no figures for an office that is down, or for praha, which runs an older version.
+// activity has no figures for an office that is down, or for praha, which does not respond.
 func (m *fakeMesh) activity(_ context.Context, r apitypes.LineRequest) (a apitypes.Activity, err error) {
 	if m.isDown(r.Office) || r.Office == "praha" {
-		return a, apitypes.Errorf(apitypes.Conflict, "activity.older", "The version at the office %s cannot measure its lines.", r.Office)
+		return a, apitypes.Errorf(apitypes.Unavailable, "activity.office", "The office %s is not responding.", r.Office)
 	}
 	a.TotalMemoryBytes = 4 << 30
 	for i := range int64(50) {

@@ -44,16 +44,6 @@ func TestPartDrawerAndAccountMenuOnAPhone(t *testing.T) {
 	b.WaitVisible("[name=password]")
 }
 
-func TestPartOldLinksLandOnTheNewPages(t *testing.T) {
-	s, _ := newServer(t)
-	b, node := signedInBrowser(t, s)
-	for old, card := range map[string]string{"/system#backup": "#backup", "/system#replicas": "#replicas", "/system#updates": "#updates",
-		"/mail#filter": "#filter", "/system/office?name=hq#provider": "#smart-host"} {
-		b.Open(node.URL + old)
-		b.WaitVisible(card)
-	}
-}
-
 // The browser is in Prague.
 func TestPartAnotherTimeZoneIsPointedOut(t *testing.T) {
 	for name, isShown := range map[string]bool{"Europe/Vienna": false, "America/New_York": true} {

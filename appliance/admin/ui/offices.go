@@ -269,9 +269,3 @@ func (s *Server) stolenLetters(ctx context.Context, r *http.Request) (done, erro
 	}
 	return done{Back: "/people/letters?" + url.Values{"who": who}.Encode(), Quiet: true}, nil
 }
-
-// replaceOffice assigns the users of a lost office to another office.
-func (s *Server) replaceOffice(ctx context.Context, r *http.Request) (done, error) {
-	lost := r.PostFormValue("lost")
-	return done{Back: stolenPath(lost)}, api.ChangeNode.Do(ctx, s.node, apitypes.NodeChange{Name: r.PostFormValue("name"), Replaces: lost})
-}

@@ -222,12 +222,6 @@ func TestAddOfficeHonorsTheRoleAndKeepsTheSecretInItsSession(t *testing.T) {
 			t.Error("the command is not shown to exactly the session that created it")
 		}
 	}
-	for form, want := range map[string]apitypes.TokenRequest{"member=": {}, "member=yes": {BranchOnly: true}} {
-		body, _ := io.ReadAll(browser(h, "POST", "/act/token-add", form, cookie).Body)
-		if ops.offices.request != want || !strings.Contains(string(body), "posthouse join "+joinSecret+" --at hq.company.test") {
-			t.Errorf("the form of released versions with %s: %+v\n%s", form, ops.offices.request, body)
-		}
-	}
 }
 
 func TestSetupFilesAreDownloads(t *testing.T) {

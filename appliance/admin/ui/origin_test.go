@@ -13,12 +13,13 @@ func TestWithoutFetchMetadataTheOriginDecides(t *testing.T) {
 	s, ops := newServer(t)
 	h := s.PublicHandler()
 	cookie := login(t, h)
+	const form = "id=1&code=AB-CD"
 	for _, origin := range []string{"null", "https://example.net", "https://plzen.company.test"} {
-		if got := browser(h, "POST", "/act/approve", "id=7", cookie, "Origin", origin).StatusCode; got != 403 || ops.approved != "" {
+		if got := browser(h, "POST", "/act/approve", form, cookie, "Origin", origin).StatusCode; got != 403 || ops.approved != "" {
 			t.Errorf("form from %s: status %d, approved %q", origin, got, ops.approved)
 		}
 	}
-	if got := browser(h, "POST", "/act/approve", "id=7", cookie, "Origin", "https://hq.company.test").StatusCode; got != 303 {
+	if got := browser(h, "POST", "/act/approve", form, cookie, "Origin", "https://hq.company.test").StatusCode; got != 303 {
 		t.Errorf("own form: status %d", got)
 	}
 }

@@ -31,13 +31,13 @@ var functions = template.FuncMap{
 	"quoteName":  mime.QuoteName,
 	"withoutIDs": binding.DisplayText,
 	"bitRate":    apitypes.FormatBitRate,
-	// typed returns the command if a next step consists of one to run as root. Older offices use "sudo".
+	// typed returns the command if a next step consists of one to run as root.
 	"typed": func(s string) string {
 		command, ok := strings.CutPrefix(s, "As root: ")
-		if !ok && !strings.HasPrefix(s, "sudo ") {
+		if !ok {
 			return ""
 		}
-		return strings.ReplaceAll(strings.TrimPrefix(command, "sudo "), "&& sudo ", "&& ")
+		return command
 	},
 	// deleted reports whether an address stands in for a deleted user; readable hides the user's ID in it.
 	"deleted": binding.IsPlaceholder, "readable": binding.Display,

@@ -19,7 +19,7 @@ type phonesBody struct {
 }
 
 // IsIncomplete reports whether the phones of some users are unknown.
-func (b phonesBody) IsIncomplete() bool { return len(b.Unreachable)+len(b.Outdated) > 0 }
+func (b phonesBody) IsIncomplete() bool { return len(b.Unreachable) > 0 }
 
 func (s *Server) phonesPage(ctx context.Context, x *frame, r *http.Request) error {
 	all, err := api.CompanyPhones.Call(ctx, s.node)

@@ -11,7 +11,7 @@ import (
 )
 
 func manyPhones() apitypes.CompanyPhones {
-	all := apitypes.CompanyPhones{IsOn: true, Unreachable: []string{"praha"}, Outdated: []string{"brno"}}
+	all := apitypes.CompanyPhones{IsOn: true, Unreachable: []string{"praha"}}
 	for i := range 3000 {
 		phone := apitypes.Phone{ID: "A1", Name: "iPhone", State: apitypes.PhoneActive, LastSync: time.Now()}
 		all.Phones = append(all.Phones, apitypes.UserPhone{Phone: phone, Address: fmt.Sprintf("user%04d@x", i), Office: "hq"})
@@ -28,7 +28,7 @@ func TestPhoneList(t *testing.T) {
 	cookie := login(t, h)
 	for _, tc := range []struct{ query, want, unwanted string }{
 		{"", "1–100 of 3000", "user0100@x"},
-		{"", "brno are unknown", evil},
+		{"", "praha are unknown", evil},
 		{"offset=2900", "user2999@x", "Next page"},
 		{"q=blocked", "user0002@x", "user0003@x"},
 		{"q=nobody", "praha are unknown", "No results"},

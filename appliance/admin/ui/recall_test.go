@@ -16,7 +16,7 @@ func TestRecallSetting(t *testing.T) {
 	cookie := login(t, h)
 	for form, want := range map[string]*bool{
 		"recall=off": new(false), "recall=on": new(true), "recall=maybe": nil,
-		"time_zone=UTC": nil, // the form of an earlier version
+		"time_zone=UTC": nil, // another card's form
 	} {
 		ops.settings = apitypes.SettingsChange{}
 		browser(h, "POST", "/act/settings", form, cookie)

@@ -48,12 +48,9 @@ func (l replicaList) WithoutCopy() []apitypes.ReplicaStatus {
 type replicaStatus struct{ apitypes.ReplicaStatus }
 
 // CopiedPercent returns the progress of the initial copy of the office's mailboxes to their
-// replicas, from 0 to 100.
+// replicas, from 0 to 100. FirstCopy must be set.
 func (r *replicaStatus) CopiedPercent() int64 {
-	if p := r.FirstCopy; p != nil {
-		return 100 * p.CopiedBytes / max(p.TotalBytes, 1)
-	}
-	return min(100, 100*r.CopiedBytes/max(r.TotalBytes, 1))
+	return 100 * r.FirstCopy.CopiedBytes / max(r.FirstCopy.TotalBytes, 1)
 }
 
 // overviewReplicas returns the state of the replicas if it is available quickly. Otherwise a user's page

@@ -28,7 +28,7 @@ func newReportsServer(t *testing.T) *Server {
 				return apitypes.DomainReports{Advice: apitypes.DMARCAdvice{State: apitypes.DMARCNoReports}}, nil
 			}
 			return apitypes.DomainReports{Passed: 4210, Failed: 163, Reporters: []string{"reports@receiver.test"}, Unreadable: 2,
-				Outdated: []string{"brno"}, TLSSucceeded: 310, TLSFailed: 4,
+				TLSSucceeded: 310, TLSFailed: 4,
 				TLSFailures: []apitypes.ReportedTLS{{Type: "certificate-expired", Host: "hq.company.test", Detail: evil, Sessions: 4,
 					LastFailure: "2026-12-20"}},
 				Senders: []apitypes.ReportedSender{
@@ -48,7 +48,7 @@ func newReportsServer(t *testing.T) *Server {
 func TestDomainPageShowsReportsAsText(t *testing.T) {
 	s := newReportsServer(t)
 	checkPage(t, s, domainURL("company.test"), "4210 of 4373 messages passed DMARC.", "mail sent through newsletter.test would be",
-		"p=quarantine; rua=", "Your office", "mailbox: 2.", "runs at brno", "The certificate was refused.", evil)
+		"p=quarantine; rua=", "Your office", "mailbox: 2.", "The certificate was refused.", evil)
 	checkPage(t, s, domainURL("company.test")+"&alias=firma.test", "There are no DMARC reports", "There are no TLS reports", "!newsletter")
 	h := s.PublicHandler()
 	if page, _ := io.ReadAll(browser(h, "GET", domainURL("company.test"), "", login(t, h)).Body); strings.Contains(string(page), evil) {

@@ -56,14 +56,9 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 		return result, api.ChangeMailRules.Do(ctx, s.node, c)
 	}
 
-	// Older offices reject From, InternalAutoReply and AutoReplyAudience, so those are sent only when needed.
 	c.From = given(r, "from")
 	c.Until = given(r, "until")
-	if *internal != "" || r.PostForm.Has("had_internal_reply") {
-		c.InternalAutoReply = internal
-	}
-	if audience != rules.Everyone || *c.AutoReply == "" {
-		c.AutoReplyAudience = new(string(audience))
-	}
+	c.InternalAutoReply = internal
+	c.AutoReplyAudience = new(string(audience))
 	return result, api.ChangeMailRules.Do(ctx, s.node, c)
 }

@@ -16,9 +16,8 @@ func TestUserPageNamesForwardingRules(t *testing.T) {
 	for want, summary := range map[string]apitypes.RuleSummary{
 		"This user&#39;s rules forward some mail to private@example.org.":                      {Count: 1, ForwardsTo: private},
 		"Rules that forward mail to private@example.org are paused while sign-in is disabled.": {Count: 1, ForwardsTo: private, Paused: true},
-		"forwarding rules, if any, stay active until you update that office":                   {Outdated: true},
 	} {
-		ops.leaver, ops.ruleSummary = &apitypes.User{Address: "karel@x", Disabled: summary.Paused || summary.Outdated}, summary
+		ops.leaver, ops.ruleSummary = &apitypes.User{Address: "karel@x", Disabled: summary.Paused}, summary
 		page, _ := io.ReadAll(browser(h, "GET", "/people/edit?address=karel@x", "", cookie).Body)
 		if !strings.Contains(string(page), want) {
 			t.Errorf("the page lacks %q", want)

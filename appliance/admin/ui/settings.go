@@ -79,7 +79,7 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (d done, e
 		d.Back, _, _ = strings.Cut(e.current.url, "#")
 	}
 	dropUnchanged(r)
-	c := apitypes.SettingsChange{Smarthost: ifPresent(r, "smarthost"), ClientName: ifPresent(r, "client_name"), ACME: ifPresent(r, "acme"),
+	c := apitypes.SettingsChange{ClientName: ifPresent(r, "client_name"), ACME: ifPresent(r, "acme"),
 		Postmaster: ifPresent(r, "postmaster"), TimeZone: ifPresent(r, "time_zone"), Language: ifPresent(r, "language"),
 		AdminsFrom: ifPresent(r, "admins_from"), BaseAdminsFrom: baseList(r, "admins_from"), WebProxy: ifPresent(r, "web_proxy")}
 	c.GreetingDelaySeconds = wholeNumber(r, "greeting_delay")

@@ -110,8 +110,8 @@ func (s *Server) exportSignIns(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := "sign-ins"
-	if missing := append(list.Unreachable, list.Outdated...); len(missing) > 0 {
-		name += "-without-" + strings.Join(missing, "-")
+	if len(list.Unreachable) > 0 {
+		name += "-without-" + strings.Join(list.Unreachable, "-")
 	}
 	attach(w, "text/csv; charset=utf-8", name+".csv")
 	if err := writeSignIns(w, i18n.FromContext(r.Context()), s.timeZone(), list.SignIns); err != nil {

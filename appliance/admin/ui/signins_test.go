@@ -20,7 +20,7 @@ func signInRoutes() []api.Route {
 			if q.Page != "" {
 				return apitypes.SignInList{SignIns: []apitypes.SignIn{entry}, Unreachable: []string{"praha"}}, nil
 			}
-			return apitypes.SignInList{SignIns: []apitypes.SignIn{entry}, NextPage: "next", Outdated: []string{"brno"}}, nil
+			return apitypes.SignInList{SignIns: []apitypes.SignIn{entry}, NextPage: "next"}, nil
 		}),
 		api.UserSessions.Handle(func(_ context.Context, address string) (apitypes.UserSessions, error) {
 			return apitypes.UserSessions{Address: address, HasSecondFactor: true, LastSignIn: entry.At, Sessions: []apitypes.SignIn{entry}}, nil
@@ -45,7 +45,7 @@ func TestSignInHistoryAndItsExport(t *testing.T) {
 	h := s.PublicHandler()
 	cookie := login(t, h)
 	for path, texts := range map[string][]string{
-		signInsPath + "?outcome=failed": {"brno runs an older version", "outcome=failed&amp;page=next"},
+		signInsPath + "?outcome=failed": {"outcome=failed&amp;page=next"},
 		signInsPath + "?page=next":      {"praha did not respond", "Newest entries"},
 		signInsPath + "?since=x":        {"is not a valid date", `name="since"`},
 		karelsPage:                      {"last sign-in", "Two-factor on", "CalDAV/CardDAV, IMAP", "Never used", "/act/session-end"},
@@ -60,7 +60,7 @@ func TestSignInHistoryAndItsExport(t *testing.T) {
 	response := browser(h, "GET", signInsExportPath, "", cookie)
 	file, _ := io.ReadAll(response.Body)
 	name := response.Header.Get("Content-Disposition")
-	if strings.Count(string(file), ",'=1+1;'@x,") != 2 || !strings.HasSuffix(name, "sign-ins-without-praha-brno.csv") {
+	if strings.Count(string(file), ",'=1+1;'@x,") != 2 || !strings.HasSuffix(name, "sign-ins-without-praha.csv") {
 		t.Errorf("%s:\n%s", name, file)
 	}
 }

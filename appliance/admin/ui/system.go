@@ -22,7 +22,7 @@ func (s *Server) routeOffices(mux router) {
 	s.routeExpected(mux)
 	mux.HandleFunc("POST /act/support-report", s.downloadSupportReport)
 	mux.HandleFunc("GET "+branchStatusPath, s.branchStatusPage)
-	s.routeActions(mux, map[string]action{"office-add": s.addOffice, "token-add": s.addJoinToken,
+	s.routeActions(mux, map[string]action{"office-add": s.addOffice,
 		"token-revoke": simple(s, addOfficePath, api.RevokeToken), "approve": s.approveJoin, "refuse": s.rejectJoin})
 }
 

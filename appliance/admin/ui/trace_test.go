@@ -89,7 +89,7 @@ func TestMailPages(t *testing.T) {
 	if check(tracePath, "data-still", "Queue</span> <b>14</b>", "quarantine</span> <b>3</b>"); asked.Load() != nil {
 		t.Error("the empty form ran a search")
 	}
-	check("/mail?q=bank&days=30", `href="/mail/trace" aria-current`, "data-still", "Example Bank", "envelope sender: bounce-123@",
+	check(tracePath+"?q=bank&days=30", `href="/mail/trace" aria-current`, "data-still", "Example Bank", "envelope sender: bounce-123@",
 		"chose the folder “Bills”", "Only the newest matches", "posthouse trace &#39;bank&#39; --since 30d")
 	check(tracePath+"?sender=support", "<bdi>IT Support</bdi>", "/mail/remove?sender=%22IT%20Support%22&amp;")
 	check(tracePath+"?sender=nobody", "No messages found", "Sender: <b>nobody</b>", "did not respond: plzen", "?days=30&amp;sender=nobody")

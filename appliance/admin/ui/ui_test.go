@@ -26,7 +26,7 @@ func TestPagesShowHostileTextsAsTexts(t *testing.T) {
 	ops.references = apitypes.ReferenceList{References: oneOfEverything(evil, evil), Unreachable: []string{evil}}
 	h := s.PublicHandler()
 	cookie := login(t, h)
-	for _, path := range []string{"/devices", "/", "/mail", "/mail?q=x", "/mail/quarantine", "/mail/quarantine?at=plzen&id=7", "/people",
+	for _, path := range []string{"/devices", "/", "/mail", "/mail/trace?q=x", "/mail/quarantine", "/mail/quarantine?at=plzen&id=7", "/people",
 		"/people/edit?address=" + url.QueryEscape(evil), "/people/import", "/people/added?list=7",
 		"/people/letters?list=7", "/people/directories",
 		officeRestorePath, "/people/groups", "/people/mail?address=" + url.QueryEscape(evil), "/people/find?find=x",
@@ -110,11 +110,12 @@ func TestAForeignPageCannotPressAButton(t *testing.T) {
 	s, ops := newServer(t)
 	h := s.PublicHandler()
 	cookie := login(t, h)
-	if got := browser(h, "POST", "/act/approve", "id=7", cookie, "Sec-Fetch-Site", "cross-site").StatusCode; got != 403 || ops.approved != "" {
+	const form = "id=1&code=AB-CD"
+	if got := browser(h, "POST", "/act/approve", form, cookie, "Sec-Fetch-Site", "cross-site").StatusCode; got != 403 || ops.approved != "" {
 		t.Errorf("cross-site button: %d, approved %q", got, ops.approved)
 	}
-	if got := browser(h, "POST", "/act/approve", "id=7", cookie, "Sec-Fetch-Site", "same-origin").StatusCode; got != 303 ||
-		ops.approved != "7" {
+	if got := browser(h, "POST", "/act/approve", form, cookie, "Sec-Fetch-Site", "same-origin").StatusCode; got != 303 ||
+		ops.approved != "1" {
 		t.Errorf("own button: %d, approved %q", got, ops.approved)
 	}
 }
@@ -129,8 +130,8 @@ func TestWhatAFormHasAndLeavesEmptyCounts(t *testing.T) {
 			t.Errorf("%s: %+v", form, ops.group)
 		}
 	}
-	browser(h, "POST", "/act/settings", "smarthost=&client_name=&postmaster=&acme=&time_zone=&quota=", cookie)
-	if c := ops.settings; c.Smarthost == nil || c.ClientName == nil || c.Postmaster == nil || c.ACME == nil || c.TimeZone == nil ||
+	browser(h, "POST", "/act/settings", "client_name=&postmaster=&acme=&time_zone=", cookie)
+	if c := ops.settings; c.ClientName == nil || c.Postmaster == nil || c.ACME == nil || c.TimeZone == nil ||
 		c.Quota != nil {
 		t.Errorf("what was emptied stays: %+v", c)
 	}
@@ -285,7 +286,7 @@ func TestPagesShowOnlyWhatTheRoleMayDo(t *testing.T) {
 			}
 		}
 		if role != apitypes.CompanyAdmin {
-			if got := browser(h, "POST", "/act/approve", "id=7", cookie).StatusCode; got != 403 || ops.approved != "" {
+			if got := browser(h, "POST", "/act/approve", "id=1&code=AB-CD", cookie).StatusCode; got != 403 || ops.approved != "" {
 				t.Errorf("%s admits a node: %d", role, got)
 			}
 		}

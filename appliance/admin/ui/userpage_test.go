@@ -154,13 +154,13 @@ func TestUserPageFormsChangeOnlyTheirOwnSettings(t *testing.T) {
 	}{
 		{"forwarding-set", "forward_to=eva@x&keep_copy=yes", `"forward_to":"eva@x","keep_copy":true`, &ops.rulesChange},
 		{"forwarding-set", "forward_to=&keep_copy=yes", `"forward_to":"","keep_copy":false`, &ops.rulesChange},
-		// An older office rejects "from" and "vacation_colleagues".
-		{"auto-reply-set", "reply=Away&internal_reply=&from=&until=2199-01-01", `"vacation":"Away","until":"2199-01-01"`, &ops.rulesChange},
-		{"auto-reply-set", "reply=Away&had_internal_reply=yes", `"vacation":"Away","vacation_colleagues":""`, &ops.rulesChange},
+		{"auto-reply-set", "reply=Away&internal_reply=&from=&until=2199-01-01",
+			`"vacation":"Away","until":"2199-01-01","vacation_colleagues":"","vacation_to":""`, &ops.rulesChange},
 		{"auto-reply-set", "reply=&internal_reply=Away&until=2001-01-01", `"vacation":""`, &ops.rulesChange},
 		{"auto-reply-set", "internal_reply=Ill&audience=colleagues",
 			`"vacation":"","vacation_colleagues":"Ill","vacation_to":"colleagues"`, &ops.rulesChange},
-		{"auto-reply-set", "reply=Away&audience=colleagues&audience=contacts&audience=others", `"vacation":"Away"`, &ops.rulesChange},
+		{"auto-reply-set", "reply=Away&audience=colleagues&audience=contacts&audience=others",
+			`"vacation":"Away","vacation_colleagues":"","vacation_to":""`, &ops.rulesChange},
 		{"auto-reply-set", "reply=Away&audience=colleagues&end=yes", `"vacation":""`, &ops.rulesChange},
 		{"user-set", "do=add-send-as&send_as=b@x", `"add_send_as":["b@x"]`, &ops.userChange},
 		{"user-set", "largest=&job_title=Buyer&phone=", `"hidden":false,"titles":false,"quota":0,"title":"Buyer","phone":""`, &ops.userChange},

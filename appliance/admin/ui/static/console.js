@@ -2,22 +2,11 @@
 // Every page also works without it.
 
 /**
- * The cards that have moved to other pages. Bookmarks still name them, and the server never sees a fragment.
+ * The cards that have moved to other pages since 1.6, as "/path#card": "/new-path". Bookmarks still name them, and the
+ * server never sees a fragment.
  * @type {Record<string, string>}
  */
-const movedCards = {
-  "/system#backup": "/backups",
-  "/system#bucket": "/backups#bucket",
-  "/system#restore-points": "/backups#restore-points",
-  "/system#replicas": "/replicas",
-  "/system#copies": "/replicas",
-  "/system#office": "/system/add",
-  "/system#updates": "/updates",
-  "/system/office#copy-limit": "/replicas#copy-limit",
-  "/system/office#provider": "/settings/mail",
-  "/domain#certificate": "/domain/certificate",
-  "/mail#filter": "/mail/filter",
-};
+const movedCards = {};
 
 function followMovedCard() {
   const page = movedCards[location.pathname + location.hash];
