@@ -125,7 +125,6 @@ func TestSearchShowsCountAndFolders(t *testing.T) {
 	client.open("/webmail?find=bridge&skip=50").wantText("56 messages found")
 	client.wantText(`<span class="in">Plans</span>`)
 	client.open("/webmail?find=bridge+in:plans").wantText("1 message found")
-	client.open("/webmail?find=bridge&from=Ida+Hill&older_than=1y").wantText(`value="bridge from:&#34;Ida Hill&#34; older_than:1y"`)
 }
 
 func TestRestoreReturnsMessagesToTheirFolders(t *testing.T) {

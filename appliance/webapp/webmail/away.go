@@ -95,8 +95,8 @@ func (s *Webmail) postComposeAway(v *request) error {
 		}
 		code = http.StatusUnprocessableEntity
 	}
-	// A script that numbers its requests keeps the files. That of release 1.1 keeps them only after a failed save.
-	if f.edit.Uploads != nil && !f.Has("seq") && (code != http.StatusServiceUnavailable || !f.Has("script")) {
+	// A script that numbers its requests keeps the files.
+	if f.edit.Uploads != nil && !f.Has("seq") {
 		form.Error = strings.TrimSpace(form.Error + " " + v.Lang.T("Attach your files again."))
 	}
 	return s.renderAway(v, code, form)

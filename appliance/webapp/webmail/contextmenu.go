@@ -8,7 +8,7 @@ import (
 )
 
 // menuParam asks for the context menu of a mail page's conversation or, if none is open, of its folder. The request is also
-// a refresh, so that an older office, which ignores this parameter, marks nothing as read. See static/contextmenu.js.
+// a refresh, so that it marks nothing as read. See static/contextmenu.js.
 const menuParam = "menu"
 
 // folderMenu is the data of the "folder-menu" template.

@@ -100,7 +100,7 @@ func testMenuOfSelection(t *testing.T, b mailPageBrowser) {
 	b.chooseForRow("Mail 01", "Archive")
 	b.waitForNotice("2 messages archived")
 
-	// An older office does not render menus.
+	// A row whose menu cannot be loaded gets the toolbar's actions.
 	b.line.set(func(_ http.ResponseWriter, r *http.Request) bool {
 		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "menu=", "", 1)
 		return false

@@ -104,7 +104,7 @@ type draftCard struct {
 }
 
 func messageKey(m *access.Message) string {
-	if m.StableID.IsZero() { // the mailbox is at an older office
+	if m.StableID.IsZero() { // the message cannot be read
 		return m.ID.String()
 	}
 	return m.StableID.String()

@@ -28,29 +28,6 @@ func (f *formFixture) undo(confirmation formResponse) formResponse {
 	return f.do(r)
 }
 
-func TestFormOfThePreviousRelease(t *testing.T) {
-	f := newFormFixture(t)
-	form := url.Values{"id": {"1@company.test"}, "to": {"jan@example.net"}, "subject": {"Offer"}, "script": {"yes"}, "do": {"save"}}
-	var requests sync.WaitGroup
-	for range 8 { // the page receives none of the responses
-		requests.Go(func() { f.post(form, nil, "text", "One") })
-	}
-	requests.Wait()
-	f.post(form, nil, "text", "Two", "close", "yes").want(t, http.StatusOK, `id="kept"`)
-	f.wantDrafts("Two")
-
-	// A page that was opened before the update names the draft's message and its parts.
-	message := f.store(`\Drafts`, "Message-ID: <2@company.test>\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nOld\n"+
-		"--b\nContent-Type: application/pdf; name=a.pdf\n\npdf\n--b--\n").String()
-	old := []string{"id", "2@company.test", "draft", message, "keep", message + "/2"}
-	if r := f.post(form, nil, append(old, "text", "New")...).want(t, http.StatusOK, "a.pdf"); r.fields.Get("id") != "2@company.test" {
-		t.Errorf("the draft's ID became %s", r.fields.Get("id"))
-	}
-	f.post(form, nil, append(old, "text", "Stale")...).want(t, http.StatusOK, "saved as a separate draft", "a.pdf")
-	f.openTab("id=2@company.test").close()
-	f.wantDrafts("Two", "New file:a.pdf", "Stale file:a.pdf")
-}
-
 func TestUserIsToldWhatTheEditorCannotHoldOfADraft(t *testing.T) {
 	f := newFormFixture(t)
 	for want, body := range map[string]string{
@@ -239,8 +216,6 @@ func TestRefusalAtAnotherOfficeAsksOnlyForFilesThatAreLost(t *testing.T) {
 		isLost  bool
 	}{
 		{"without a script", []string{"do", "send"}, true},
-		{"of release 1.1, sending", []string{"do", "send", "script", "yes"}, true},
-		{"of release 1.1, saving", []string{"do", "save", "script", "yes"}, false},
 		{"with the script, sending", []string{"do", "send", "script", "yes", "seq", "1"}, false},
 	} {
 		body := f.post(f.get("/webmail/write?to=bor").fields, []formUpload{planUpload}, test.changes...).Body.String()

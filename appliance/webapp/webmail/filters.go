@@ -1,7 +1,6 @@
 package webmail
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 
@@ -68,21 +67,4 @@ func (p *readPage) Senders() (out []filter) {
 		}
 	}
 	return out
-}
-
-// filterFields are the fields of the filter form on the pages of released versions. Each becomes a search term of the same name.
-var filterFields = []string{"from", "to", "older_than"}
-
-// applyFilterForm adds the form's fields to a search, replacing terms of the same name.
-func applyFilterForm(find string, q url.Values) string {
-	terms := splitTerms(find)
-	for _, name := range filterFields {
-		value := quoteValue(q.Get(name))
-		if value == "" {
-			continue
-		}
-		terms = slices.DeleteFunc(terms, func(term string) bool { return strings.HasPrefix(term, name+":") })
-		terms = append(terms, name+":"+value)
-	}
-	return strings.Join(terms, " ")
 }

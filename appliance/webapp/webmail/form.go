@@ -100,16 +100,14 @@ func (s *Webmail) parseForm(v *request, f *postedForm) error {
 		d.From = from.Address
 	}
 	d.FromName, e.SharedNumber = from.Name, from.SharedNumber
-	e.HasOptions = f.Has("importance") // the script of an older office omits them
+	e.HasOptions = f.Has("importance")
 	d.SetOptions(compose.Options{Importance: access.Importance(f.Get("importance")), WantsReceipt: f.Get("receipt") != ""})
 
 	message, _ := access.ParseRef(f.Get("draft"))
 	e.Message, e.Base, e.Tab = message.ID, f.Get("rev"), f.Get("tab")
 	e.Sequence, _ = strconv.ParseUint(f.Get("seq"), 10, 64)
-	if !compose.IsValidID(e.Tab) { // a form of release 1.1
-		if e.Tab = newTab(); e.Message.UID == 0 {
-			e.Tab = "first" // only the page that chose the ID can post it without a message
-		}
+	if !compose.IsValidID(e.Tab) {
+		e.Tab = newTab()
 	}
 	f.parseBody()
 	for _, key := range f.Values["keep"] {

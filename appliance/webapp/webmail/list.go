@@ -18,8 +18,8 @@ import (
 
 const (
 	pageSize = 50 // messages on one page of a list
-	// parallelRows is the number of rows that are loaded concurrently. In a mailbox at an office that runs an older
-	// version, each row takes one or two round trips.
+	// parallelRows is the number of rows that are loaded concurrently. A row that was not prefetched from another
+	// office takes one or two round trips.
 	parallelRows = 16
 	maxRowNames  = 3 // correspondents named in a row
 )
@@ -101,7 +101,7 @@ func (s *Webmail) loadList(v *request, p *readPage) error {
 	if err != nil {
 		return err
 	}
-	p.order, p.found, p.highlighter, p.ResultCount = page.Order, page.Messages, newHighlighter(&q.Query), page.Total
+	p.order, p.found, p.highlighter, p.ResultCount = q.Order, page.Messages, newHighlighter(&q.Query), page.Total
 	if !page.HasMore {
 		p.ResultCount = p.Offset + len(page.Messages)
 	}

@@ -31,9 +31,9 @@ type location struct {
 }
 
 func parseLocation(q url.Values) location {
-	p := location{Search: applyFilterForm(q.Get("find"), q), Open: q.Get("open"), Expanded: q.Get("also")}
-	if folders := q["in"]; len(folders) > 0 { // to end a search, an older mail.js adds a field after that of the scope
-		p.Folder = folders[len(folders)-1]
+	p := location{Search: strings.Join(splitTerms(q.Get("find")), " "), Open: q.Get("open"), Expanded: q.Get("also")}
+	if q.Has("in") {
+		p.Folder = q.Get("in")
 	} else {
 		p.Scope = q.Get("scope")
 	}

@@ -7,7 +7,6 @@ import (
 )
 
 // panelParam selects a panel: a small page that panel.js shows as a dialog above the mail page.
-// Panels share the mail page's path, because an older office in front does not forward new ones.
 const panelParam = "panel"
 
 // showPage serves the mail page or one of its panels.

@@ -59,7 +59,7 @@ func (s *Webmail) proposal(v *request, m *message) *proposalCard {
 	if err != nil {
 		card.Problem = v.Lang.T(explainCopyError(err).text)
 	}
-	if proposal.State != schedule.ProposalOpen || proposal.Name == "" { // an older office does not name the object
+	if proposal.State != schedule.ProposalOpen {
 		return card
 	}
 

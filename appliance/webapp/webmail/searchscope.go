@@ -165,9 +165,6 @@ func mergePages(lists []access.Page, order access.Order, skip int) access.Page {
 	for _, l := range lists {
 		page.Total += max(l.Total, len(l.Messages))
 		page.HasMore, isCounted = page.HasMore || l.HasMore, isCounted && (!l.HasMore || l.Total > 0)
-		if l.Order != order { // an older office
-			page.Order = l.Order
-		}
 	}
 	for n := 0; ; n++ {
 		var next *access.Page

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A compose form asks for scheduling with one of these fields, and never with do=send or do=sure: an
-// office of release 1.1 ignores the fields and would send the message at once.
+// A compose form asks for scheduling with one of these fields.
 const (
 	// laterField is the field of the timePicker for the sending time.
 	laterField = "later"

@@ -20,7 +20,6 @@ type sharePage struct {
 	Colleagues []Person // the suggestions
 	Typed      string
 	Error      string
-	Outdated   string // the offices that must be updated before their users see the folder
 }
 
 // grantee is a user or group with whom a folder is shared.
@@ -46,12 +45,8 @@ func (s *Webmail) newSharePage(v *request, name string) (*sharePage, error) {
 }
 
 // shareURL returns the URL of a folder's sharePage.
-func shareURL(folder, outdated string) string {
-	q := url.Values{"folder": {folder}}
-	if outdated != "" {
-		q.Set("outdated", outdated)
-	}
-	return "/webmail/share?" + q.Encode()
+func shareURL(folder string) string {
+	return "/webmail/share?" + url.Values{"folder": {folder}}.Encode()
 }
 
 // share shows who has access to a folder.
@@ -60,7 +55,6 @@ func (s *Webmail) share(v *request) error {
 	if err != nil {
 		return err
 	}
-	p.Outdated = v.URL.Query().Get("outdated")
 	return s.renderShare(v, http.StatusOK, p)
 }
 
@@ -110,7 +104,7 @@ func (s *Webmail) changeSharing(v *request) error {
 		p.Error = v.Lang.T("Select a colleague from the list.")
 		return s.renderShare(v, http.StatusUnprocessableEntity, p)
 	}
-	result, err := s.d.Folders.ShareFolder(v.Context(),
+	_, err = s.d.Folders.ShareFolder(v.Context(),
 		apitypes.FolderShare{Owner: v.User.Address, Folder: p.Name, With: colleague.Address, Access: permission})
 	if e, refused := errors.AsType[*apitypes.Error](err); refused {
 		if p.Error = v.Lang.Render(e.TextPhrase()); e.Code == "folder.full" {
@@ -121,6 +115,6 @@ func (s *Webmail) changeSharing(v *request) error {
 	if err != nil {
 		return err
 	}
-	http.Redirect(v.ResponseWriter, v.Request, shareURL(p.Name, strings.Join(result.Outdated, ", ")), http.StatusSeeOther)
+	http.Redirect(v.ResponseWriter, v.Request, shareURL(p.Name), http.StatusSeeOther)
 	return nil
 }

@@ -12,7 +12,6 @@ func TestShareFolder(t *testing.T) {
 	client.open("/webmail/share?folder=Projects").wantText("No one has been added yet.")
 	client.press("/webmail/share", "folder", "Projects", "who", "karel", "may", "read").wantText("Select a colleague from the list.")
 	client.press("/webmail/share", "folder", "Projects", "who", "maly", "may", "read").wantText("Petr Malý <small>Can view</small>")
-	client.wantText("These offices run an older version of Posthouse: plzen.")
 	client.open("/webmail/folders").wantText(`<em class="tag">shared</em>`)
 	client.press("/webmail/share", "folder", "Projects", "who", "petr@company.test", "may", "").wantText("No one has been added yet.")
 	for _, folder := range []string{"Trash", "Drafts", "Nowhere"} {

@@ -55,11 +55,6 @@ func (o sortOrder) searchOrder(use mailstore.SpecialUse) access.Order {
 // SortTitle returns the label of the sort menu: the order that the rows are in.
 func (p *readPage) SortTitle() string { return p.lang.T(orderTitles[p.order]) }
 
-// IsSortUnsupported reports whether the mailbox is at an older office, which ignored the requested order.
-func (p *readPage) IsSortUnsupported() bool {
-	return p.order != p.Sort.searchOrder(p.folders[p.Folder].Use)
-}
-
 // SortLinks returns the entries of the sort menu. Each leads to the first page.
 func (p *readPage) SortLinks() (links []filter) {
 	for _, o := range sortOrders {

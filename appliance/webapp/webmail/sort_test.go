@@ -1,16 +1,13 @@
 package webmail
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"posthouse/appliance/users/portal"
 	"posthouse/mailstore"
-	"posthouse/mailstore/access"
 	"posthouse/mesh"
 )
 
@@ -89,32 +86,6 @@ func TestSortCoversAllPages(t *testing.T) {
 		if got := append(rowSubjects(first), rowSubjects(second)...); !slices.Equal(got, want) {
 			t.Errorf("by %s: %v", order, got)
 		}
-	}
-}
-
-// unsortedMail is a mailbox at an office that does not know Query.Order.
-type unsortedMail struct{ access.Mail }
-
-func (m unsortedMail) Search(ctx context.Context, folder string, q access.Query, skip, limit int) (access.Page, error) {
-	q.Order = access.NewestFirst
-	return m.Mail.Search(ctx, folder, q, skip, limit)
-}
-
-func TestSortAtOlderOfficeIsReported(t *testing.T) {
-	base, mail, _ := newWebmail(t, func(d *fakes) {
-		open := d.Mail
-		d.Mail = func(ctx context.Context, user portal.User) (access.Mail, error) {
-			mail, err := open(ctx, user)
-			return unsortedMail{mail}, err
-		}
-	})
-	f := mailPageFixture{t: t, url: base, mail: mail}
-	f.storeSortable(inbox)
-	page := f.get("/webmail?sort=oldest", "en")
-	wantRows(t, page, "d c b")
-	header := page.find(".filters")
-	if header.find("#sort", "summary").text() != "Newest" || !strings.Contains(header.text(), "is updated") {
-		t.Errorf("the header is %q", header.text())
 	}
 }
 

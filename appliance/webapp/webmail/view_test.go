@@ -104,7 +104,7 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*fakes))
 		SharedFolders: func(context.Context, string) ([]apitypes.SharedFolder, error) { return lent, nil },
 		ShareFolder: func(_ context.Context, r apitypes.FolderShare) (f apitypes.SharedFolder, err error) {
 			if lent = nil; r.Access != apitypes.AccessNone {
-				f = apitypes.SharedFolder{Folder: r.Folder, Readers: []string{r.With}, Outdated: []string{"plzen"}}
+				f = apitypes.SharedFolder{Folder: r.Folder, Readers: []string{r.With}}
 				lent = append(lent, f)
 			}
 			return f, nil

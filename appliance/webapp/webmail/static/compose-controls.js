@@ -21,7 +21,7 @@ export function hideField(form, name) {
 }
 
 /**
- * Returns the importance and the request for a read receipt. The form of an older office has neither.
+ * Returns the importance and the request for a read receipt.
  * @param {HTMLFormElement} form
  * @returns {[string, string][]}
  */
@@ -37,7 +37,7 @@ export function optionFields(form) {
 export function offerOptions(form) {
   const fields = optionFields(form);
   if (fields.some(([, value]) => value !== "normal")) find(form, "[data-row=importance]").hidden = false;
-  else if (fields.length) hideField(form, "importance");
+  else hideField(form, "importance");
 }
 
 /**
@@ -54,14 +54,14 @@ export function offerExpand(view) {
 }
 
 /**
- * Shows the button that moves an inline form to a window of its own. The form of an older office has none.
+ * Shows the button that moves an inline form to a window of its own.
  * @param {import("./compose-view.js").View} view
  * @param {() => Promise<string | null>} release saves and closes the form, and returns the draft's address if that succeeds
  */
 export function offerWindow(view, release) {
-  const button = view.form.querySelector(".compose-window");
-  button?.removeAttribute("hidden");
-  button?.addEventListener("click", async () => {
+  const button = find(view.form, ".compose-window");
+  button.hidden = false;
+  button.addEventListener("click", async () => {
     const popup = open("", "_blank", "popup,width=860,height=720"); // browsers allow this only during the click
     if (!popup) return view.notify("window", "warn", view.text("blocked"));
     const url = await release();

@@ -26,7 +26,7 @@ function interpret(request, isAborted) {
   const { status, responseURL } = request, path = responseURL && new URL(responseURL).pathname;
   const page = new DOMParser().parseFromString(request.responseText, "text/html");
   const error = page.querySelector("[role=alert]:not([hidden])")?.textContent?.trim() ?? "";
-  // An older office redirects instead of returning the location.
+  // A redirect to the mail page has already been followed.
   const location = request.getResponseHeader("Location") ?? (path === "/webmail" ? responseURL : "");
   /** @type {Outcome["kind"]} */
   let kind = "lost";

@@ -111,7 +111,7 @@ async function fetchForm(address) {
   const form = page.querySelector("form.compose");
   if (form) return /** @type {HTMLFormElement} */ (document.adoptNode(form));
   if (new URL(response.url).pathname === "/webmail") return null;
-  if (response.ok) location.assign(address); // the sign-in page, or the form of an older office
+  if (response.ok) location.assign(address); // the sign-in page
   return page.querySelector("[role=alert]")?.textContent ?? settings.failed ?? "";
 }
 

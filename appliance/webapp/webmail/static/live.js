@@ -267,7 +267,7 @@ let stream;
 /** @type {number | undefined} */
 let timer;
 let failedAttempts = 0;
-/** The mailbox state that the page shows. It is undefined if an older office has not said. */
+/** The mailbox state that the page shows. It is undefined if the page has none. */
 let state = document.getElementById("panes")?.dataset.state;
 
 function connect() {

@@ -285,7 +285,6 @@
     e.stopImmediatePropagation();
   }, true);
 
-  // The modules are loaded from here, so that the pages of an older office get them too.
   const version = new URL(document.currentScript.src).search;
   if (window.htmx) for (const name of ["keyqueue", "live", "conversation", "notice"]) import(`./${name}.js${version}`);
   if (!window.htmx) return;
