@@ -62,7 +62,7 @@ func (a attachment) Upload() string {
 	if a.Host != "" {
 		return strings.ReplaceAll(a.property.Value, " ", "%20") + " " + a.Name
 	}
-	// The scripts of an older office post the form URL-encoded, which would triple these characters.
+	// URL encoding would triple these characters.
 	return strings.NewReplacer("+", "-", "/", "_").Replace(a.property.Value) + " " + a.Name
 }
 
@@ -188,7 +188,7 @@ func (p *eventPage) FileTooLarge(name string) string {
 // submittedAttachments returns the attachments that the form keeps or adds. problem names those that were refused.
 func (p *eventPage) submittedAttachments(form url.Values) (list []attachment, problem string) {
 	for _, a := range p.stored.Attachments {
-		if !form.Has("attachment-list") || slices.Contains(form["attachment"], a.ID) { // the page of an earlier release has no list
+		if !form.Has("attachment-list") || slices.Contains(form["attachment"], a.ID) { // a form without the list removes nothing
 			list = append(list, a)
 		}
 	}
@@ -213,16 +213,6 @@ func (p *eventPage) submittedAttachments(form url.Values) (list []attachment, pr
 		list = append(list, a)
 	}
 	return list, strings.Join(problems, " ")
-}
-
-// seriesFileProblem says why new files cannot be added to a series, or returns "". An older office copies them for each date that
-// a guest responds to, until the event is too large to respond again.
-func (s *Pages) seriesFileProblem(v *visit, list []attachment) string {
-	i := slices.IndexFunc(list, func(a attachment) bool { return a.URL == "" && a.Host == "" })
-	if i < 0 || s.d.HasOlderOffice == nil || !s.d.HasOlderOffice() {
-		return ""
-	}
-	return v.Lang.T("A series can have attachments once all offices are updated. Remove “%s”, and send it by email.", list[i].Name)
 }
 
 // fileBytesWith returns the size of the object's files, including those of other dates, if the form is saved with a list.

@@ -129,7 +129,7 @@ func TestOnlyChangedRolesAreWritten(t *testing.T) {
 		"ATTENDEE:mailto:d@y"))
 	for _, tt := range []struct{ fields, without, want string }{
 		{"title=New", "", "opt-participant,CHAIR,NON-PARTICIPANT,"},
-		{"title=Older+page&optional=", "optional-list", "opt-participant,CHAIR,NON-PARTICIPANT,"},
+		{"title=No+list&optional=", "optional-list", "opt-participant,CHAIR,NON-PARTICIPANT,"},
 		{"optional=d@y", "", "REQ-PARTICIPANT,CHAIR,NON-PARTICIPANT,OPT-PARTICIPANT"},
 		// Jan is busy, but an optional guest needs no confirmation.
 		{"optional=d@y&optional=jan@x&guest=jan", "", "REQ-PARTICIPANT,CHAIR,NON-PARTICIPANT,OPT-PARTICIPANT,OPT-PARTICIPANT"},

@@ -130,8 +130,6 @@ type Deps struct {
 	// room, the most similar first.
 	Booking func(room, who string) Booking
 	Alike   func(room string) []Somebody
-	// HasOlderOffice reports whether an office runs a release before 1.5. It may be nil.
-	HasOlderOffice func() bool
 	// Meetings handles proposed times, which CalDAV lacks.
 	Meetings Meetings
 	// Share sets a colleague's access to one of the user's calendars. Its error may be ErrNobody.

@@ -14,7 +14,7 @@ const maxCallLinkBytes = 2000
 // submittedCallLink returns the form's link for a video call, also if it is invalid. problem tells the user what to correct.
 func (p *eventPage) submittedCallLink(form url.Values) (link, problem string) {
 	link = strings.TrimSpace(form.Get("call"))
-	if !form.Has("call") || link == p.stored.CallLink { // the page of an earlier release lacks the field
+	if !form.Has("call") || link == p.stored.CallLink {
 		return p.stored.CallLink, ""
 	}
 	if link == "" {

@@ -16,8 +16,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// calendarParam names the calendar to edit, or is empty for a new one. It is a parameter of existing paths because an older
-// office in front forwards only the paths that it knows.
+// calendarParam names the calendar to edit, or is empty for a new one.
 const calendarParam = "calendar"
 
 const maxNameLength = 100 // characters

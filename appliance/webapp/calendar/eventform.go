@@ -47,9 +47,6 @@ func (s *Pages) typed(v *visit, p *eventPage) (d details, problem string) {
 	}
 	d.CallLink, p.detailProblem = p.submittedCallLink(f)
 	d.Attachments, p.refusedFiles = p.submittedAttachments(f)
-	if p.Series || d.Repeats != "" {
-		p.detailProblem = cmp.Or(p.detailProblem, s.seriesFileProblem(v, d.Attachments))
-	}
 	p.details, p.planned = d, nil
 	return d, cmp.Or(problem, p.Lost)
 }

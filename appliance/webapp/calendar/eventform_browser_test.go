@@ -74,8 +74,6 @@ func TestPartEventForm(t *testing.T) {
 			"ORGANIZER:mailto:eva@x\nATTENDEE:mailto:jan@x"))
 		b.Open(origin + eventURL("meeting.ics", ""))
 		b.WaitText("#guests details", "Big room")
-		// The page of a released office has no list of rooms until its first refresh.
-		browsertest.Eval[bool](b, `!document.querySelector("#guests details").remove()`)
 		browsertest.Eval[bool](b, `!!(window.guestsBefore = document.querySelector("#guests"))`)
 		b.Click("[name=scope][value=all]")
 		b.Wait(`!window.guestsBefore.isConnected`)

@@ -140,7 +140,7 @@ func (p *eventPage) OptionalChoice(x invited) invited {
 // submittedOptional returns the addresses of the guests that the form marks as optional.
 func (p *eventPage) submittedOptional(v *visit, guests []Somebody) (optional []string) {
 	marked := v.Form["optional"]
-	if !v.Form.Has("optional-list") { // the page is from an earlier release
+	if !v.Form.Has("optional-list") { // a form without the list changes no role
 		marked = p.stored.Optional
 	}
 	for _, x := range guests {

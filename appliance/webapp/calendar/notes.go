@@ -19,7 +19,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// Notes use the paths of the calendar and the tasks, because an older front office forwards only the paths that it knows.
+// Notes use the paths of the calendar and the tasks.
 const (
 	notesURL  = Path + "?view=" + string(noted)
 	everyNote = listQuery + `<c:filter><c:comp-filter name="VCALENDAR"><c:comp-filter name="VJOURNAL"/></c:comp-filter></c:filter>` +

@@ -13,7 +13,6 @@ import (
 )
 
 // popoverParam, added to the URL of an event's page, requests the content of its popover instead.
-// It is a parameter because an older office in front forwards only the paths that it knows.
 const popoverParam = "popover"
 
 // visibleGuests is how many guests the popover lists before "Show more".

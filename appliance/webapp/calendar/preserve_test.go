@@ -307,7 +307,7 @@ func TestLocationKeepsItsLineBreak(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := newOffice(t)
-	for name, fields := range map[string]url.Values{"current form": {}, "released form": {"place": {"Mlynska 12301 00 Plzen"}}} {
+	for name, fields := range map[string]url.Values{"as shown": {}, "in one line": {"place": {"Mlynska 12301 00 Plzen"}}} {
 		o.putObject("a.ics", string(data))
 		before := contentLines(o.objectsOf("b-place-in-two-lines")[0])
 		fields.Set("title", "Tour")

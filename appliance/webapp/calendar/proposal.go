@@ -24,7 +24,7 @@ type Meetings interface {
 }
 
 const (
-	// proposeParam opens the form for proposing a time. It is a parameter because an older front office forwards no new paths.
+	// proposeParam opens the form for proposing a time.
 	proposeParam = "propose"
 	// acceptAction is the value of "do" with which an organizer accepts a proposed time, and keepAction declines it.
 	acceptAction = "accept-time"
@@ -178,8 +178,6 @@ func ExplainActionError(err error) (status int, text string) {
 	switch {
 	case errors.Is(err, calendars.ErrNothingToAnswer), errors.Is(err, calendars.ErrNotDelegated):
 		return http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")
-	case errors.Is(err, peer.ErrOlder):
-		return http.StatusConflict, i18n.Text("The office that hosts this calendar must be updated first.")
 	case errors.Is(err, peer.ErrOffline):
 		return http.StatusServiceUnavailable, i18n.Text("The office that hosts this calendar is unreachable. Try again later.")
 	}
@@ -202,7 +200,7 @@ func (s *Pages) proposedTimes(v *visit, p *eventPage) []schedule.ProposedTime {
 		return nil
 	}
 	proposals, err := s.d.Meetings.ProposedTimes(v.Context(), v.Who, p.Calendar.Mailbox, p.occurrenceData())
-	if err != nil && !errors.Is(err, peer.ErrOlder) { // the event is still usable
+	if err != nil { // the event is still usable
 		s.d.Log.Warn("cannot read proposed times", "user", v.Who.Address, "err", err)
 	}
 	return proposals

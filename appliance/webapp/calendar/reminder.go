@@ -210,14 +210,12 @@ func (p *eventPage) ReminderTexts() (texts []string) {
 
 // submittedReminders returns the keys of the reminders in the submitted form, after its "Add reminder" or "Remove" button.
 func (p *eventPage) submittedReminders(v *visit) (keys []string) {
-	submitted := v.Form["reminder"]
-	// The form of release 1.1 has a single field. It holds "custom" or the only alarm's trigger if the user left it alone.
-	if !v.Form.Has("reminder-list") && (len(submitted) != 1 || submitted[0] == custom || p.hasOnlyTrigger(submitted[0])) {
+	if !v.Form.Has("reminder-list") { // the popover's buttons send no reminders
 		return p.Reminders
 	}
 	action, row, _ := strings.Cut(v.Form.Get("do"), " ")
 	stored, seen := p.storedReminders(), map[string]bool{}
-	for i, key := range submitted {
+	for i, key := range v.Form["reminder"] {
 		offset, ok := parseDuration(key)
 		isOffered := ok && key == formatDuration(offset, true) &&
 			(slices.Contains(reminderOffsets, offset) || slices.Contains(allDayReminderOffsets, offset))
@@ -230,14 +228,6 @@ func (p *eventPage) submittedReminders(v *visit) (keys []string) {
 		keys = append(keys, suggestedReminders[i])
 	}
 	return keys
-}
-
-func (p *eventPage) hasOnlyTrigger(trigger string) bool {
-	if p.event == nil {
-		return false
-	}
-	alarms := alarmsOf(p.event)
-	return len(alarms) == 1 && strings.EqualFold(strings.TrimSpace(alarms[0].Value("TRIGGER")), trigger)
 }
 
 // updateReminders removes from e the reminders that are only in was, and adds those that are only in is. Other alarms are untouched.

@@ -46,26 +46,6 @@ func TestRemindersWithoutJavaScript(t *testing.T) {
 	}
 }
 
-func TestReleasedFormSetsReminder(t *testing.T) {
-	o := newOffice(t)
-	for _, x := range []struct{ alarms, field, want string }{
-		{alarmLines("DISPLAY", ":-PT7M") + alarmLines("EMAIL", ":-PT3H"), "custom", "DISPLAY -PT7M EMAIL -PT3H"},
-		{alarmLines("EMAIL", ":-PT10M"), "-PT10M", "EMAIL -PT10M"},
-		{alarmLines("DISPLAY", ":-PT7M") + alarmLines("EMAIL", ":-PT3H"), "-P1D", "DISPLAY -P1D"},
-		{alarmLines("DISPLAY", ":-PT10M"), "", ""},
-	} {
-		o.putObject("a.ics", calendarOf("reminded", "DTSTART:20270504T080000Z"+x.alarms))
-		o.edit(eventURL("a.ics", ""), url.Values{"title": {"A"}, "reminder": {x.field}, "reminder-list": nil})
-		var got []string
-		for _, alarm := range series(o.objectsOf("reminded")[0]).Sub {
-			got = append(got, alarm.Value("ACTION"), alarm.Value("TRIGGER"))
-		}
-		if strings.Join(got, " ") != x.want {
-			t.Errorf("%q: %q", x.field, got)
-		}
-	}
-}
-
 func TestGuestsRemindersArePersonal(t *testing.T) {
 	const people = "\nDURATION:PT1H\nSUMMARY:A\nORGANIZER:mailto:eva@x\nATTENDEE;PARTSTAT=NEEDS-ACTION:mailto:jan@x"
 	const override = "\n---\nRECURRENCE-ID:20270511T080000Z\nDTSTART:20270511T120000Z" + people

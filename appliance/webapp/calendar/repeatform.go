@@ -234,17 +234,13 @@ func (p *eventPage) readRecurrence(form url.Values, d *details) (problem string)
 // readEnd is the part of readRecurrence that reads when the series ends.
 func (p *eventPage) readEnd(form url.Values, d *details) (problem string) {
 	was, f := &p.stored, &p.Recurrence
-	storedDate, storedCount := p.Ends, f.Count
+	storedDate := p.Ends
 	p.Ends, f.Count, f.End = form.Get("ends"), form.Get("repeat-count"), form.Get("repeat-end")
 	switch {
 	case d.Repeats == "" || f.IsEndFixed && d.Repeats == custom && d.Pattern == "":
 		return ""
-	case f.End == "" && p.Ends != "": // the form of release 1.1 has only the date
-		f.End = "date"
 	case f.End == "never" && p.Ends != "" && p.Ends != storedDate: // without JavaScript, the date field is always visible
 		f.End = "date"
-	case f.End == "" && form.Get("repeats") == custom && was.Count > 0:
-		f.End, f.Count = "count", storedCount
 	}
 	switch f.End {
 	case "date":

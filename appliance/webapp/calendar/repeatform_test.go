@@ -122,8 +122,6 @@ func TestRecurrenceEditorChangesSeries(t *testing.T) {
 		{"another day from now on", twiceAWeek, "scope=later&repeat-weekdays=5", "Jan11 Jan15 Jan22 Jan29 Feb5 Feb12"},
 		{"the count includes earlier events", twiceAWeek, "scope=later&repeat-count=4", "Jan11 Jan14 Jan21"},
 		{"no end", twiceAWeek, "scope=all&repeat-end=never", "Jan11 Jan14 Jan21 Jan25 Jan28 Feb1 Feb4"},
-		{"the released form keeps a count", twiceAWeek, "scope=all&title=A&repeats=custom&repeat-end=", "Jan11 Jan14 Jan21 Jan25 Jan28"},
-		{"the released form sets a date", twiceAWeek, "scope=all&repeats=custom&repeat-end=&ends=2027-01-21", "Jan11 Jan14 Jan21"},
 		{"the end of a rule that the editor cannot express", start + "RRULE:FREQ=MONTHLY;BYMONTHDAY=11,14",
 			"scope=all&repeat-end=count&repeat-count=3", "Jan11 Jan14 Feb11"},
 		{"following, from an added date", start + "RRULE:FREQ=WEEKLY;COUNT=3\nRDATE:" + second, "scope=later&title=A",

@@ -37,7 +37,7 @@ func (s *Pages) forecast(v *visit, p *eventPage, room invited) forecast {
 	if !rules.Until.IsZero() && len(upcoming) > 0 {
 		until := v.Lang.Date(rules.Until.In(v.zone()), "2 January 2006")
 		switch {
-		case rules.IsAllOrNothing || !isSeries && (!p.Series || len(held) == 0):
+		case !isSeries && (!p.Series || len(held) == 0):
 			if upcoming[len(upcoming)-1].End.After(rules.Until) {
 				return forecast{refusal: v.Lang.T("can be booked only until %s", until), isRule: true}
 			}
@@ -64,8 +64,6 @@ func (s *Pages) forecast(v *visit, p *eventPage, room invited) forecast {
 		return forecast{}
 	case len(taken) == len(upcoming):
 		return forecast{refusal: v.Lang.T("unavailable on all dates")}
-	case rules.IsAllOrNothing:
-		return forecast{refusal: v.Lang.T("unavailable on %s", dateList(v, taken)), dates: taken}
 	case schedule.HasTooManyConflicts(conflicts, len(upcoming), isBooked):
 		return forecast{refusal: v.Lang.T("unavailable on too many dates: %s", dateList(v, taken)), dates: taken}
 	}

@@ -28,7 +28,6 @@ func (o *office) takeRoom(rules Booking, weeks ...int) {
 
 func TestFormPredictsTheRoomsAnswerToASeries(t *testing.T) {
 	halfYear := Booking{Until: now.AddDate(0, 0, 180)}
-	older := Booking{Until: halfYear.Until, IsAllOrNothing: true}
 	for _, tt := range []struct {
 		name, day, ends string
 		rules           Booking
@@ -44,10 +43,6 @@ func TestFormPredictsTheRoomsAnswerToASeries(t *testing.T) {
 			note: "unavailable on too many dates: 14 January, 21 January", warning: "Busy at this time: Big room."},
 		{name: "the series starts too late", day: "2027-08-05", rules: halfYear,
 			note: "a series must start by 10 July 2027", warning: "Big room cannot be booked (a series must start by 10 July 2027)."},
-		{name: "an older office and no end", day: "2027-01-14", rules: older,
-			note: "can be booked only until 10 July 2027", warning: "Big room cannot be booked (can be booked only until 10 July 2027)."},
-		{name: "an older office and a taken date", day: "2027-01-14", ends: "2027-03-01", rules: older, taken: []int{1},
-			note: "unavailable on 21 January", warning: "Busy at this time: Big room."},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

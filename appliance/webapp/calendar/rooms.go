@@ -19,9 +19,6 @@ const maxOthers = 3
 type Booking struct {
 	Group string    // the group to which it is restricted; "" if the user may book it
 	Until time.Time // the latest end of an event or of the first date of a series; zero: no limit
-	// IsAllOrNothing is true if the room's office runs an older release, which declines a series unless every
-	// date is free and ends by Until.
-	IsAllOrNothing bool
 }
 
 // noRoom is a chosen room that will decline the event or some of its dates, with the alternatives.

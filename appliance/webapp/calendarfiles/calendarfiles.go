@@ -24,7 +24,7 @@ import (
 //go:embed pages
 var pages embed.FS
 
-// The page is selected by a query parameter on paths of package calendar, because an older office forwards only the paths it knows.
+// The page is selected by a query parameter on paths of package calendar.
 const (
 	actionParam = "transfer"
 	pageURL     = calendar.Path + "?" + actionParam

@@ -30,17 +30,11 @@ func (p *Service) newCalendarPages() (*calendar.Pages, error) {
 		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, Hours: p.hoursOf,
 		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.h.Company.TimeZone, Now: p.h.Now, Log: p.d.CalendarLog, SetDelegate: p.setDelegate, StoredEvents: p.storedEvents,
-		Meetings: p, NoteLists: p.noteLists, HasOlderOffice: p.hasOlderOffice})
+		Meetings: p, NoteLists: p.noteLists})
 }
 
 // Pages returns the calendar pages, from which the mail page takes today's agenda.
 func (p *Service) Pages() *calendar.Pages { return p.calendarPages }
-
-// hasOlderOffice implements calendar.Deps.HasOlderOffice.
-func (p *Service) hasOlderOffice() bool {
-	const levelOf15 = 7
-	return slices.ContainsFunc(p.state.Members(), func(office *domain.Node) bool { return office.Level < levelOf15 })
-}
 
 // readableCalendars implements calendar.Deps.Calendars, and taskLists Deps.Lists.
 func (p *Service) readableCalendars(who portal.User) ([]calendar.Calendar, error) {

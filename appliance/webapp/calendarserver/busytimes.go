@@ -54,11 +54,11 @@ const withdrawalDelay = time.Hour
 type busyPiece struct {
 	Until int64  `cbor:"1,keyasint"` // end of the period that Busy covers, in Unix seconds
 	Busy  []byte `cbor:"2,keyasint"` // encoded by freebusy.Pack
-	// BooksDates is true for a room whose office books the free dates of a series. Older releases omit it.
+	// BooksDates is true for a room. Without it, 1.6 predicts that the room books a series only as a whole.
 	BooksDates bool `cbor:"3,keyasint,omitempty"`
-	// HomeVersion is the user's at the time of publication. Older releases omit it.
+	// HomeVersion is the user's at the time of publication. A piece that an earlier release has stored lacks it.
 	HomeVersion uint64 `cbor:"4,keyasint,omitempty"`
-	// Hours are zero unless the user has set working hours. Older releases omit them.
+	// Hours are zero unless the user has set working hours.
 	Hours scheduling.WorkingHours `cbor:"5,keyasint,omitzero"`
 }
 
@@ -222,8 +222,8 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 }
 
 // renewBusyTimes returns a step that publishes free/busy information again if its period is a month off, because the
-// calendar has not changed for that long or the clock was wrong, or if it lacks the user's working hours after a crash or a
-// rollback. It looks at startup and whenever the date has changed.
+// calendar has not changed for that long or the clock was wrong, or if it lacks the user's working hours after a crash.
+// It looks at startup and whenever the date has changed.
 func (p *Service) renewBusyTimes() task.Step {
 	var checkedDay time.Time
 	return task.Every(time.Minute, func(context.Context) error {
@@ -342,7 +342,7 @@ func (p *Service) shared(me mesh.MailboxID) (out []davd.Shared) {
 				return nil
 			}
 			if u, ok := p.state.UserByMailbox(owner); !ok || u.Deleted != 0 || u.Home != x.ID || accounts.IsList(u) {
-				return nil // older offices share a list's calendar with its moderators
+				return nil // an earlier release may have published a list's calendar for its moderators
 			}
 			for _, c := range shares {
 				if may, shown := c.Shares[me.String()]; shown {

@@ -38,9 +38,6 @@ import (
 	"posthouse/transport/queue"
 )
 
-// tombstoneLevel is the domain.Level from which an office refuses a sync token whose tombstones have expired.
-const tombstoneLevel = 8
-
 // ClientPaths lists the patterns of Part.PublicHandlers that calendar clients use.
 var ClientPaths = []string{
 	davd.Prefix, "/.well-known/caldav", "/.well-known/carddav", "PROPFIND /{$}", "OPTIONS /{$}", "GET /freebusy/{file}",
@@ -67,7 +64,6 @@ func (p *Service) Part() part.Part {
 			"GET /plan":                        p.d.Portal.RequireSessionWithFallback(p.pages.ServeFindTime, p.pages.ServeFindTime),
 			"GET /plan/rooms":                  p.d.Portal.RequireSessionWithFallback(p.pages.ServeRooms, p.pages.ServeRooms),
 			"GET /plan/plan.css":               p.pages.StyleSheetHandler(),
-			"POST /plan/book":                  http.NewCrossOriginProtection().Handler(p.d.Portal.RequireSession(p.pages.Book)),
 		},
 		Calls: []peer.Endpoint{transferProbe.Handle(p.h.Offices, serveTransferProbe),
 			copyStateCall.Handle(p.h.Offices, p.serveCopyState), copyReplyCall.Handle(p.h.Offices, p.serveCopyReply),
@@ -115,9 +111,6 @@ func (p *Service) openCalendars() {
 		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.d.Mailboxes.AwaitTakeover, IsResource: p.isResource,
 		BookMigrated: p.d.Rooms.BookMigrated, ComparisonDue: p.d.Rooms.CompareSoon, Delegate: p.delegateAddress,
 		ConvertWinmail: p.d.ConvertWinmail,
-		HasOlderOffice: func() bool {
-			return slices.ContainsFunc(p.state.Members(), func(x *domain.Node) bool { return x.Level < tombstoneLevel })
-		},
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.d.Addresses.ChangesSince(backup, m)

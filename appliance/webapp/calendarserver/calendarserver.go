@@ -137,7 +137,7 @@ func New(h part.Host, d Deps) (*Service, error) {
 	p.members = &members{Service: p}
 	var err error
 	p.pages, err = scheduling.New(scheduling.Deps{
-		TimeZone: h.Company.TimeZone, Now: h.Now, Log: d.PlannerLog, CreateMeeting: p.createMeeting, Invitees: p.invitable,
+		TimeZone: h.Company.TimeZone, Now: h.Now, Log: d.PlannerLog, Invitees: p.invitable,
 		Availability: p.Availability,
 		UnreachableHome: func(who portal.User) string { // a user of another office is served here only then
 			if who.Home == p.h.Offices.Self() {

@@ -13,14 +13,13 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/accounts"
-	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/webapp/roombookings"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// transferProbe succeeds at offices whose calendars follow a change of organizer. An administrator waits for it.
+// transferProbe checks that an office is reachable. An administrator waits for it. 1.6 transfers no meeting without it.
 var transferProbe = peer.Call[peer.None, peer.None]{Method: http.MethodGet, Path: "/offices/calendars/transfer", From: peer.AnyOffice,
 	MaxBytes: 1, Timeout: 3 * time.Second}
 
@@ -143,7 +142,7 @@ func (p *Service) auditCalendarChange(ctx context.Context, text string, err erro
 	return p.h.Company.RecordAuditAs(ctx, p.h.Company.ActorName(ctx), text)
 }
 
-// transferMeeting refuses a transfer that would cost the meeting a room or leave a guest's copy behind.
+// transferMeeting refuses a transfer that would cost the meeting a room.
 func (p *Service) transferMeeting(ctx context.Context, r part.Reference, to *domain.User) error {
 	holder, ok := p.state.User(r.HolderID)
 	if !ok {
@@ -166,23 +165,10 @@ func (p *Service) transferMeeting(ctx context.Context, r part.Reference, to *dom
 				to.Address, settings.Group, accounts.DisplayName(room))
 		}
 	}
-	offices := []mesh.NodeID{to.Home}
-	for _, address := range meetings[i].Colleagues {
-		if u, ok := binding.FindOwner(p.state, address); ok && !slices.Contains(offices, u.Home) {
-			offices = append(offices, u.Home)
-		}
-	}
-	for _, office := range offices {
-		// A guest's office can catch up later, but a meeting that the new organizer's office ignores is lost.
-		_, err := transferProbe.As(holder.Address).Local(serveTransferProbe).Do(ctx, p.h.Offices, office, peer.None{})
-		switch _, isRefused := errors.AsType[*peer.StatusError](err); {
-		case err != nil && !isRefused && office == to.Home:
-			return apitypes.Errorf(apitypes.Unavailable, "meeting.office", "This meeting cannot be transferred while office %s is unreachable.",
-				p.state.NodeName(office))
-		case isRefused:
-			return apitypes.Errorf(apitypes.Conflict, "meeting.version", "Office %s must be updated before this meeting can be transferred.",
-				p.state.NodeName(office))
-		}
+	// A guest's office can catch up later, but the new organizer's office must take the meeting now.
+	if _, err := transferProbe.As(holder.Address).Local(serveTransferProbe).Do(ctx, p.h.Offices, to.Home, peer.None{}); err != nil {
+		return apitypes.Errorf(apitypes.Unavailable, "meeting.office", "This meeting cannot be transferred while office %s is unreachable.",
+			p.state.NodeName(to.Home))
 	}
 	organizer := calendars.Member{Address: strings.ToLower(to.Address), Name: accounts.DisplayName(to)}
 	err = p.calendars.TransferMeeting(ctx, holder.Mailbox, r.ID, organizer)

@@ -11,7 +11,6 @@ import (
 	"posthouse/appliance/webapp/roombookings"
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
-	"posthouse/mesh/domain"
 )
 
 // maxOtherRooms is how many rooms a refusal considers as alternatives.
@@ -29,15 +28,6 @@ func (p *Service) otherRooms(room, organizer string, period freebusy.Interval) (
 	return rooms
 }
 
-// isAllOrNothing reports whether a room's home runs a release that books a series only as a whole.
-func (p *Service) isAllOrNothing(room *domain.User) bool {
-	if room.Home == p.h.Offices.Self() {
-		return false
-	}
-	b, _, ok := p.publishedBusy(room.Home, room.Mailbox)
-	return ok && !b.BooksDates
-}
-
 // booking implements calendar.Deps.Booking.
 func (p *Service) booking(room, who string) (b calendar.Booking) {
 	u, ok := binding.FindOwner(p.state, room)
@@ -45,7 +35,6 @@ func (p *Service) booking(room, who string) (b calendar.Booking) {
 		return b
 	}
 	if r, ok := accounts.RoomOf(u); ok {
-		b.IsAllOrNothing = p.isAllOrNothing(u)
 		if b.Until = p.h.Now().Add(r.Horizon); r.Group != "" && !p.isMember(who, r.Group) {
 			b.Group = r.Group
 		}

@@ -226,10 +226,7 @@ func (s *Contacts) save(v *visit) error {
 		title = x.Contact().Name
 	}
 	was := shownContact{Contact: x.Contact(), Postal: x.PostalAddresses()}
-	p.Photo, p.Postal = was.Photo, was.Postal
-	if postal, ok := readPostal(v.PostForm); ok {
-		p.Postal = postal
-	}
+	p.Photo, p.Postal = was.Photo, readPostal(v.PostForm)
 	if p.Error = validate(v.Lang, &p.shownContact, &was); p.Error == "" && old != nil && p.Tag != tag(old) {
 		p.Error = v.Lang.T("This contact was changed in another app while you were editing it. Your changes are shown below. " +
 			"Save again to keep them.")

@@ -15,8 +15,7 @@ import (
 	"posthouse/mailstore/davd"
 )
 
-// The group pages use the paths of contacts, with the field "group", because an older office in
-// front forwards only the paths that it knows.
+// The group pages use the paths of contacts, with the field "group".
 
 // maxSuggestions limits the people that the member field suggests. It accepts the others too.
 const maxSuggestions = 5000

@@ -182,13 +182,9 @@ func TestPostalAddressesInTheForm(t *testing.T) {
 		f["postal-street"] = []string{"Dlouhá 5\r\nvzadu", "", "", ""}
 		return f
 	}
-	released := open()
-	released.Del("postal-was")
-	for _, f := range []url.Values{open(), released} {
-		f.Set("tag", open().Get("tag"))
-		if o.post("/contacts/save", f, 200); o.storedCard("1.vcf") != before {
-			t.Errorf("saving without a change stored\n%s", o.storedCard("1.vcf"))
-		}
+	o.post("/contacts/save", open(), 200)
+	if o.storedCard("1.vcf") != before {
+		t.Errorf("saving without a change stored\n%s", o.storedCard("1.vcf"))
 	}
 	f := open()
 	f["postal-city"][0], f["postal-city"][1], f["postal-country"][1] = "Zlín", "Wien", "Austria"

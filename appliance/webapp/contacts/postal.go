@@ -26,8 +26,8 @@ func (p *editPage) PostalFields() (all []postalFields) {
 	return all
 }
 
-// readPostal returns the postal addresses in a form. ok is false for a form of release 1.1, which has none.
-func readPostal(f url.Values) (all []card.Postal, ok bool) {
+// readPostal returns the postal addresses in a form.
+func readPostal(f url.Values) (all []card.Postal) {
 	for i := range f["postal-was"] {
 		field := func(name string) string {
 			if values := f["postal-"+name]; i < len(values) {
@@ -41,5 +41,5 @@ func readPostal(f url.Values) (all []card.Postal, ok bool) {
 			all = append(all, a)
 		}
 	}
-	return all, f.Has("postal-was")
+	return all
 }

@@ -141,7 +141,7 @@ func (c *bookingComparer) conditions(_ time.Time, add func(alerts.Condition)) {
 		add(alerts.Noticef(alerts.BookingsNotCompared, "",
 			"Room bookings have not been compared with %s since a restore, failover or move, so a room may be booked twice.",
 			apitypes.FormatList(names)).
-			WithNext("Update older offices and finish any restore. If this persists, check the logs of the offices."))
+			WithNext("Finish any restore. If this persists, check the logs of the offices."))
 	}
 }
 
@@ -156,7 +156,7 @@ func (c *bookingComparer) isOverdue(office mesh.NodeID) bool {
 	return false
 }
 
-// step implements task.Step. An office that does not respond, or runs an older version, is asked again later.
+// step implements task.Step. An office that does not respond is asked again later.
 func (c *bookingComparer) step(ctx context.Context) (time.Duration, error) {
 	c.mu.Lock()
 	if c.isNotified {
@@ -228,7 +228,7 @@ func (c *bookingComparer) compareDue(ctx context.Context, rooms, users []*domain
 
 // succeeded reports whether err is nil, and logs it unless it is an expected obstacle.
 func (c *bookingComparer) succeeded(err error) bool {
-	if err != nil && !errors.Is(err, peer.ErrOffline) && !errors.Is(err, peer.ErrOlder) && !errors.Is(err, context.Canceled) {
+	if err != nil && !errors.Is(err, peer.ErrOffline) && !errors.Is(err, context.Canceled) {
 		c.h.Log.Warn("cannot compare room bookings yet", "err", err)
 	}
 	return err == nil

@@ -30,8 +30,6 @@ func (p *Service) BookMigrated(ctx context.Context, q calendars.RoomRequest) (an
 	switch office := p.state.OfficeName(room.Home); {
 	case errors.Is(err, peer.ErrOffline):
 		return answer, fmt.Errorf("office %s is unreachable; the next import books the room", office)
-	case errors.Is(err, peer.ErrOlder):
-		return answer, fmt.Errorf("office %s must be updated; the next import then books the room", office)
 	case err != nil:
 		return answer, fmt.Errorf("office %s could not book the room now; the next import tries again", office)
 	}

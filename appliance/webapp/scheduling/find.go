@@ -29,19 +29,7 @@ type question struct {
 	From    time.Time // first day to search, in the user's time zone
 	After   time.Time // suggest only later times; zero for no limit
 	Title   string
-	// EventFields holds the fields of the event form in a URL that an earlier release has made. They are passed back to the form
-	// with the chosen time.
-	EventFields []field
 }
-
-// field is a form field.
-type field struct{ Name, Value string }
-
-// eventFields names the fields of the event form. maxEvent limits the total length of their values, because they appear in
-// URLs.
-var eventFields = []string{"in", "name", "date", "place", "note"}
-
-const maxEvent = 4000 // bytes
 
 // choice is a time that is offered.
 type choice struct {
@@ -93,12 +81,6 @@ func (p *Planner) read(r *http.Request) (q question, wrong i18n.Text) {
 	if n, err := strconv.ParseInt(r.FormValue("after"), 10, 64); err == nil && n > 0 && n < 1<<35 {
 		q.After = time.Unix(n, 0)
 	}
-	long := 0
-	for _, name := range eventFields {
-		if x := r.FormValue(name); x != "" && long+len(x) <= maxEvent {
-			q.EventFields, long = append(q.EventFields, field{name, x}), long+len(x)
-		}
-	}
 	if len(q.People) > MaxPeople {
 		return q, i18n.Text("You can check availability for up to 200 people at a time.")
 	}
@@ -119,9 +101,6 @@ func (b *findBody) LastEnd() time.Time { return b.Choices[len(b.Choices)-1].End 
 func (b *findBody) LaterURL() string {
 	v := url.Values{"who": b.People, "minutes": {strconv.Itoa(b.Minutes)}, "seats": {strconv.Itoa(b.Seats)}, "title": {b.Title},
 		"from": {b.From.Format(time.DateOnly)}, "after": {strconv.FormatInt(b.LastEnd().Unix(), 10)}}
-	for _, x := range b.EventFields {
-		v.Set(x.Name, x.Value)
-	}
 	return "/plan?" + v.Encode()
 }
 

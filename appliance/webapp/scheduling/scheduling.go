@@ -6,20 +6,17 @@
 package scheduling
 
 import (
-	"context"
 	"embed"
 	"html/template"
 	"log/slog"
 	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/users/layout"
 	"posthouse/appliance/users/portal"
 	"posthouse/freebusy"
-	"posthouse/mesh"
 )
 
 //go:embed pages
@@ -58,25 +55,12 @@ func (a Availability) ForViewer(zone *time.Location) Availability {
 	return a
 }
 
-// Meeting holds the details that a user entered in the booking form.
-type Meeting struct {
-	// ID identifies the booking form, so that submitting it twice creates only one event.
-	ID    mesh.ID
-	Title string
-	// At is the meeting's start and end time.
-	At       freebusy.Interval
-	Invitees []Invitee
-	Location string
-}
-
 // Deps holds the dependencies of the scheduling pages.
 type Deps struct {
 	// Invitees returns the users and rooms that can be invited, sorted by name.
 	Invitees func() []Invitee
 	// Availability returns the free/busy information for an address.
 	Availability func(address string, within freebusy.Interval) Availability
-	// CreateMeeting adds a meeting to the user's calendar.
-	CreateMeeting func(context.Context, portal.User, Meeting) error
 	// UnreachableHome returns the name of the user's home office if that office is unreachable and
 	// this office is serving the user instead. Otherwise it returns "".
 	UnreachableHome func(portal.User) string
@@ -138,46 +122,6 @@ func (c clock) Hour(hour int) string { return HourLabel(c.lang, hour) }
 func clockAt(l *i18n.Language, t time.Time) clock {
 	_, offset := t.Zone()
 	return clock{At: t, Offset: offset, Name: layout.TimeZoneName(t), lang: l}
-}
-
-// Book books a meeting: it creates the event in the user's own calendar and invites the guests and
-// the room. Only pages that were served by an older version of Posthouse submit this form.
-func (p *Planner) Book(w http.ResponseWriter, r *http.Request, user portal.User) {
-	r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
-	l := i18n.FromRequest(r)
-	q, wrong := p.read(r)
-	zone := layout.TimeZone(r, p.d.TimeZone())
-	start, bad := strconv.ParseInt(r.FormValue("start"), 10, 64)
-	id, none := mesh.ParseID(r.FormValue("id"))
-	if wrong != "" || bad != nil || none != nil {
-		http.Error(w, "The form is incomplete.", http.StatusBadRequest)
-		return
-	}
-	at := time.Unix(start, 0)
-	m := Meeting{ID: id, Title: q.Title, At: freebusy.Interval{Start: at, End: at.Add(time.Duration(q.Minutes) * time.Minute)}}
-	if m.Title == "" {
-		m.Title = l.T("Meeting")
-	}
-	room := r.FormValue("room")
-	for _, s := range p.d.Invitees() {
-		if slices.Contains(q.People, s.Address) || s.IsRoom && s.Address == room {
-			m.Invitees = append(m.Invitees, s)
-		}
-		if s.IsRoom && s.Address == room {
-			m.Location = s.Name
-		}
-	}
-	if err := p.d.CreateMeeting(r.Context(), user, m); err != nil {
-		p.d.Log.Warn("cannot create meeting", "err", err)
-		wrong := l.T("The meeting could not be added to your calendar. Try again in a moment.")
-		body := map[string]any{"Error": wrong}
-		p.render(w, r, http.StatusInternalServerError, "made.html", layout.Page{Title: "Action not completed", Section: calendar, User: user,
-			Body: body})
-		return
-	}
-	m.At.Start, m.At.End = m.At.Start.In(zone), m.At.End.In(zone)
-	body := map[string]any{"Meeting": m, "Zone": clockAt(l, m.At.Start)}
-	p.render(w, r, http.StatusOK, "made.html", layout.Page{Title: i18n.Text("Meeting scheduled"), Section: calendar, User: user, Body: body})
 }
 
 // cell is a part of a room's day.

@@ -45,8 +45,7 @@ function setUp(form, section) {
     }
     field("to").value = to;
     field("last").value = last;
-    const implied = field("implied-last"); // the page of an older office has none
-    if (implied) implied.value = last === day || minutes <= dayMinutes / 2 ? last : "";
+    field("implied-last").value = last === day || minutes <= dayMinutes / 2 ? last : "";
     field("allday").checked = false;
     field("grid-day").value = "";
     slider().firstElementChild?.setAttribute("x", String(from - origin()));

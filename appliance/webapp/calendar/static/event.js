@@ -9,7 +9,7 @@
   const minutes = (time) => Number(time.value.slice(0, 2)) * 60 + Number(time.value.slice(3, 5));
   const clock = (minutes) => [minutes / 60, minutes % 60].map((n) => String(Math.floor(n)).padStart(2, "0")).join(":");
   const { from, to, day, last } = form.elements;
-  const implied = form.elements["implied-last"] ?? {}; // the page of an older office has none
+  const implied = form.elements["implied-last"];
   const isImplied = () => last.value === implied.value;
   let first = day.valueAsNumber;
   day.addEventListener("change", () => {

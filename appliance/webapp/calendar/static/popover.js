@@ -93,7 +93,7 @@ async function load(popover) {
     const content = page.querySelector("body > .popover-content");
     if (popover !== current) return;
     if (content) show(popover, content);
-    // A whole page is the sign-in page, or comes from an office that was rolled back.
+    // A whole page is the sign-in page.
     else if (response.ok || response.status === 401) location.assign(popover.source.href);
     else showState(popover, "error", page.querySelector("main [role=alert]")?.textContent);
   } catch {
