@@ -159,7 +159,7 @@ func (p *Portal) RequireAuth(h Page) http.Handler {
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, _, ok := r.BasicAuth(); ok && HasSessionCookie(r) {
-			r = withoutSession(r) // so that an older home office does not use it either
+			r = withoutSession(r) // so that the home office does not use it either
 		}
 		authenticate.ServeHTTP(w, r)
 	})
@@ -307,7 +307,7 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 				p.forward(w, r, s.home, func(w http.ResponseWriter, r *http.Request) { here(w, r, p.withCompany(s.User)) })
 				return
 			case s.refused && s.home != p.d.Self() && s.claimed != nil && p.d.Gate.Permit(attemptOf(r, *s.claimed, protocol)) != nil:
-				nobody(w, r) // a home that runs an older version would accept it
+				nobody(w, r) // the home may not have received the access rule yet
 				return
 			case s.refused && s.home != p.d.Self(): // the home may know of a newer password
 				p.forward(w, r, s.home, nobody)
@@ -457,12 +457,6 @@ func (p *Portal) proxy(w http.ResponseWriter, r *http.Request, to mesh.NodeID, b
 			page = page || r.Context().Value(vouchedPageKey{}) != nil
 		},
 		ModifyResponse: func(a *http.Response) error {
-			// The user's home may run a version that lacks the page.
-			older := olderPages[r.URL.Path]
-			if q := a.Request; q.Method == http.MethodGet && a.StatusCode == http.StatusNotFound && older != "" && r.URL.RawQuery == "" {
-				a.StatusCode = http.StatusSeeOther
-				a.Header.Set("Location", older)
-			}
 			if strings.HasPrefix(a.Header.Get("Content-Type"), "text/event-stream") {
 				a.Body = endWithSession(ctx, a.Body, cancel)
 			}
@@ -512,9 +506,6 @@ const (
 
 // StartPath is the default page after sign-in.
 const StartPath = "/webmail"
-
-// olderPages maps pages that older homes lack to their replacements.
-var olderPages = map[string]string{StartPath: "/me", "/calendar": "/plan"}
 
 // HasSessionCookie reports whether the request has a session cookie. It does not check that the
 // session is still valid.

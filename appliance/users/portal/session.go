@@ -19,8 +19,7 @@ import (
 )
 
 // A session is a statement that is signed by the office that checked the password. It exists only in the cookie,
-// HOME.STATEMENT.SIGNATURE, so it survives a restart and every office can identify its user. Older offices treat the part after
-// HOME as a random token.
+// HOME.STATEMENT.SIGNATURE, so it survives a restart and every office can identify its user.
 
 const (
 	sessionLength = 7 * 24 * time.Hour
@@ -49,7 +48,7 @@ type statement struct {
 	PasswordVersion uint64      `cbor:"4,keyasint"` // see User.PasswordVersion
 	Expires         int64       `cbor:"5,keyasint"` // Unix time
 	Nonce           []byte      `cbor:"6,keyasint"`
-	// Older offices omit and ignore the following fields.
+	// A cookie from an earlier release may lack the following fields.
 	NotBefore int64         `cbor:"7,keyasint,omitempty"` // see User.NotBefore
 	Method    signin.Method `cbor:"8,keyasint,omitempty"` // "" means signin.Password
 	Factor    signin.Factor `cbor:"9,keyasint,omitempty"`

@@ -103,7 +103,7 @@ func (s *changeSignal) notify() {
 }
 
 // endWithSession wraps the body of an event stream from the user's home so that it ends with the
-// session even if the home, which may run an older version, keeps it open. The abort function must
+// session even if the home, which may not know of that yet, keeps it open. The abort function must
 // interrupt a pending read.
 func endWithSession(ctx context.Context, body io.ReadCloser, abort func()) io.ReadCloser {
 	ctx, stop := WhileSignedIn(ctx)

@@ -16,10 +16,10 @@ import (
 	"posthouse/mesh"
 )
 
-// olderHome serves an event stream that ends only when the request is canceled.
-type olderHome struct{}
+// streamingHome serves an event stream that ends only when the request is canceled.
+type streamingHome struct{}
 
-func (olderHome) RoundTrip(r *http.Request) (*http.Response, error) {
+func (streamingHome) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, w := io.Pipe()
 	context.AfterFunc(r.Context(), func() { w.CloseWithError(context.Canceled) })
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"text/event-stream"}}, Body: body, Request: r}, nil
@@ -31,7 +31,7 @@ func TestTheFrontOfficeEndsAStreamFromAnOlderHome(t *testing.T) {
 		front := New(Deps{Gate: openGate{},
 			Self: func() mesh.NodeID { return 1 }, Sessions: office{c, 1}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 			CheckStarted: func() error { return nil }, LookupUser: func(mesh.ID) (User, bool) { return c.ida, !c.gone },
-			Transport: func(mesh.NodeID) http.RoundTripper { return olderHome{} }})
+			Transport: func(mesh.NodeID) http.RoundTripper { return streamingHome{} }})
 		signIn := httptest.NewRecorder()
 		if err := front.StartSession(signIn, httptest.NewRequest("POST", LoginPath, nil), c.ida); err != nil {
 			t.Fatal(err)
