@@ -136,7 +136,7 @@ func newSettings(n *Node) *companysettings.Service {
 			s.PhoneScreenLock = devices.NeedsScreenLock.Get(n.state)
 		},
 		Change: func(_ context.Context, r request, c command) error {
-			return devices.PutSettings(n.state, r.ActiveSync, r.PhoneScreenLock, c.Values)
+			return devices.PutSettings(r.ActiveSync, r.PhoneScreenLock, c.Values)
 		},
 	}, {
 		Read: func(s view) { s.POP3 = listeners.POP3.Get(n.state) },

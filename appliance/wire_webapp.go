@@ -175,8 +175,7 @@ func newOutbox(n *Node) *outbox.Outbox {
 // movingOutbox implements mailboxmove.Outbox and restore.Outbox. The node creates its outbox after both.
 type movingOutbox struct{ n *Node }
 
-func (o movingOutbox) HasScheduled(m mesh.MailboxID) (bool, error) { return o.n.outbox.HasScheduled(m) }
-func (o movingOutbox) Rescan()                                     { o.n.outbox.Rescan() }
+func (o movingOutbox) Rescan() { o.n.outbox.Rescan() }
 
 func (o movingOutbox) Drain(ctx context.Context, m mesh.MailboxID, to mesh.NodeID, epoch uint64) (resume func(), err error) {
 	return o.n.outbox.Drain(ctx, m, outbox.Destination{Office: to, Epoch: epoch})

@@ -72,8 +72,7 @@ type entry struct {
 	isAddressOnly bool
 }
 
-// confidentialIndex is the Index of an action that the overview omits. A new field would not hide it at an office with
-// release 1.5, which shows every entry whose Index is 0 to lower administrators.
+// confidentialIndex is the Index of an action that the overview omits. Lower administrators see every entry whose Index is 0.
 const confidentialIndex = math.MaxUint64
 
 // isChange reports whether the entry is a change to the company configuration, rather than an action.

@@ -2,18 +2,12 @@ package activesync
 
 import (
 	"bytes"
-	"errors"
 	"strings"
 	"testing"
 
-	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/portal"
-	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/mailstore/mime"
-	"posthouse/mesh/domain"
 )
 
 func FuzzRequestTexts(f *testing.F) {
@@ -44,13 +38,4 @@ func FuzzRequestTexts(f *testing.F) {
 			t.Errorf("no ID or another body in %q", out.String())
 		}
 	})
-}
-
-func TestActiveSyncNeedsUpdatedOffices(t *testing.T) {
-	office := parttest.NewOffice(t)
-	office.Apply(&domain.ReportVersion{Node: office.ID, Version: "1.3", Level: signin.ActiveSyncLevel - 1})
-	err := devices.PutSettings(office.Host().Company.State(), new(true), nil, map[string]string{})
-	if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Code != "security.older" {
-		t.Errorf("got %v", err)
-	}
 }

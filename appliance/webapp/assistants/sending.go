@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/setting"
@@ -38,7 +37,7 @@ func CheckSending(state *domain.Machine) error {
 	if sharing.IsOnBehalfOff.Get(state) {
 		return apitypes.Errorf(apitypes.Denied, "assistant.forbidden", "Your company does not allow sending on behalf of a colleague.")
 	}
-	return officelevel.Require(state.Members(), sharing.OnBehalfAttribute.Level, "assistant.older")
+	return nil
 }
 
 // requestSending returns once this office has applied the change.
@@ -55,7 +54,7 @@ func (s *Service) requestSending(ctx context.Context, manager *domain.User, q se
 		return &apitypes.Error{Kind: apitypes.Conflict, Code: "assistant.refused", Text: refusal.Text}
 	}
 	s.h.Log.Info("master did not record sending on behalf", "user", manager.Address, "err", err)
-	return apitypes.Errorf(apitypes.Unavailable, "assistant.master", "The master is unreachable, or runs an older version of Posthouse.")
+	return apitypes.Errorf(apitypes.Unavailable, "assistant.master", "The master is unreachable.")
 }
 
 func (s *Service) serveSending(ctx context.Context, from peer.Caller, q sendingChange) (peer.None, error) {

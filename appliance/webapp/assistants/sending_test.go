@@ -64,8 +64,6 @@ func testSendingOnBehalf(t *testing.T, isCandidate bool) {
 		home.IsCutOff.Store(false)
 	}
 
-	hq.Apply(&domain.ReportVersion{Node: hq.AddOffice("brno", false).ID, Version: "1.4", Level: 6})
-	set(boss, petr, true, "Update brno first")
 	set(boss, gita, false, "")
 	check(gita, "boss", false)
 }

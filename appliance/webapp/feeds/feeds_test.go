@@ -356,7 +356,7 @@ func TestCalendarsAreReadAgainByThemselves(t *testing.T) {
 	})
 }
 
-// TestAnOfficeWithoutTheInternetAsksAnotherOne has three others: an older one, one that does not
+// TestAnOfficeWithoutTheInternetAsksAnotherOne has three others: one that fails, one that does not
 // reach the server, and one that does.
 func TestAnOfficeWithoutTheInternetAsksAnotherOne(t *testing.T) {
 	o, dead, good := newOffice(t), newOffice(t), newOffice(t)

@@ -49,7 +49,7 @@ func (f *Feeds) fetchElsewhere(ctx context.Context, m mesh.MailboxID, x *calenda
 		if w.Header.Get(passedOn) == fromWeb {
 			return w
 		}
-		w.Body.Close() // it does not reach the server either, or runs an older version
+		w.Body.Close() // it does not reach the server either
 	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -80,20 +79,15 @@ func (p *Service) Part() part.Part {
 }
 
 // foldersCall has a master candidate store the list for a branch-only office. The body is the attribute's new value.
-// The optional parameter ifUnchangedParam holds a domain.Command.IfUnchanged in hexadecimal; older offices ignore it.
+// The parameter ifUnchangedParam holds a domain.Command.IfUnchanged in hexadecimal.
 var foldersCall = peer.Call[peer.Raw, peer.None]{Path: "/offices/shared-folders-change", From: peer.ForUser,
 	MaxBytes: sharing.MaxAttributeBytes, Timeout: time.Minute, Errors: map[int]error{http.StatusConflict: errFoldersChanged}}
 
-const (
-	ifUnchangedParam = "if-unchanged"
-	// folderProbeTimeout limits requests to other offices while a user waits for a page.
-	folderProbeTimeout = 3 * time.Second
-)
+const ifUnchangedParam = "if-unchanged"
 
 var errFoldersChanged = errors.New("the shared folders were changed by another request")
 
-var errNoCandidate = apitypes.Errorf(apitypes.Unavailable, "folder.leader",
-	"No master candidate is reachable, or all of them run an older version of Posthouse.")
+var errNoCandidate = apitypes.Errorf(apitypes.Unavailable, "folder.leader", "No master candidate is reachable.")
 
 var errPrivateFolder = apitypes.Errorf(apitypes.Usage, "folder.use", "The Drafts, Junk and Trash folders cannot be shared.")
 
@@ -181,9 +175,6 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 	text := fmt.Sprintf("The folder “%s” of %s "+is, grant.Name, owner.Address, p.d.Accounts.TargetAddress(domain.Target{ID: with}))
 	if err := p.h.Company.RecordAuditAs(ctx, cmp.Or(p.h.Company.ActorName(ctx), owner.Address), text); err != nil {
 		p.h.Log.Warn("cannot record folder sharing in the audit log", "user", owner.Address, "err", err)
-	}
-	if r.Access != apitypes.AccessNone {
-		out.Outdated = p.outdated(ctx, owner, with)
 	}
 	return out, nil
 }
@@ -278,7 +269,7 @@ func (p *Service) folder(ctx context.Context, owner *domain.User, name string) (
 // nil, nothing is stored.
 func (p *Service) editFolders(ctx context.Context, owner *domain.User, edit func([]sharing.Folder) ([]sharing.Folder, error)) error {
 	select {
-	case p.sharing <- struct{}{}: // one at a time, because an older master or candidate ignores the condition
+	case p.sharing <- struct{}{}: // one at a time, so that a user's changes do not conflict
 		defer func() { <-p.sharing }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -319,7 +310,7 @@ func setFolders(u *domain.User, text string) domain.Body {
 	return sharing.FoldersAttribute.Command(u.ID, text)
 }
 
-// proposeFolders makes foldersCall at the first master candidate that supports it, starting with the master.
+// proposeFolders makes foldersCall at the first master candidate that responds, starting with the master.
 func (p *Service) proposeFolders(ctx context.Context, u *domain.User, text string, ifUnchanged []byte) (domain.Result, error) {
 	v := p.h.Offices.View()
 	var candidates []mesh.Member
@@ -370,7 +361,7 @@ func (p *Service) serveFolders(w http.ResponseWriter, r *http.Request) {
 		// The caller repeats its request here if the response of another candidate was lost. That is no conflict.
 		current, ok := p.state.User(u.ID)
 		isRepeated := ok && sharing.FoldersAttribute.Of(current) == string(b)
-		if ifUnchanged != "" && !isRepeated && ifUnchanged != hex.EncodeToString(p.state.Fingerprint(change)) {
+		if !isRepeated && ifUnchanged != hex.EncodeToString(p.state.Fingerprint(change)) {
 			return nil, errFoldersChanged
 		}
 		return change, nil
@@ -382,29 +373,4 @@ func (p *Service) serveFolders(w http.ResponseWriter, r *http.Request) {
 	default:
 		w.WriteHeader(http.StatusNoContent)
 	}
-}
-
-// outdated returns the grantees' offices that do not support shared folders yet.
-func (p *Service) outdated(ctx context.Context, owner *domain.User, with mesh.ID) (names []string) {
-	ctx, cancel := context.WithTimeout(ctx, folderProbeTimeout)
-	defer cancel()
-	homes := map[mesh.NodeID]bool{p.h.Offices.Self(): true}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, u := range sharing.ExpandUsers(p.state, with) {
-		if homes[u.Home] {
-			continue
-		}
-		homes[u.Home] = true
-		wg.Go(func() {
-			if !sharing.SupportsFolders(ctx, p.h.Offices.Transport(u.Home, owner.Address)) {
-				mu.Lock()
-				defer mu.Unlock()
-				names = append(names, p.state.OfficeName(u.Home))
-			}
-		})
-	}
-	wg.Wait()
-	slices.Sort(names)
-	return names
 }

@@ -9,7 +9,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
-	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
 )
@@ -44,14 +43,6 @@ func TestFolderShareKeepsAConcurrentChange(t *testing.T) {
 		})
 		if got := sharing.FoldersOf(hq.User("boris"))[0].Readers; err != nil || !slices.Equal(got, []mesh.ID{kept, added}) {
 			t.Errorf("candidate %v: the readers are %v, error %v", isCandidate, got, err)
-		}
-
-		// An older office sends no condition.
-		want := store(revoked)
-		store(kept)
-		_, err = foldersCall.As(owner.Address).Do(t.Context(), p.h.Offices, hq.ID, peer.Raw(want))
-		if got := hq.User("boris").Attributes[sharing.FoldersAttribute.Name]; err != nil || got != want {
-			t.Errorf("without a condition: stored %s, error %v", got, err)
 		}
 	}
 }

@@ -27,11 +27,10 @@ import (
 )
 
 var (
-	// sharedFolderRows are the user's subscriptions to shared folders; see appliance/users/sharing/subscriptions.go. Ignored before
-	// 1.2.
+	// sharedFolderRows are the user's subscriptions to shared folders; see appliance/users/sharing/subscriptions.go.
 	sharedFolderRows = setting.MailboxRow{Name: "mail/"}
 	// messageMarkRows are who wrote or answered a shared message, and the folder that a message was deleted from; see
-	// mailstore/access/marks.go. Ignored before 1.2.
+	// mailstore/access/marks.go.
 	messageMarkRows = setting.MailboxRow{Name: "webmail/marks/"}
 )
 

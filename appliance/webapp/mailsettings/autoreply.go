@@ -138,7 +138,7 @@ func changedReply(was AutoReply, c apitypes.MailRulesChange) (AutoReply, error) 
 		return was, apitypes.Errorf(apitypes.Usage, "rules.vacation", "No automatic reply is set. Enter its text first.")
 	}
 
-	// An older master that undoes an offboarding returns a reply for colleagues without its audience.
+	// An offboarding that an earlier release has stored for its undo has a reply for colleagues without its audience.
 	if c.AutoReply != nil && r.Text == "" && c.AutoReplyAudience == nil {
 		r.Audience = rules.Colleagues
 	}

@@ -5,12 +5,9 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/api"
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
@@ -124,21 +121,5 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 				t.Errorf("the message is hidden from the readers of the mailbox: %+v", a.Place)
 			}
 		})
-	}
-}
-
-// outdatedHome answers as a node does when the user's home office does not know an operation.
-type outdatedHome struct{ part.Offices }
-
-func (outdatedHome) CallHome(context.Context, string, func(context.Context, *api.Client) error) (bool, error) {
-	return false, &apitypes.Error{Kind: apitypes.Unavailable, Code: "home.older"}
-}
-
-func TestOffboardingWarnsOfAnOutdatedHomeOffice(t *testing.T) {
-	p := &Service{state: company(t), h: part.Host{Offices: outdatedHome{}}}
-	summary, err := p.ruleSummary(t.Context(), "anna@company.test")
-	left := apitypes.OffboardingResult{Rules: summary}
-	if text := strings.Join(left.Describe(), " "); err != nil || !strings.Contains(text, "hq runs an older version") {
-		t.Errorf("%q, %v", text, err)
 	}
 }

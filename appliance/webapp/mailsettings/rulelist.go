@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/portal"
@@ -89,19 +88,8 @@ func countForwards(list []rules.Rule, to string) (n int) {
 	return n
 }
 
-// ruleSummary implements api.RuleSummary. An outdated home office is a result and not an error: callers have to warn
-// that it does not pause rules.
+// ruleSummary implements api.RuleSummary at the user's home office.
 func (p *Service) ruleSummary(ctx context.Context, address string) (apitypes.RuleSummary, error) {
-	summary, err := api.RouteToHome(api.RuleSummary, p.h.Offices, func(a string) string { return a }, p.localRuleSummary)(ctx, address)
-	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "home.older" {
-		if u, ok := p.state.Login(address); ok {
-			return apitypes.RuleSummary{Office: p.state.NodeName(u.Home), Outdated: true}, nil
-		}
-	}
-	return summary, err
-}
-
-func (p *Service) localRuleSummary(ctx context.Context, address string) (apitypes.RuleSummary, error) {
 	u, err := p.FindUser(address)
 	if err != nil {
 		return apitypes.RuleSummary{}, err

@@ -37,7 +37,7 @@ func (p *Service) Part() part.Part {
 			api.MailRules.Handle(api.RouteToHome(api.MailRules, p.h.Offices, func(a string) string { return a }, p.Show)),
 			api.ChangeMailRules.Handle(p.changeAndRecord(api.RouteToHome(api.ChangeMailRules, p.h.Offices,
 				func(r apitypes.MailRulesChange) string { return r.Address }, p.change))),
-			api.RuleSummary.Handle(p.ruleSummary),
+			api.RuleSummary.Handle(api.RouteToHome(api.RuleSummary, p.h.Offices, func(a string) string { return a }, p.ruleSummary)),
 		},
 		RegisterData: p.register,
 		MailboxRows:  func(m mesh.MailboxID) []string { return []string{part.SettingsRows(m)} },

@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,19 +13,13 @@ import (
 )
 
 // Destination identifies the office that a mailbox moves to, and the generation of that office's key-value
-// store. The zero value means that the office runs a version that cannot send scheduled messages.
+// store.
 type Destination struct {
 	// Office is the mailbox's new home office.
 	Office mesh.NodeID
 	// Epoch is the generation of that office's key-value store, which increases whenever the store
 	// may have lost changes, as in a restore; see rows.Store.Epoch.
 	Epoch uint64
-}
-
-// HasScheduled reports whether a mailbox has scheduled messages.
-func (o *Outbox) HasScheduled(m mesh.MailboxID) (bool, error) {
-	entries, err := o.list(o.h.Store.Rows(), m)
-	return slices.ContainsFunc(entries, func(e *entry) bool { return e.IsScheduled }), err
 }
 
 // Drain prepares a mailbox's outbox for a move to another office. It hands scheduled messages over
@@ -83,9 +76,6 @@ func (o *Outbox) handOver(ctx context.Context, m mesh.MailboxID, to Destination)
 			if err := o.verify(ctx, who, e); err != nil || !e.IsScheduled {
 				o.wake(e.id)
 				return err
-			}
-			if to == (Destination{}) {
-				return errors.New("the destination cannot send scheduled messages")
 			}
 			if e.Origin, err = o.currentOrigin(e); err != nil {
 				return err

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// assistantParam selects the page and its form on paths that an older front office forwards. Its value is a colleague's
+	// assistantParam selects the page and its form. Its value is a colleague's
 	// ID, which a reused address cannot take over while the form is open, or "" for the list.
 	assistantParam = "assistant"
 	assistantsURL  = "/me?" + assistantParam + "="

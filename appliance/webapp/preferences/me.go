@@ -119,7 +119,7 @@ func (p *Preferences) ServeSettings(w http.ResponseWriter, r *http.Request, user
 		autoconfig.WriteOutlookSettings(w, p.d.Autoconfig.OwnServers(user.Address), user.Address)
 		return
 	}
-	if r.URL.Query().Has("profile") { // not a path of its own, which an older front office would not forward
+	if r.URL.Query().Has("profile") {
 		autoconfig.WriteProfile(w, p.d.Autoconfig.OwnServers(user.Address).ForRequest(r), user.Address, "")
 		return
 	}
@@ -281,7 +281,7 @@ func (p *Preferences) SetForward(w http.ResponseWriter, r *http.Request, user po
 
 // SetInvitations sets whether invitations from colleagues are also delivered by email.
 func (p *Preferences) SetInvitations(w http.ResponseWriter, r *http.Request, user portal.User) {
-	if r.URL.Query().Has("hours") { // not a path of its own, which an older front office would not forward
+	if r.URL.Query().Has("hours") {
 		p.SetWorkingHours(w, r, user)
 		return
 	}

@@ -29,7 +29,7 @@ const maxNumber = 50
 
 // SetPhoneNumbers changes the user's phone numbers or, with the URL parameter "display", the display settings.
 func (p *Preferences) SetPhoneNumbers(w http.ResponseWriter, r *http.Request, user portal.User) {
-	if r.URL.Query().Has("display") { // not a path of its own, which an older front office would not forward
+	if r.URL.Query().Has("display") {
 		p.setDisplay(w, r, user)
 		return
 	}

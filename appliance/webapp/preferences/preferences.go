@@ -51,7 +51,7 @@ type MailSettings interface {
 // Signatures holds the signatures of users' addresses; see signatures.Service.
 type Signatures interface {
 	// ServePage serves their page, and HandleForm its forms. They use the same URL paths as the main Settings page and its
-	// signature form, because offices with an older version do not forward other paths.
+	// signature form.
 	ServePage(http.ResponseWriter, *http.Request, portal.User)
 	HandleForm(http.ResponseWriter, *http.Request, portal.User)
 	// Own returns the signatures of the addresses that do not use the default one.

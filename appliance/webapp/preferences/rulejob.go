@@ -18,8 +18,7 @@ import (
 	"posthouse/mailstore/rules"
 )
 
-// The pages for applying a rule to existing mail share their paths with the list of rules, because older
-// offices forward no others.
+// The pages for applying a rule to existing mail share their paths with the list of rules.
 const (
 	jobURL = "/me/rules?job=last"
 	// jobWait is how long a form post waits for the job, so that a small folder needs no progress page.

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/users/portal"
 )
 
-// tab is one of the five Settings pages. They share the path /me, because an older front office forwards no other.
+// tab is one of the five Settings pages. They share the path /me.
 type tab struct {
 	Name        string // the value of portal.TabParam
 	Title, Icon string

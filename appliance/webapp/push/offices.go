@@ -19,7 +19,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Offices make these requests on behalf of a user whom they host. Only older offices respond with 404.
+// Offices make these requests on behalf of a user whom they host.
 const (
 	// sendPath takes a message. It is not a peer.Call, because the response has a Retry-After field; see also verdictStatuses.
 	sendPath = "/offices/push/send"
@@ -103,7 +103,7 @@ func (p *Push) sendThrough(ctx context.Context, to mesh.NodeID, u *domain.User, 
 			return outcome{v, retryAfter(w.Header), fmt.Errorf("%s: %s", p.state.NodeName(to), bytes.TrimSpace(reason))}
 		}
 	}
-	return outcome{verdict: elsewhere, err: fmt.Errorf("%s does not support notifications yet", p.state.NodeName(to))}
+	return outcome{verdict: elsewhere, err: fmt.Errorf("%s responded with status %d", p.state.NodeName(to), w.StatusCode)}
 }
 
 // change changes a user's attributes at the first master candidate that responds.

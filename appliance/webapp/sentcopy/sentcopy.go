@@ -17,7 +17,7 @@ import (
 	"posthouse/transport"
 )
 
-// sentCopy is the envelope ID of a copy for the author's Sent folder. An older home delivers the copy to the inbox.
+// sentCopy is the envelope ID of a copy for the author's Sent folder.
 const sentCopy = "posthouse-sent-copy"
 
 // Mailer sends the messages that this office generates.

@@ -281,7 +281,7 @@ func (b Mailbox) Save(ctx context.Context, c Change) (Summary, error) {
 
 // hasRef reports whether ref, which may have been made before the mailbox moved, names the template.
 func (s Summary) hasRef(ref access.Ref) bool {
-	if ref.StableID.IsZero() || s.Ref.StableID.IsZero() { // from an older office
+	if ref.StableID.IsZero() || s.Ref.StableID.IsZero() {
 		return ref.ID == s.Ref.ID
 	}
 	return ref.StableID == s.Ref.StableID && ref.ID.SharedNumber == s.Ref.ID.SharedNumber

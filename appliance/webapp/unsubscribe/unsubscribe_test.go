@@ -187,7 +187,7 @@ func (o withoutInternet) View() *mesh.View {
 }
 
 // branch returns an office without Internet access. If it is a candidate, the others trust it to act for Anna.
-// Each further argument sets up one other office; nil stands for an older one.
+// Each further argument sets up one other office; nil stands for one that does not serve the call.
 func branch(t *testing.T, isCandidate bool, others ...func(*parttest.Office) part.Host) part.Host {
 	hq := parttest.NewOffice(t)
 	hq.IsCutOff.Store(len(others) == 0)
@@ -212,7 +212,7 @@ func branch(t *testing.T, isCandidate bool, others ...func(*parttest.Office) par
 
 func TestOfficeWithoutInternetAsksAnother(t *testing.T) {
 	list := unsubscribetest.New(t)
-	var current, older func(*parttest.Office) part.Host = list.Connect, nil
+	var current, failing func(*parttest.Office) part.Host = list.Connect, nil
 	unnoticed := branch(t, true, current)
 	unnoticed.Offices = unnoticed.Offices.(withoutInternet).Offices
 	for _, tc := range []struct {
@@ -220,9 +220,9 @@ func TestOfficeWithoutInternetAsksAnother(t *testing.T) {
 		deps part.Host
 		want error
 	}{
-		{"after an older office", branch(t, true, older, current), nil},
+		{"after a failing office", branch(t, true, failing, current), nil},
 		{"not yet known to be offline", unnoticed, nil},
-		{"only older offices", branch(t, true, older), unsubscribe.ErrUnreachable},
+		{"only failing offices", branch(t, true, failing), unsubscribe.ErrUnreachable},
 		{"not trusted about the user", branch(t, false, current), unsubscribe.ErrUnreachable},
 		{"alone", branch(t, true), unsubscribe.ErrOffline},
 	} {

@@ -93,18 +93,14 @@ func (g *Registry) listCompany(ctx context.Context) (apitypes.CompanyPhones, err
 	list := apitypes.CompanyPhones{IsOn: IsOn.Get(g.state), Phones: []apitypes.UserPhone{}}
 	for home, r := range g.callHomes(ctx) {
 		office := g.state.NodeName(home)
-		switch {
-		case errors.Is(r.err, peer.ErrOlder):
-			list.Outdated = append(list.Outdated, office)
-		case r.err != nil:
+		if r.err != nil {
 			g.h.Log.Info("cannot list an office's phones", "peer", office, "err", r.err)
 			list.Unreachable = append(list.Unreachable, office)
-		default:
-			list.Phones = append(list.Phones, g.describeReport(office, r, orders)...)
+			continue
 		}
+		list.Phones = append(list.Phones, g.describeReport(office, r, orders)...)
 	}
 
-	slices.Sort(list.Outdated)
 	slices.Sort(list.Unreachable)
 	slices.SortFunc(list.Phones, func(a, b apitypes.UserPhone) int {
 		return cmp.Or(cmp.Compare(a.Address, b.Address), cmp.Compare(a.ID, b.ID))

@@ -46,21 +46,18 @@ func TestCompanyListFollowsTheRoleAndNamesUnknownOffices(t *testing.T) {
 	cut := hq.AddOffice("cut", false)
 	openWithPhone(t, cut)
 	cut.IsCutOff.Store(true)
-	old := hq.AddOffice("old", false)
-	old.AddUser("old")
-	old.Serve()
 
 	for want, actor := range map[string]apitypes.Actor{
-		"[branch@company.test hq@company.test], unreachable [cut], outdated [old]": {Role: apitypes.DomainAdmin},
-		"[branch@company.test], unreachable [], outdated []":                       {Role: apitypes.OfficeAdmin, Office: branch.ID},
-		"[], unreachable [cut], outdated []":                                       {Role: apitypes.OfficeAdmin, Office: cut.ID},
+		"[branch@company.test hq@company.test], unreachable [cut]": {Role: apitypes.DomainAdmin},
+		"[branch@company.test], unreachable []":                    {Role: apitypes.OfficeAdmin, Office: branch.ID},
+		"[], unreachable [cut]":                                    {Role: apitypes.OfficeAdmin, Office: cut.ID},
 	} {
 		list, err := g.listCompany(apitypes.WithActor(t.Context(), actor))
 		var users []string
 		for _, p := range list.Phones {
 			users = append(users, p.Address)
 		}
-		got := fmt.Sprintf("%v, unreachable %v, outdated %v", users, list.Unreachable, list.Outdated)
+		got := fmt.Sprintf("%v, unreachable %v", users, list.Unreachable)
 		if got != want || err != nil {
 			t.Errorf("got %s and %v, want %s", got, err, want)
 		}

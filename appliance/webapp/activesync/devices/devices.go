@@ -16,7 +16,6 @@ import (
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/portal"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -26,11 +25,11 @@ import (
 // The company's settings.
 var (
 	// IsOn allows ActiveSync.
-	IsOn = setting.Key[bool]{Name: "activesync", Codec: setting.Flag("on"), Level: signin.ActiveSyncLevel,
+	IsOn = setting.Key[bool]{Name: "activesync", Codec: setting.Flag("on"),
 		Label: setting.Label{Name: "ActiveSync setting", Sentences: map[string]string{
 			"on": "Turned on ActiveSync", "none": "Turned off ActiveSync"}}}
 	// NeedsScreenLock makes devices confirm that they have a screen lock.
-	NeedsScreenLock = setting.Key[bool]{Name: "phone-screen-lock", Codec: setting.Flag("on"), Level: signin.ActiveSyncLevel,
+	NeedsScreenLock = setting.Key[bool]{Name: "phone-screen-lock", Codec: setting.Flag("on"),
 		Label: setting.Label{Name: "screen lock for phones", Sentences: map[string]string{
 			"on": "Phones now need a screen lock", "none": "Phones no longer need a screen lock"}}}
 )
@@ -39,14 +38,14 @@ var (
 var Declared = setting.Declare(IsOn, NeedsScreenLock, phoneRows, snapshotRows, publishedOrders, publishedReceipts)
 
 var (
-	// phoneRows are a user's phones. A wipe's confirmation by password is ignored before 1.5.
+	// phoneRows are a user's phones.
 	phoneRows = setting.MailboxRow{Name: "activesync/"}
 	// snapshotRows are what each phone has synchronized, and its last responses to invitations. Those in a backup are stale.
 	snapshotRows = setting.MailboxRow{Name: "activesync/sync/", IsNotRestored: true}
 )
 
 // PutSettings adds those settings that are not nil to the values of a command.
-func PutSettings(state *domain.Machine, isOn, needsScreenLock *bool, values map[string]string) error {
+func PutSettings(isOn, needsScreenLock *bool, values map[string]string) error {
 	if needsScreenLock != nil {
 		if err := NeedsScreenLock.Put(values, *needsScreenLock); err != nil {
 			return err
@@ -54,11 +53,6 @@ func PutSettings(state *domain.Machine, isOn, needsScreenLock *bool, values map[
 	}
 	if isOn == nil {
 		return nil
-	}
-	if *isOn && !IsOn.Get(state) {
-		if err := signin.CheckActiveSyncLevel(state); err != nil {
-			return err
-		}
 	}
 	return IsOn.Put(values, *isOn)
 }

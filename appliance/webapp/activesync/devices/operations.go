@@ -3,7 +3,6 @@ package devices
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,7 +41,7 @@ func (g *Registry) serveHome(ctx context.Context, _ peer.Caller, q homeRequest) 
 func (g *Registry) callHome(ctx context.Context, u *domain.User, remove string) ([]Device, error) {
 	if g.h.Offices.IsOnline(u.Home) {
 		all, err := homeCall.Local(g.serveHome).Do(ctx, g.h.Offices, u.Home, homeRequest{User: u.ID, Remove: remove})
-		if err == nil || errors.Is(err, peer.ErrOlder) {
+		if err == nil {
 			return all, nil
 		}
 		g.h.Log.Info("cannot reach a user's phones", "user", u.Address, "err", err)
