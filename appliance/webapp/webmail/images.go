@@ -26,7 +26,9 @@ func imagesKey(m mesh.MailboxID, sender string) string {
 }
 
 // AllowImages stores that a sender's remote images are always shown.
-func AllowImages(t *rows.Tx, m mesh.MailboxID, sender string) { t.Put(imagesKey(m, sender), []byte("1")) }
+func AllowImages(t *rows.Tx, m mesh.MailboxID, sender string) {
+	t.Put(imagesKey(m, sender), []byte("1"))
+}
 
 // applyImageSettings determines whether a message's remote images are shown.
 func (s *Webmail) applyImageSettings(v *request, x *message) (err error) {
