@@ -45,6 +45,7 @@ import (
 	"posthouse/mailstore/listing"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mailstore/recent"
 	"posthouse/mailstore/rows"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
@@ -326,18 +327,21 @@ type Store struct {
 	d       Deps
 	buffers sync.Pool // of *[textBuffer]byte
 
-	stableIDs   recordCache[StableID]
-	links       recordCache[words.Links]
-	attachments recordCache[bool]
-	senders     recordCache[unique.Handle[string]] // see sortName
-	recipients  recordCache[unique.Handle[string]]
+	// Values derived from log records, which never change, by the number of the record.
+	stableIDs   recent.Cache[uint64, StableID]
+	links       recent.Cache[uint64, words.Links]
+	attachments recent.Cache[uint64, bool]
+	senders     recent.Cache[uint64, unique.Handle[string]] // see sortName
+	recipients  recent.Cache[uint64, unique.Handle[string]]
+
 	markCleaner *markCleaner // nil without Deps.Marks
 }
 
 // New returns a Store, which opens the mailboxes hosted at this office.
 func New(d Deps) *Store {
 	s := &Store{d: d}
-	s.senders.generation, s.recipients.generation = nameGeneration, nameGeneration
+	s.senders.Generation = nameGeneration
+	s.recipients.Generation = nameGeneration
 	if d.Marks != nil {
 		s.markCleaner = newMarkCleaner(d.Marks.Mail)
 	}

@@ -1,10 +1,8 @@
 package access
 
 import (
-	"cmp"
 	"errors"
 	"slices"
-	"sync"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
@@ -15,55 +13,20 @@ import (
 // then in the thread index, and are computed only for messages that are in neither.
 
 const (
-	// cacheGeneration is the number of entries after which a recordCache starts a new generation.
-	cacheGeneration = 8192
 	// maxReferences is how many message IDs of one header field count: the newest.
 	maxReferences = 50
 	// maxLinks is how many message IDs of one message count, if it repeats those fields.
 	maxLinks = 2*maxReferences + 1
 )
 
-// recordCache holds values derived from recently used log records, which never change. It has at
-// most two generations of entries. The zero value is an empty cache.
-type recordCache[V any] struct {
-	generation int // entries in a generation; 0 means cacheGeneration
-
-	mu                sync.Mutex
-	current, previous map[uint64]V
-}
-
-func (c *recordCache[V]) get(record uint64) (v V, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if v, ok = c.current[record]; !ok {
-		if v, ok = c.previous[record]; ok {
-			c.putLocked(record, v)
-		}
-	}
-	return v, ok
-}
-
-func (c *recordCache[V]) put(record uint64, v V) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.putLocked(record, v)
-}
-
-func (c *recordCache[V]) putLocked(record uint64, v V) {
-	if c.current == nil || len(c.current) >= cmp.Or(c.generation, cacheGeneration) {
-		c.previous, c.current = c.current, map[uint64]V{}
-	}
-	c.current[record] = v
-}
-
 // stableID returns a message's StableID, or zero if the message cannot be read. Opening such a
 // message reports the error; it must not make a whole list fail.
 func (m *Mailbox) stableID(f *folder, info *mailstore.Info) StableID {
-	if id, ok := m.s.stableIDs.get(info.Record); ok {
+	if id, ok := m.s.stableIDs.Get(info.Record); ok {
 		return id
 	}
 	if e, ok := m.threadEntry(info.Record); ok && StableID(e.StableID).matches(info) {
-		m.s.stableIDs.put(info.Record, e.StableID)
+		m.s.stableIDs.Put(info.Record, e.StableID)
 		return e.StableID
 	}
 	msg, err := f.Message(info.UID)
@@ -74,16 +37,16 @@ func (m *Mailbox) stableID(f *folder, info *mailstore.Info) StableID {
 	if err != nil {
 		return StableID{}
 	}
-	m.s.stableIDs.put(info.Record, id)
+	m.s.stableIDs.Put(info.Record, id)
 	return id
 }
 
 // hasAttachments caches the function of that name, which may have to read the message's HTML.
 func (m *Mailbox) hasAttachments(msg *mailstore.Message) bool {
-	has, ok := m.s.attachments.get(msg.Info.Record)
+	has, ok := m.s.attachments.Get(msg.Info.Record)
 	if !ok {
 		has = hasAttachments(msg)
-		m.s.attachments.put(msg.Info.Record, has)
+		m.s.attachments.Put(msg.Info.Record, has)
 	}
 	return has
 }
@@ -91,11 +54,11 @@ func (m *Mailbox) hasAttachments(msg *mailstore.Message) bool {
 // links returns the message IDs in the header of the message in a record. A message that has been
 // deleted has none.
 func (m *Mailbox) links(reader *candidate, record uint64, at folderUID) (words.Links, error) {
-	if links, ok := m.s.links.get(record); ok {
+	if links, ok := m.s.links.Get(record); ok {
 		return links, nil
 	}
 	if e, ok := m.threadEntry(record); ok {
-		m.s.links.put(record, e.Links)
+		m.s.links.Put(record, e.Links)
 		return e.Links, nil
 	}
 	reader.begin(at.folder.Folder, &mailstore.Info{UID: at.uid})
@@ -105,7 +68,7 @@ func (m *Mailbox) links(reader *candidate, record uint64, at folderUID) (words.L
 		return words.Links{}, nil
 	}
 	if err == nil {
-		m.s.links.put(record, links)
+		m.s.links.Put(record, links)
 	}
 	return links, err
 }

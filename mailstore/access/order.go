@@ -112,7 +112,7 @@ func (m *Mailbox) sortName(x located, order Order) (string, error) {
 	if order == ByRecipient {
 		cache = &m.s.recipients
 	}
-	if name, ok := cache.get(x.info.Record); ok {
+	if name, ok := cache.Get(x.info.Record); ok {
 		return name.Value(), nil
 	}
 	msg, err := x.folder.Message(x.info.UID)
@@ -125,7 +125,7 @@ func (m *Mailbox) sortName(x located, order Order) (string, error) {
 		addresses = slices.Concat(e.To, e.Cc, e.Bcc)
 	}
 	name := unique.Make(firstSortName(addresses))
-	cache.put(x.info.Record, name)
+	cache.Put(x.info.Record, name)
 	return name.Value(), nil
 }
 

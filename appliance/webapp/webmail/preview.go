@@ -24,7 +24,7 @@ func (s *Webmail) preview(v *request, p *readPage, m *access.Message, found high
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%v %v %d %d %q %q %q", v.User.Mailbox, m.Ref(), m.Size, m.Received.UnixNano(),
 		m.Envelope.MessageID, found, signatures))
-	if text, ok := s.previews.get(key); ok {
+	if text, ok := s.previews.Get(key); ok {
 		return text
 	}
 
@@ -47,7 +47,7 @@ func (s *Webmail) preview(v *request, p *readPage, m *access.Message, found high
 	}
 
 	text = found.excerpt(strings.ReplaceAll(text, "\n", " "), previewChars)
-	s.previews.put(key, text)
+	s.previews.Put(key, text)
 	return text
 }
 

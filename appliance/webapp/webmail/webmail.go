@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/webapp/outage"
 	"posthouse/appliance/webapp/undo"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/recent"
 	"posthouse/mesh"
 )
 
@@ -47,8 +48,8 @@ type Webmail struct {
 	undo   undo.Store[actionResult]
 	drafts *compose.Store
 
-	previews recentCache[previewKey, string]
-	rows     recentCache[rowKey, *renderedRow]
+	previews recent.Cache[previewKey, string]
+	rows     recent.Cache[rowKey, *renderedRow]
 }
 
 // New returns the pages. It fails only if a template is invalid.
@@ -58,6 +59,8 @@ func New(h part.Host, d Deps) (*Webmail, error) {
 		return nil, err
 	}
 	w := &Webmail{h: h, d: d, pages: ps, undo: undo.Store[actionResult]{MaxActions: maxUndos, MaxSize: maxUndoMessages}}
+	w.previews.Generation = generationEntries
+	w.rows.Generation = generationEntries
 	w.drafts = compose.NewStore(compose.Deps{Rows: h.Store.Rows, Owners: d.Directory.Owners, Open: w.openAccount, IsSent: w.isSent,
 		RowSpace: part.SettingsRows, MaxMessageBytes: h.Company.MaxMessageBytes, Now: h.Now, Log: h.Log})
 	if d.Outbox != nil {
