@@ -69,6 +69,7 @@ require (
 	golang.org/x/sync v0.25.0
 	golang.org/x/sys v0.51.0
 	golang.org/x/text v0.45.0
+	golang.org/x/time v0.16.0
 	pault.ag/go/debian v0.21.4
 	pgregory.net/rapid v1.3.0
 	rsc.io/qr v0.2.0

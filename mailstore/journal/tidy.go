@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log"
 	"posthouse/transport"
@@ -381,22 +383,23 @@ func (p *tidy) inlineBytes(r log.Record) int64 {
 
 // pacer limits a rate in bytes per second.
 type pacer struct {
-	ctx   context.Context
-	rate  int64
-	begun time.Time
-	done  int64
+	ctx     context.Context
+	limiter *rate.Limiter
 }
 
-func newPacer(ctx context.Context, rate int64) *pacer {
-	return &pacer{ctx: ctx, rate: rate, begun: time.Now()}
-}
-
-func (p *pacer) wait(n int) error {
-	if p.rate <= 0 {
-		return p.ctx.Err()
+func newPacer(ctx context.Context, bytesPerSecond int64) *pacer {
+	limit := rate.Inf
+	if bytesPerSecond > 0 {
+		limit = rate.Limit(bytesPerSecond)
 	}
-	p.done += int64(n)
-	ahead := time.Duration(float64(p.done)/float64(p.rate)*float64(time.Second)) - time.Since(p.begun)
+	limiter := rate.NewLimiter(limit, math.MaxInt) // a write may have any size
+	limiter.AllowN(time.Now(), limiter.Burst())    // start without credit
+	return &pacer{ctx, limiter}
+}
+
+// wait avoids Limiter.WaitN, which would set a timer for every row.
+func (p *pacer) wait(n int) error {
+	ahead := p.limiter.ReserveN(time.Now(), n).Delay()
 	if ahead < 20*time.Millisecond {
 		return p.ctx.Err()
 	}

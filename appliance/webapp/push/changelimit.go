@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -25,28 +27,22 @@ var errTooManyChanges = errors.New("notification settings were changed too often
 // changeLimiter limits the rate of each user's changes at one master candidate. It is safe for
 // concurrent use, and the zero value is ready to use.
 type changeLimiter struct {
-	mu         sync.Mutex
-	refilledAt map[mesh.ID]time.Time // when the user has a full burst again
+	mu     sync.Mutex
+	byUser map[mesh.ID]*rate.Limiter
 }
 
 // allow reports whether the user may make a change now, and counts it if so.
 func (l *changeLimiter) allow(user mesh.ID) bool {
-	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.refilledAt, func(_ mesh.ID, at time.Time) bool { return !at.After(now) })
-	at, ok := l.refilledAt[user]
-	if !ok {
-		at = now
+	if l.byUser == nil {
+		l.byUser = map[mesh.ID]*rate.Limiter{}
 	}
-	if at = at.Add(changeInterval); at.Sub(now) > changeBurst*changeInterval {
-		return false
+	maps.DeleteFunc(l.byUser, func(_ mesh.ID, limiter *rate.Limiter) bool { return limiter.Tokens() >= changeBurst })
+	if l.byUser[user] == nil {
+		l.byUser[user] = rate.NewLimiter(rate.Every(changeInterval), changeBurst)
 	}
-	if l.refilledAt == nil {
-		l.refilledAt = map[mesh.ID]time.Time{}
-	}
-	l.refilledAt[user] = at
-	return true
+	return l.byUser[user].Allow()
 }
 
 // isUnchanged reports whether the user already has the settings in a change that checkChange accepts.
