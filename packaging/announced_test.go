@@ -50,14 +50,14 @@ func TestPartAnnouncedBranches(t *testing.T) {
 	wantText(t, out, "This server (plzen.company.test) is the office plzen of company.test.", "compared its code")
 	wantText(t, brno.installAsBranch(), "This server (brno.company.test) is the office brno of company.test.")
 	const addUser = "posthouse user add --password 'correct horse' "
-	hq.shell(addUser + "bara --home brno")
-	wantText(t, hq.shell("if "+addUser+"petr --home plzen; then exit 1; fi"), "has not been compared")
+	hq.shell(addUser + "bara --office brno")
+	wantText(t, hq.shell("if "+addUser+"petr --office plzen; then exit 1; fi"), "has not been compared")
 	code := regexp.MustCompile(`its code, ([0-9A-Z-]+)`).FindStringSubmatch(out)
 	if code == nil {
 		t.Fatal("the installer shows no code")
 	}
 	hq.run("posthouse", "office", "verify", "plzen", code[1])
-	hq.shell(addUser + "petr --home plzen")
+	hq.shell(addUser + "petr --office plzen")
 	hq.shell("echo the first message | sendmail petr@company.test bara@company.test")
 	for user, home := range map[string]*machine{"petr": plzen, "bara": brno} {
 		home.waitForOutput("the first message", "curl", "-sk", "-u", user+":correct horse", "imaps://127.0.0.1/INBOX;MAILINDEX=1")

@@ -85,7 +85,7 @@ func formCompany(all []*machine, install string) {
 	}
 	for _, m := range all {
 		for _, user := range []string{"look" + m.name, "to" + m.name} {
-			hq.run("posthouse", "user", "add", user, "--home", m.name, "--password", "correct horse")
+			hq.run("posthouse", "user", "add", user, "--office", m.name, "--password", "correct horse")
 		}
 	}
 

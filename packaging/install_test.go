@@ -19,7 +19,7 @@ const (
 
 // TestPartPackageInstallsAndUpgrades installs the package from its repository with preseeded
 // answers: a Debian 13 machine founds a mesh and a Debian 12 machine joins it. Mail flows between
-// them, also after apt has updated both.
+// them, also after apt has updated both. The first version is numbered below 1.6, so the update requires stopping them.
 func TestPartPackageInstallsAndUpgrades(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive")
@@ -86,10 +86,10 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 	hq.waitForOutput("plzen: rspamd and ClamAV are running.", "posthouse", "filter", "status")
 	hq.waitForOutput("hq: rspamd and ClamAV are running.", "posthouse", "filter", "status")
 	hq.run("posthouse", "user", "set", "anna", "--password", "correct horse")
-	hq.run("posthouse", "user", "add", "petr", "--home", "plzen", "--password", "correct horse")
+	hq.run("posthouse", "user", "add", "petr", "--office", "plzen", "--password", "correct horse")
 	inbox := func(m *machine, user, text string) {
 		t.Helper()
-		m.waitForOutput(text, "sh", "-c", "for i in 1 2 3 4 5 6 7 8 9; do curl -sk -u '"+user+
+		m.waitForOutput(text, "sh", "-c", "for i in $(seq 20); do curl -sk -u '"+user+
 			":correct horse' \"imaps://127.0.0.1/INBOX;MAILINDEX=$i\"; done")
 	}
 	hq.shell("echo the first report | sendmail petr@company.test")
@@ -101,11 +101,17 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 		t.Errorf("the administrator's rspamd configuration was overwritten with %q", got)
 	}
 
-	repo.publish("0.1~2")
+	repo.publish("1.7~1")
+	checkRefusedUpdate(plzen, "0.1~1")
+	inbox(hq, "anna", "was not installed at plzen")
+
 	hq.run("systemctl", "--quiet", "disable", "clamav-daemon.service")
 	for _, m := range []*machine{hq, plzen} {
-		m.shell("apt-get update && apt-get upgrade -y")
-		m.waitForOutput("0.1~2", "posthouse", "status", "--json")
+		m.run("systemctl", "stop", "posthouse")
+	}
+	for _, m := range []*machine{hq, plzen} {
+		m.shell("apt-get update && apt-get upgrade -y && systemctl start posthouse")
+		m.waitForOutput("1.7~1", "posthouse", "status", "--json")
 		m.waitForOutput("(serving)", "posthouse", "status")
 	}
 	if hq.command("systemctl", "is-enabled", "clamav-daemon.service").Run() == nil {

@@ -27,7 +27,7 @@ func (n *closedNetwork) testKeyboard(t *testing.T) {
 	vm.enter(imagePassword, imagePassword)
 	setAddressWithMistakes(vm, address)
 	code := joinWithMistakes(vm)
-	n.host(t, "posthouse office verify plzen "+code+"; posthouse user add petr --home plzen --password '"+imagePassword+"'")
+	n.host(t, "posthouse office verify plzen "+code+"; posthouse user add petr --office plzen --password '"+imagePassword+"'")
 	n.deliver(t, "petr", address, "first")
 	eventually(t, "the code disappears", func() bool { return !strings.Contains(vm.see("plzen is online."), "office's code") })
 	vm.screenshot("status")

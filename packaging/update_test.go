@@ -60,12 +60,12 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	if !testing.Short() {
 		later := "8" + current[1:] // of the same length, because it is replaced in the binary
 		repo.publishModified(current, later, "sed -i s/"+current+"/"+later+"/g usr/bin/posthouse")
-		hq.run("posthouse", "update", "look")
+		hq.run("posthouse", "update", "check")
 		hq.waitForOutput(later, "posthouse", "update", "status")
 		step("%s", hq.run("posthouse", "update", "now", "praha"))
 		praha.waitForVersion(later)
 		step("praha is updated by one click; longest outage: %s", longestOutage(t, praha))
-		hq.run("posthouse", "update", "all")
+		hq.run("posthouse", "update", "now", "--all")
 		for _, m := range []*machine{plzen, hq} {
 			m.waitForVersion(later)
 			step("%s is updated next; longest outage: %s", m.name, longestOutage(t, m))
@@ -73,9 +73,9 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 
 		broken := "9" + current[1:]
 		repo.publishModified(current, broken, breakProgram)
-		hq.run("posthouse", "update", "look")
+		hq.run("posthouse", "update", "check")
 		hq.waitForOutput(broken, "posthouse", "update", "status")
-		hq.run("posthouse", "update", "all")
+		hq.run("posthouse", "update", "now", "--all")
 		status := hq.waitForOutput("failed to start. The previous version is running again.", "posthouse", "update", "status")
 		step("a version that does not start:\n%s", status)
 		for _, m := range all {
