@@ -4,7 +4,7 @@
 #   the packages in STORIES   nodes in virtual time   make stories
 #   TestIntegration…          slow tests              make integration
 #   TestPart…                 third-party programs    make parts, make heavy-parts
-#   TestUpgrade…              released versions       make upgrade
+#   TestUpgrade               the latest release      make upgrade
 #   TestImageFormsAMesh       the VM image            make images
 #   TestReleaseForBoth…       the arm64 package       make arm64
 #   all others                                        make test
@@ -26,9 +26,9 @@ CHECKS = $(GO) run ./simtest/checks
 export RAPID_SEED ?= 1
 
 # Tests that need more than Go, and those together with the slow ones.
-UPGRADES = ^TestUpgrade(FromOldestRelease|FromOlderReleases)?$$
+UPGRADE = ^TestUpgrade$$
 ARM64 = ^TestReleaseForBothArchitectures$$
-EXTERNAL = ^TestPart[A-Z]|$(UPGRADES)|^TestImageFormsAMesh$$|$(ARM64)
+EXTERNAL = ^TestPart[A-Z]|$(UPGRADE)|^TestImageFormsAMesh$$|$(ARM64)
 NOT_QUICK = ^TestIntegration|$(EXTERNAL)
 # packages-with lists the packages that have a test whose name starts with $(1).
 packages-with = $$(grep -rl --include='*_test.go' '^func $(1)' -- */ | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
@@ -106,8 +106,8 @@ heavy-parts: ## run the tests with Thunderbird, Firefox, WebKit, NAT routers and
 	@.ci/tools parts tbsync webkit
 	$(GOTEST) -p 3 -parallel 3 -run "$$($(CHECKS) tests $(HEAVY_PARTS))" -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
-upgrade: ## test a rolling update from each release (or RELEASES='1.0|a489c6a0'), and a rollback of one office
-	$(GOTEST) -count=1 -parallel 6 -run '$(UPGRADES)/($(RELEASES))' -timeout 30m -- ./simtest/processes
+upgrade: ## test a rolling update from the latest release, and a rollback of one office
+	$(GOTEST) -count=1 -parallel 6 -run '$(UPGRADE)' -timeout 30m -- ./simtest/processes
 
 due: ## list the groups of tests whose folders have changed since their last pass
 	@$(CHECKS) due

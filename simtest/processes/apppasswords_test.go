@@ -83,7 +83,7 @@ func checkAppPasswordsStayOutOfDirectory(t *testing.T, m *Mesh, s *slapdtest.Sla
 			uid, slapdtest.Base, password))
 	}
 	expect("the app password", password, true)
-	m.typed("hq", "", "user", "app-password", "revoke", address, "Phone")
+	m.typed("hq", "", "user", "app-password", "remove", address, "Phone")
 	setDirectoryPassword(password)
 	expect("the revoked app password", password, false)
 	setDirectoryPassword(password + "x")

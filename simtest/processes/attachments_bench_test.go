@@ -16,8 +16,8 @@ import (
 	"posthouse/simtest/need"
 )
 
-// BenchmarkAttachmentBacklog compares an office at which 10,000 documents wait to be indexed (400 with -short) to one of
-// release 1.4 with the same mail. The offices take turns. The demo has no unit, so systemd's work for each file is not included.
+// BenchmarkAttachmentBacklog compares an office at which 10,000 documents wait to be indexed (400 with -short) to the same office
+// with attachment search off. The demo has no unit, so systemd's work for each file is not included.
 func BenchmarkAttachmentBacklog(b *testing.B) {
 	need.Programs(b, "pdftotext")
 	documents := 10_000
@@ -25,21 +25,19 @@ func BenchmarkAttachmentBacklog(b *testing.B) {
 		documents = 400
 	}
 
-	old, current := upWith(b, program(b, "1.4"), []string{"hq"}), Up(b, "hq")
-	current.setAttachmentSearch("off")
-	for _, m := range []*Mesh{old, current} {
-		owner := m.User("hq", 1)
-		for i := range documents {
-			name, file := distinctDocument(b, i)
-			m.sendDocument(owner, name, file)
-		}
-		m.awaitMatches(owner, "joe@example.net", documents)
+	m := Up(b, "hq")
+	m.setAttachmentSearch("off")
+	owner := m.User("hq", 1)
+	for i := range documents {
+		name, file := distinctDocument(b, i)
+		m.sendDocument(owner, name, file)
 	}
+	m.awaitMatches(owner, "joe@example.net", documents)
 	time.Sleep(time.Duration(documents) * 6 * time.Millisecond) // for the word index
 
 	// The size comes first, because the index would also grow by the mail of the rounds.
-	b.Run("all", func(b *testing.B) { measureIndexing(b, current, documents) })
-	b.Run("rates", func(b *testing.B) { compareRates(b, old, current) })
+	b.Run("all", func(b *testing.B) { measureIndexing(b, m, documents) })
+	b.Run("rates", func(b *testing.B) { compareRates(b, m) })
 }
 
 func (m *Mesh) countIndexed() int { return m.countMatches(m.User("hq", 1), "predavaci") }
@@ -55,36 +53,31 @@ func measureIndexing(b *testing.B, m *Mesh, documents int) {
 	b.ReportMetric(float64(m.measureIndexBytes()-sizeBefore)/float64(documents), "index-B/document")
 }
 
-func compareRates(b *testing.B, old, current *Mesh) {
+func compareRates(b *testing.B, m *Mesh) {
 	const rounds = 15
-	var accepting, delivering, oldAccepting, oldDelivering, offAccepting []float64
+	var accepting, delivering, offAccepting, offDelivering []float64
 	indexed := 0
 	for b.Loop() {
 		for range rounds {
-			current.setAttachmentSearch("off") // restores the backlog, and leaves the processor to the other office
+			m.setAttachmentSearch("off") // restores the backlog
 			time.Sleep(2 * time.Second)
-			oldAccepted, oldDelivered := old.measureRates(func() {})
-			oldAccepting = append(oldAccepting, oldAccepted)
-			oldDelivering = append(oldDelivering, oldDelivered)
-
-			time.Sleep(2 * time.Second)
-			offAccepted, _ := current.measureRates(func() {}) // separates the indexer's cost from that of other changes
+			offAccepted, offDelivered := m.measureRates(func() {})
 			offAccepting = append(offAccepting, offAccepted)
+			offDelivering = append(offDelivering, offDelivered)
 
 			time.Sleep(2 * time.Second)
-			current.setAttachmentSearch("on")
-			indexed -= current.countIndexed()
-			accepted, delivered := current.measureRates(func() { indexed += current.countIndexed() })
+			m.setAttachmentSearch("on")
+			indexed -= m.countIndexed()
+			accepted, delivered := m.measureRates(func() { indexed += m.countIndexed() })
 			accepting = append(accepting, accepted)
 			delivering = append(delivering, delivered)
 		}
 	}
 
-	b.Logf("messages accepted per second: %.0f, turned off: %.0f, with 1.4: %.0f", accepting, offAccepting, oldAccepting)
+	b.Logf("messages accepted per second: %.0f, turned off: %.0f", accepting, offAccepting)
 	median := func(rates []float64) float64 { return slices.Sorted(slices.Values(rates))[len(rates)/2] }
-	b.ReportMetric(median(accepting)/median(oldAccepting), "accepting/1.4")
 	b.ReportMetric(median(accepting)/median(offAccepting), "accepting/off")
-	b.ReportMetric(median(delivering)/median(oldDelivering), "delivering/1.4")
+	b.ReportMetric(median(delivering)/median(offDelivering), "delivering/off")
 	b.ReportMetric(float64(indexed), "indexed-meanwhile")
 }
 

@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"os"
@@ -14,8 +13,6 @@ import (
 
 	"posthouse/appliance/demo"
 	"posthouse/appliance/webapp/browsertest"
-	"posthouse/mailstore/kv"
-	"posthouse/mailstore/words"
 	"posthouse/simtest/need"
 )
 
@@ -140,7 +137,7 @@ func TestPartAttachmentsAreFoundAndPreviewed(t *testing.T) {
 
 func TestPartAttachmentSearchSurvivesARollbackAndAMove(t *testing.T) {
 	t.Parallel()
-	old := program(t, "1.4")
+	old := latestRelease(t).program(t)
 	m := upWith(t, old, []string{"hq", "plzen"})
 	u := m.User("plzen", 0)
 	m.sendDocument(u, "cs.docx", readDocument(t, "cs.docx"))
@@ -148,26 +145,11 @@ func TestPartAttachmentSearchSurvivesARollbackAndAMove(t *testing.T) {
 	m.replace("plzen", Binary(t))
 	m.awaitMatches(u, "predavaci", 1)
 
-	replace := func(program string, wantsText bool) {
-		m.stop("plzen")
-		index, err := words.Open(t.Context(), kv.Options{Dir: m.Node("plzen").DataDir + "/view/words", Ballast: -1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, hasText, err := index.Documents().Text(sha256.Sum256(readDocument(t, "cs.docx")))
-		index.Close()
-		if err != nil || hasText != wantsText {
-			t.Errorf("the text is stored: %t, want %t; %v", hasText, wantsText, err)
-		}
-
-		m.bin = program
-		m.Start("plzen")
-	}
-	replace(old, true)
+	m.replace("plzen", old)
 	m.sendDocument(u, "cs.odt", readDocument(t, "cs.odt"))
 	m.awaitMatches(u, "About cs.", 2)
 
-	replace(Binary(t), false)
+	m.replace("plzen", Binary(t))
 	m.awaitMatches(u, "predavaci", 2)
 
 	m.replace("hq", Binary(t))

@@ -149,51 +149,22 @@ func testDamagedBucket(t *testing.T, intact string, flags ...string) {
 	})
 }
 
-func TestPartMeteringAndCompressionWaitForRelease14(t *testing.T) {
-	t.Parallel()
-	endpoint, _ := s3test.Start(t)
-	m := upWith(t, program(t, "1.4"), []string{"hq", "plzen"})
-	m.replace("hq", Binary(t))
-	m.agree(30*time.Second, "hq", "plzen")
-	m.turnOnBucket(endpoint)
-
-	m.failsWith("hq", "", "backup on --compress --yes "+bucketLocation, "Update .*plzen.* first")
-	m.failsWith("hq", "", "office set plzen --candidate=false --metered --yes", "Update .*plzen.* first")
-}
-
-func TestPartRelease14RefusesACompressedBackup(t *testing.T) {
+func TestPartPartlyCompressedBackupIsRestored(t *testing.T) {
 	t.Parallel()
 	endpoint, _ := s3test.Start(t)
 	m := Up(t, "hq")
-	current, user := m.bin, m.User("hq", 0)
+	user := m.User("hq", 0)
 	key := m.turnOnBucket(endpoint)
 	m.appendScans("hq", 3, 100_000)
-	m.typed("hq", "", "backup", "now") // 1.4 could read these files, which stay in the backup
+	m.typed("hq", "", "backup", "now") // these uncompressed files stay in the backup
 
-	if out := m.typed("hq", "", "backup", "on", bucketLocation, "--compress"); !strings.Contains(out, "requires Posthouse 1.5") {
-		t.Errorf("a script gets no warning:\n%s", out)
-	}
+	m.typed("hq", "", "backup", "on", bucketLocation, "--compress")
 	m.appendScans("hq", 3, 400_000)
 	m.typed("hq", "", "backup", "now")
 	want := m.countMatches(user, "scan")
-	folder := t.TempDir()
-	run(t, "cp", "-a", filepath.Join(m.Node("hq").DataDir, "backups")+"/.", folder)
 
-	fromBucket := "restore hq --from " + bucketLocation + " --endpoint " + endpoint
-	m.replace("hq", program(t, "1.4"))
-	m.failsWith("hq", bucketCredentials+key, fromBucket, "written by a newer version")
-	m.failsWith("hq", key, "restore hq", "does not match this backup")
-	m.failsWith("hq", key, "restore hq --user "+user.Address, "does not match this backup")
-
-	empty := m.replaceWithEmpty("hq")
-	m.failsWith("hq", bucketCredentials+key, fromBucket, "written by a newer version")
-	m.failsWith("hq", key, "restore hq --from "+folder, "does not match this backup")
-
-	empty.Kill()
-	m.bin = current
-	empty.Exec()
-	empty.Ready(5 * time.Second)
-	m.typed("hq", bucketCredentials+key, strings.Fields(fromBucket)...)
+	m.replaceWithEmpty("hq")
+	m.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint)
 	if got := m.countMatches(user, "scan"); got != want || got < 6 {
 		t.Errorf("%d of %d messages were restored", got, want)
 	}

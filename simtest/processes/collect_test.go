@@ -201,40 +201,6 @@ func TestPartTwinsOfTheOnlyCandidateTakeNoMail(t *testing.T) {
 	}
 }
 
-func TestPartAMasterOnRelease13IsReportedAndReplacedAsCollector(t *testing.T) {
-	t.Parallel()
-	older := program(t, "1.3")
-	m := Up(t, "hq", "plzen")
-	current := m.bin
-	eva := m.User("plzen", 0)
-	p := newMailProvider(m)
-	p.collect("imaps", eva.Address, nil)
-	m.typed("hq", "", "mail-rule", "add", "Macros", "--if", "attachment=docm", "--action", "reject")
-
-	m.replace("hq", older)
-	m.WaitFor("plzen has the alert", time.Minute, func() bool { return m.hasAlert("plzen", alerts.SettingsIgnored) })
-	status, err := m.Status("plzen")
-	p.must(err)
-	const want = "hq runs an older version of Posthouse, which ignores these settings: collected mailboxes, company mail rules."
-	if !slices.ContainsFunc(status.Conditions, func(c alerts.Condition) bool { return c.Text == want }) {
-		t.Errorf("the alerts are %+v", status.Conditions)
-	}
-
-	for i, id := range []string{"order", "invoice", "reminder"} { // runs that start by themselves may find the first two
-		p.put("imaps", i, Text(id, "joe@example.net", eva.Address))
-		m.WaitFor("plzen collects", time.Minute, func() bool {
-			plzen := api.NewSocketClient(m.Node("plzen").ControlSocket)
-			err := api.CollectNow.Do(t.Context(), plzen, apitypes.CollectedMailboxRef{Name: "imaps"})
-			inbox, _ := m.Inbox(eva)
-			return err == nil && slices.Contains(inbox, id)
-		})
-	}
-
-	m.replace("hq", current)
-	m.WaitFor("the alert ends", time.Minute, func() bool { return !m.hasAlert("plzen", alerts.SettingsIgnored) })
-	m.typed("hq", "", "update", "finalize", "--yes")
-}
-
 // peakAnonymousBytes returns the most anonymous memory that a process has used while f ran.
 func peakAnonymousBytes(p *Proc, f func()) (peak int64) {
 	done := make(chan struct{})

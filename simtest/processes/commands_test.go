@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,15 +54,9 @@ var commandGroups = []string{"Overview, offices and history:", "Directory:", "Ma
 
 // onMachine lists the commands that act on this machine rather than through a node.
 var onMachine = []string{"posthouse serve", "posthouse demo", "posthouse store", "posthouse filter setup", "posthouse doctor",
-	"posthouse sendmail", "posthouse update from", "posthouse update source"}
+	"posthouse sendmail", "posthouse update source"}
 
-// renamedPlaceholders maps a flag as a released version's help shows it to the current name of its value.
-var renamedPlaceholders = map[string]string{`posthouse domain dns --zone now[="all"]`: `group[="all"]`,
-	"posthouse user set --until string": "date", "posthouse audit --since string": "time", "posthouse audit --until string": "time",
-	"posthouse sign-ins --since string": "time", "posthouse sign-ins --until string": "time",
-	"posthouse log --since string": "time", "posthouse log --until string": "time"}
-
-// commandLines checks that the current program accepts the commands, flags and examples in an older version's help. No
+// commandLines checks that the current program accepts the commands, flags and examples in a release's help. No
 // node runs, so they are only parsed.
 func commandLines(t *testing.T, old, current string) {
 	t.Parallel()
@@ -91,11 +84,11 @@ func commandLines(t *testing.T, old, current string) {
 		name := strings.Join(append([]string{"posthouse"}, path...), " ")
 		for f, kind := range was.flags {
 			now, ok := is.flags[f]
-			if !ok { // the help omits old names; without a value, a flag that needs one is a usage error of its own
+			if !ok { // the flag may be hidden; without a value, a flag that needs one is a usage error of its own
 				out, err := exec.Command(current, slices.Concat(path, []string{"--help", f})...).CombinedOutput()
 				now, ok = kind, kind == "" && err == nil || kind != "" && strings.Contains(string(out), "flag needs an argument")
 			}
-			if !ok || now != cmp.Or(renamedPlaceholders[name+" "+f+" "+kind], kind) {
+			if !ok || now != kind {
 				t.Errorf("%s %s %s is gone, or has another kind of value: %q", name, f, kind, now)
 			}
 		}
@@ -111,7 +104,7 @@ func commandLines(t *testing.T, old, current string) {
 		}
 		commands, flags = commands+1, flags+len(was.flags)
 		for _, sub := range was.commands {
-			// An old name is not listed, but has a help of its own. An unknown word gets the help of its parent.
+			// A hidden command is not listed, but has a help of its own. An unknown word gets the help of its parent.
 			if !slices.Contains(is.commands, sub) && askHelp(t, current, append(slices.Clone(path), sub)).text == is.text {
 				t.Errorf("%s %s is gone", name, sub)
 				continue

@@ -38,18 +38,18 @@ func fill(t *testing.T, m *Mesh) (key string) {
 	t.Helper()
 	anna, eva, jan := m.User("hq", 0), m.User("plzen", 0), m.User("praha", 0)
 	m.commands(
-		"user add ota@company.test --home=plzen --generate",
-		"user add was@company.test --home=praha --generate",
-		"user delete was@company.test --yes",
-		"group add sales@company.test "+eva.Address+" guest@example.net --outside --owner="+anna.Address,
+		"user add ota@company.test --office=plzen --generate",
+		"user add was@company.test --office=praha --generate",
+		"user remove was@company.test --yes",
+		"group add sales@company.test "+eva.Address+" guest@example.net --allow-external --owner="+anna.Address,
 		"alias add nabídka@company.test "+jan.Address,
-		"room add "+hqRoom+" --home=hq",
-		"room add "+prahaRoom+" --home=praha",
-		"room add car@company.test --home=plzen --thing --name=Car",
+		"room add "+hqRoom+" --office=hq",
+		"room add "+prahaRoom+" --office=praha",
+		"room add car@company.test --office=plzen --equipment --name=Car",
 		"device add copier --from=192.0.2.0/24 --as=scanner@company.test",
 		"domain add second.test",
 		"domain add third.test --alias-of=company.test",
-		"token add --name=cheb --hours=100",
+		"token add --name=cheb --valid-for=100h",
 	)
 	m.settle()
 	m.typed("hq", "correct horse\n", "admin", "add", "karel", "--role", "auditor")

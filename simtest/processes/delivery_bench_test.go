@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// BenchmarkDeliveryBetweenOffices compares the rate at which mail reaches another office with that of release 1.4. The two
-// companies take turns, and the result is the ratio of the medians.
+// BenchmarkDeliveryBetweenOffices compares the rate at which mail reaches another office with that of the latest release.
+// The two companies take turns, and the result is the ratio of the medians.
 func BenchmarkDeliveryBetweenOffices(b *testing.B) {
 	offices := []string{"hq", "plzen"}
-	before := upWith(b, program(b, "1.4"), offices, "--random-ports", "--no-meetings")
+	before := upWith(b, latestRelease(b).program(b), offices, "--random-ports", "--no-meetings")
 	now := Up(b, offices...)
 	rates := map[*Mesh][]float64{}
 	for b.Loop() {
@@ -24,8 +24,8 @@ func BenchmarkDeliveryBetweenOffices(b *testing.B) {
 		slices.Sort(rates[m])
 		return rates[m][len(rates[m])/2]
 	}
-	b.ReportMetric(median(before), "msg/s-1.4")
-	b.ReportMetric(median(now)/median(before), "now/1.4")
+	b.ReportMetric(median(before), "msg/s-release")
+	b.ReportMetric(median(now)/median(before), "now/release")
 }
 
 // measureDeliveryRate returns the messages per second that eight sessions at hq deliver to plzen.

@@ -79,7 +79,7 @@ func TestPartDirectoryUsersWorkAtAllOffices(t *testing.T) {
 	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 200))
 	m := Up(t, "hq", "plzen")
-	out := m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home", "ou:Plzen=plzen", "--dry-run")
+	out := m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home-rule", "ou:Plzen=plzen", "--dry-run")
 	t.Log(out)
 	if !strings.Contains(out, "Found 200 users, 2 groups, 0 without an address, and 0 addresses already in use.") {
 		t.Error("the dry run does not say what it found")
@@ -88,7 +88,7 @@ func TestPartDirectoryUsersWorkAtAllOffices(t *testing.T) {
 		t.Errorf("the dry run has kept something: %s", out)
 	}
 	began := time.Now()
-	m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home", "ou:Plzen=plzen", "--yes")
+	m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home-rule", "ou:Plzen=plzen", "--yes")
 	t.Logf("200 people in %v", time.Since(began))
 	if u := m.typed("hq", "", "user", "show", "u7"); !strings.Contains(u, "plzen") || !strings.Contains(u, "Person 7") {
 		t.Error(u)
@@ -173,7 +173,7 @@ func TestPartDirectoryUsersWorkAtAllOffices(t *testing.T) {
 		if all := m.typed("hq", "", "alias", "list"); !strings.Contains(all, "u0@company.test") || strings.Contains(all, "u1@") {
 			t.Errorf("the address before is no alias:\n%s", all)
 		}
-		m.typed("hq", "", "alias", "delete", "u0@company.test", "--yes")
+		m.typed("hq", "", "alias", "remove", "u0@company.test", "--yes")
 		if r := m.sync("hq"); len(r.Changes) != 0 {
 			t.Errorf("nothing has changed, but: %v", r.Changes)
 		}
@@ -247,7 +247,7 @@ func TestPartUsersOfDeletedDirectoryGetNewPasswords(t *testing.T) {
 	if err != nil || !strings.HasPrefix(q.Text, "3 users from directory company will be unable to sign in") {
 		t.Errorf("the question: %+v, %v", q, err)
 	}
-	out := m.typed("hq", "", "directory", "delete", "company", "--new-passwords")
+	out := m.typed("hq", "", "directory", "remove", "company", "--new-passwords")
 	got := 0
 	for line := range strings.Lines(out) {
 		who, password, _ := strings.Cut(strings.TrimSpace(line), "  ")
@@ -278,16 +278,16 @@ func TestPartLaggingDirectoryServer(t *testing.T) {
 	first, second := slapdtest.Start(t, tree), slapdtest.Start(t, tree)
 	first.CA = append(first.CA, second.CA...)
 	m := Up(t, "hq", "plzen")
-	out := m.addDirectory(first, "hq", slapdtest.ReaderPassword, "--home", "plzen", "--dry-run")
+	out := m.addDirectory(first, "hq", slapdtest.ReaderPassword, "--home-rule", "plzen", "--dry-run")
 	t.Log(out)
 	for _, want := range []string{"<first.0@company.test>, a room\n", "<first.1@company.test>, a shared mailbox\n", "posthouse room add"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q", want)
 		}
 	}
-	m.addDirectory(first, "hq", slapdtest.ReaderPassword, "--home", "plzen", "--yes")
+	m.addDirectory(first, "hq", slapdtest.ReaderPassword, "--home-rule", "plzen", "--yes")
 	m.typed("hq", "", "directory", "set", "company", "--url", first.URL+" "+second.URL)
-	m.typed("hq", "", "directory", "set", "company", "--node", "plzen", "--url", second.URL)
+	m.typed("hq", "", "directory", "set", "company", "--office", "plzen", "--url", second.URL)
 
 	dn := func(i int) string { return fmt.Sprintf("CN=First %d,OU=Sales,%s", i, slapdtest.Base) }
 	first.Change("dn: " + dn(3) +
@@ -333,8 +333,8 @@ func TestPartActiveDirectoryUsersWorkLikeLocalUsers(t *testing.T) {
 	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.ActiveDirectory("Sales", 200))
 	m := Up(t, "hq", "plzen", "praha", "brno")
-	m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home", "group:field=brno", "--home", "hq", "--yes")
-	m.typed("hq", "", "directory", "set", "company", "--node", "brno", "--url", s.URL)
+	m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home-rule", "group:field=brno", "--home-rule", "hq", "--yes")
+	m.typed("hq", "", "directory", "set", "company", "--office", "brno", "--url", s.URL)
 	out := m.typed("plzen", "", "directory", "test")
 	if strings.Count(out, " ok\n") != 4 || !strings.Contains(out, "Nothing to change.") {
 		t.Error(out)
@@ -362,19 +362,19 @@ func TestPartActiveDirectoryUsersWorkLikeLocalUsers(t *testing.T) {
 		return answerOf(e, big.Address) == "ACCEPTED 2.0"
 	})
 	m.WaitFor("another office knows who is busy", time.Minute, func() bool {
-		out, err := m.Command("freebusy", "first.3", "--from", day.Format(time.DateOnly), "--socket", m.Node("plzen").ControlSocket)
+		out, err := m.Command("freebusy", "first.3", "--since", day.Format(time.DateOnly), "--socket", m.Node("plzen").ControlSocket)
 		return err == nil && strings.Contains(out, "busy")
 	})
 
 	// Fields that the directory controls cannot be changed locally.
-	for _, args := range [][]string{{"user", "set", "first.3", "--name", "Somebody"}, {"user", "delete", "first.3", "--yes"},
-		{"group", "remove-member", "sales", "first.3"}, {"group", "delete", "sales", "--yes"}} {
+	for _, args := range [][]string{{"user", "set", "first.3", "--name", "Somebody"}, {"user", "remove", "first.3", "--yes"},
+		{"group", "member", "remove", "sales", "first.3"}, {"group", "remove", "sales", "--yes"}} {
 		if out, err := m.Command(append(args, "--socket", m.Node("hq").ControlSocket)...); err == nil ||
 			!strings.Contains(out, "in the directory company") {
 			t.Errorf("%v: %v %s", args, err, out)
 		}
 	}
-	m.typed("hq", "", "group", "set", "sales", "--outside")
+	m.typed("hq", "", "group", "set", "sales", "--allow-external")
 	m.typed("hq", "", "user", "disable", "first.3")
 	if r := m.sync("hq"); len(r.Changes) != 0 {
 		t.Errorf("an administrator's decisions are undone: %v", r.Changes)

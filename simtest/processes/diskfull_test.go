@@ -253,7 +253,7 @@ func TestPartDeletingMailOnFullDiskFreesSpace(t *testing.T) {
 		t.Errorf("on a full disk: %v", err)
 	}
 
-	out, err := m.Command("queue", "delete", "--to", "plzen", "--yes", "--socket", m.Node("hq").ControlSocket)
+	out, err := m.Command("queue", "remove", "--to", "plzen", "--yes", "--socket", m.Node("hq").ControlSocket)
 	if err != nil || !strings.Contains(out, "2 messages deleted.") {
 		t.Errorf("an administrator deletes mail that waits on a full disk: %v %s", err, out)
 	}

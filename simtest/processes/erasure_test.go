@@ -197,9 +197,9 @@ func TestIntegrationAnErasureRequestIsAnsweredAtOnceAtAllOffices(t *testing.T) {
 }
 
 // The backup has no checkpoint of its own, so its last changes are only in records.
-func TestIntegrationRelease15OpensAnErasedStoreAndRestoresItsBackup(t *testing.T) {
+func TestIntegrationLatestReleaseOpensAnErasedStoreAndRestoresItsBackup(t *testing.T) {
 	t.Parallel()
-	old := program(t, "1.5")
+	old := latestRelease(t).program(t)
 	m := upWith(t, old, []string{"hq", "plzen"}, "--no-meetings", "--random-ports")
 	u := m.User("hq", 0)
 	printed := m.typed("hq", "", "backup", "on", "plzen")

@@ -35,7 +35,7 @@ func TestOfficeIsKilledUnderLoadAndFailedOver(t *testing.T) {
 
 	for _, lost := range []string{"plzen", "praha"} {
 		keepsDisk := lost == "plzen"
-		run("replica", "set", lost, "--at", "hq")
+		run("replica", "set", lost, "--to", "hq")
 		m.WaitFor("the first copy", 10*time.Second, func() bool {
 			s := status(lost)
 			return s.At == "hq" && s.State == apitypes.ReplicasReplicating && len(s.Incomplete) == 0
@@ -68,7 +68,7 @@ func TestOfficeIsKilledUnderLoadAndFailedOver(t *testing.T) {
 		noticed := m.WaitFor("the office is down", 30*time.Second, func() bool { return status(lost).CanFailOver })
 
 		began := time.Now()
-		run("node", "failover", lost, "--yes")
+		run("office", "failover", lost, "--yes")
 		for i := range users {
 			users[i].Home = "hq"
 			s, err := m.Submit(users[i], "hq")

@@ -265,14 +265,15 @@ func TestPartRspamdAndClamAVCheckMailAtEntry(t *testing.T) {
 	if err := s.SendText("", text("zora@example.net", "more", plain+gtube), to.Address); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := m.Command("node", "leave", "hq", "--move-to=plzen", "--yes", "--socket", m.Node("plzen").ControlSocket); err == nil ||
+	if out, err := m.Command("office", "remove", "hq", "--move-to=plzen", "--yes", "--socket", m.Node("plzen").ControlSocket); err == nil ||
 		!strings.Contains(out, "1 message in quarantine at hq would be lost") {
 		t.Errorf("hq leaves: %v\n%s", err, out)
 	}
 	if out, _ := m.Command("user", "list", "--socket", m.Node("plzen").ControlSocket); !strings.Contains(out, " hq ") {
 		t.Errorf("its people have moved all the same:\n%s", out)
 	}
-	if out, err := m.Command("quarantine", "delete", "--all", "--at", "hq", "--yes", "--socket", m.Node("plzen").ControlSocket); err != nil {
+	plzenSocket := m.Node("plzen").ControlSocket
+	if out, err := m.Command("quarantine", "remove", "--all", "--office", "hq", "--yes", "--socket", plzenSocket); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if left, err := api.CompanyQuarantine.Call(t.Context(), m.API("plzen")); err != nil || len(left.Entries) != 0 {

@@ -11,9 +11,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// An office with release 1.5 cannot list what its users have filed, so the new home's filing must stay as it is.
-func TestIntegrationAnOlderFormerHomeHandsOverMailButNoFiling(t *testing.T) {
-	older := program(t, "1.5")
+// The latest release hands over its users' deletions only if the new home replies that it takes them.
+func TestIntegrationAnOlderFormerHomeHandsOverMailAndFiling(t *testing.T) {
+	older := latestRelease(t).program(t)
 	m := Up(t, three...)
 	m.replace("plzen", older)
 	m.bin = Binary(t)
@@ -63,5 +63,5 @@ func TestIntegrationAnOlderFormerHomeHandsOverMailButNoFiling(t *testing.T) {
 
 	m.bin = older
 	m.Start("plzen")
-	waitForInbox(deleted, late)
+	waitForInbox(late)
 }

@@ -10,15 +10,15 @@ import (
 	"posthouse/appliance/core/alerts"
 )
 
-// loseHeadOffice runs 1.5 with hq as the only candidate, backs it up to praha, and kills it. Further commands use this version.
+// loseHeadOffice runs the latest release with hq as the only candidate, and backs it up to praha. Further commands use this version.
 func loseHeadOffice(t *testing.T) (m *Mesh, key string) {
 	t.Parallel()
-	m = upWith(t, program(t, "1.5"), three, "--random-ports")
+	m = upWith(t, latestRelease(t).program(t), three, "--random-ports")
 	m.typed("hq", "", "office", "set", "plzen", "--candidate=false", "--yes")
 	m.typed("hq", "", "office", "set", "praha", "--candidate=false", "--yes")
 	m.appendScans("hq", 3, 10_000)
 	key = regexp.MustCompile(`AGE-SECRET-KEY\S+`).FindString(m.typed("hq", "", "backup", "on", "praha", "--yes")) + "\n"
-	m.expectBackup("hq", "")
+	m.backUp("hq")
 	m.bin = Binary(t)
 	return m, key
 }

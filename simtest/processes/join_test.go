@@ -185,7 +185,7 @@ func TestNodesJoinInThreeWaysAndAreRevoked(t *testing.T) {
 	for _, gone := range []string{"cheb", "hq"} {
 		m.WaitFor("hq leads", 60*time.Second, func() bool { s, err := m.Status("hq"); return err == nil && s.Master == "hq" })
 		began := time.Now()
-		if out, err := m.Command("node", "revoke", gone, "--yes", "--socket", m.Node("plzen").ControlSocket); err != nil {
+		if out, err := m.Command("office", "revoke", gone, "--yes", "--socket", m.Node("plzen").ControlSocket); err != nil {
 			t.Fatalf("revoke %s: %v\n%s", gone, err, out)
 		}
 		left := slices.DeleteFunc([]string{"hq", "plzen", "brno", "cheb", "decin"}, func(o string) bool { return o == gone || o == "cheb" })

@@ -72,7 +72,7 @@ python3 -c 'import mailbox; [print(m["Subject"]) for m in mailbox.mbox("mail.mbo
 }
 
 func TestIntegrationAnOlderOfficeKeepsAndCopiesHeldMail(t *testing.T) {
-	older := program(t, "1.5")
+	older := latestRelease(t).program(t)
 	m := Up(t, "hq", "plzen")
 	anna, filip := m.User("hq", 0), m.User("plzen", 0)
 	m.expunge(t, filip, imap.SeqSet{{Start: 1}}) // the welcome message
@@ -86,15 +86,12 @@ func TestIntegrationAnOlderOfficeKeepsAndCopiesHeldMail(t *testing.T) {
 		return strings.Count(m.typed("hq", "", "hold", "list"), " active ") == 2
 	})
 
-	// 1.5 would remove plzen's only file at its start if it knew the retention period.
+	// Without the hold, plzen would remove its only file at its start.
 	if due, err := api.OfficeArchiveExpiry.Call(t.Context(), m.API("plzen"), 30); err != nil || due.Records != 1 {
 		t.Fatalf("due to expire: %+v, %v", due, err)
 	}
 	m.replace("plzen", older)
 	m.agree(time.Minute, "hq", "plzen")
-	if out := m.typed("plzen", "", "archive", "status"); !strings.Contains(out, "kept indefinitely") {
-		t.Errorf("1.5 reports:\n%s", out)
-	}
 	for _, u := range []demo.User{anna, filip} {
 		sender, err := m.Submit(u, u.Home)
 		must(t, err)
@@ -103,9 +100,9 @@ func TestIntegrationAnOlderOfficeKeepsAndCopiesHeldMail(t *testing.T) {
 	}
 	out := m.typed("plzen", "", "archive", "search", "ancient") + m.typed("plzen", "", "archive", "search", "recent-hq")
 	if !strings.Contains(out, "ancient-anna") || !strings.Contains(out, "ancient-filip") || !strings.Contains(out, "recent-hq") {
-		t.Errorf("1.5 finds:\n%s", out)
+		t.Errorf("the release finds:\n%s", out)
 	}
-	m.WaitFor("1.5 has verified complete copies", 3*time.Minute, func() bool {
+	m.WaitFor("the release has verified complete copies", 3*time.Minute, func() bool {
 		check, err := api.VerifyArchive.Call(t.Context(), m.API("plzen"))
 		records := map[string][]uint64{}
 		for _, a := range check.Archives {
@@ -118,12 +115,6 @@ func TestIntegrationAnOlderOfficeKeepsAndCopiesHeldMail(t *testing.T) {
 	})
 
 	m.bin = Binary(t)
-	err := api.AddHold.Do(t.Context(), m.API("hq"), apitypes.HoldRequest{User: m.User("hq", 1).Address})
-	if err == nil || !strings.Contains(err.Error(), "Update plzen first") {
-		t.Errorf("a new hold beside 1.5: %v", err)
-	}
-
-	// What 1.5 has archived matches by address, in the copy at hq.
 	file := filepath.Join(t.TempDir(), "filip.zip")
 	m.typed("hq", "", "archive", "export", file, "--user", filip.Address)
 	subjects := exportedSubjects(t, file)

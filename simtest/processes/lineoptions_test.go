@@ -29,10 +29,8 @@ func TestPartConsoleMetersALineAndCompressesBackups(t *testing.T) {
 	b.Fill("[name=access_key]", s3test.AccessKey)
 	b.Fill("[name=secret_key]", s3test.SecretKey)
 	b.Click("[name=compress][type=checkbox]")
-	b.Click("#bucket button.main")
-	b.WaitText("body", "1.4 and older cannot restore")
 	savePicture(b, "compress")
-	b.Click("button[name=confirm]")
+	b.Click("#bucket button.main")
 	b.WaitText("main", "The backups are compressed.")
 
 	if out := m.typed("hq", "", "backup", "status"); !strings.Contains(out, "are compressed") {

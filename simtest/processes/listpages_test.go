@@ -24,8 +24,8 @@ func TestPartMailingListIsModeratedAndUnsubscribed(t *testing.T) {
 	m := Up(t, "hq", "plzen")
 	hq := m.Node("hq")
 	f := &pageFixture{Mesh: m, t: t, user: m.User("hq", 0), origin: fmt.Sprintf("https://%s:%d", hq.Address, hq.Ports.HTTPS)}
-	f.commands("mailing-list add "+list+" --home plzen --name Product_news --subscription anyone --moderator "+f.user.Address,
-		"mailing-list members add "+list+" petra@example.net tom@example.net")
+	f.commands("mailing-list add "+list+" --office plzen --name Product_news --subscription anyone --moderator "+f.user.Address,
+		"mailing-list member add "+list+" petra@example.net tom@example.net")
 	sender, err := m.FromOutside("joe@example.net", "hq")
 	f.check(err)
 	defer sender.Close()

@@ -242,7 +242,7 @@ func TestIntegrationTwoOfficesPromotedSeparatelyMerge(t *testing.T) {
 	})
 	t.Logf("one lineage %v after hq served: master %s, generation %d, term %d, state %s at %d", took.Round(time.Millisecond), a.Master,
 		a.Generation, a.Term, a.StateHash, a.AppliedIndex)
-	out, err = m.Command("mesh", "forked", "--json", "--socket", m.Node("hq").ControlSocket)
+	out, err = m.Command("mesh", "discarded", "--json", "--socket", m.Node("hq").ControlSocket)
 	if err != nil {
 		t.Fatal(err, out)
 	}

@@ -129,7 +129,7 @@ func startMigration(t *testing.T, users int) *migration {
 	for i := range users {
 		u := &migrant{login: fmt.Sprintf("user%02d", i), mail: map[string]string{}, objects: map[string]string{}}
 		u.User = demo.User{Address: u.login + "@company.test", Password: "a new password", Home: offices[i%len(offices)]}
-		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
+		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", u.Home)
 		m.users, logins = append(m.users, u), append(logins, u.login)
 	}
 	m.radicale = radicale(t, logins)

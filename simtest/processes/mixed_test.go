@@ -18,6 +18,8 @@ type mixed struct {
 	ivo   demo.User // moves to each office that gets another program
 	since int       // the number of program replacements so far
 
+	areBackupsOff bool
+
 	runs         map[string]string  // each office's program
 	movedBetween map[[2]string]bool // the programs at the source and the target of Ivo's moves
 }
@@ -25,7 +27,7 @@ type mixed struct {
 func newMixed(m *Mesh, program string) *mixed {
 	x := &mixed{Mesh: m, ivo: demo.User{Address: "ivo@company.test", Password: "seven green boats", Home: "hq"}}
 	x.runs, x.movedBetween = map[string]string{"hq": program, "plzen": program, "praha": program}, map[[2]string]bool{}
-	m.typed("hq", x.ivo.Password+"\n", "user", "add", x.ivo.Address, "--home", "hq")
+	m.typed("hq", x.ivo.Password+"\n", "user", "add", x.ivo.Address, "--office", "hq")
 	return x
 }
 
@@ -37,7 +39,9 @@ func (x *mixed) workTogether(t *testing.T, office string) {
 	x.changesAlias(office)
 	x.meets(t, office)
 	x.moves(t, office)
-	x.backsUp(office)
+	if !x.areBackupsOff {
+		x.backsUp(office)
+	}
 	x.finds(office)
 }
 

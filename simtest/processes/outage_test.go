@@ -144,7 +144,7 @@ func TestPartUsersReadAndReplyWhileTheirOfficeIsDown(t *testing.T) {
 		visitors = append(visitors, v)
 	}
 	run("replica", "on")
-	run("replica", "set", "plzen", "--at", "hq")
+	run("replica", "set", "plzen", "--to", "hq")
 
 	for _, ending := range endings {
 		for _, office := range []string{"plzen", "hq", "praha"} { // the drill fails unless it can verify every office
@@ -163,7 +163,7 @@ func TestPartUsersReadAndReplyWhileTheirOfficeIsDown(t *testing.T) {
 		if ending == "restart" {
 			m.Start("plzen")
 		} else {
-			run("node", "failover", "plzen", "--yes")
+			run("office", "failover", "plzen", "--yes")
 		}
 		for _, v := range visitors {
 			v.finishForward()

@@ -15,7 +15,7 @@ import (
 func TestPartBrowserFindsAnotherOffice(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
-	for _, args := range [][]string{{"replica", "on"}, {"replica", "set", "plzen", "--at", "hq"}} {
+	for _, args := range [][]string{{"replica", "on"}, {"replica", "set", "plzen", "--to", "hq"}} {
 		if out, err := m.Command(append(args, "--socket", m.Node("hq").ControlSocket)...); err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}

@@ -131,20 +131,8 @@ func ownPage(t *testing.T, m *Mesh) {
 	}
 	known = true
 
-	// One invitation sent twice, as by a reload, is one meeting.
-	id, start := identity.NewID().String(), time.Now().Add(48*time.Hour).Unix()
-	for range 2 {
-		if w := post("/plan/book", "same-origin", url.Values{"id": {id}, "title": {"Twice"}, "start": {fmt.Sprint(start)},
-			"who": {m.User("hq", 0).Address}}); w.StatusCode != 200 {
-			t.Error(w.Status)
-		}
-	}
-	if _, all := m.dav(eva, "plzen", "PROPFIND", "calendar/", ""); strings.Count(all, ".ics</") != 1 || !strings.Contains(all, id+".ics") {
-		t.Errorf("not one meeting: %s", all)
-	}
-
 	// An event from the web calendar is readable over CalDAV.
-	id = identity.NewID().String()
+	id := identity.NewID().String()
 	if w := post("/calendar/event", "same-origin", url.Values{"id": {id}, "title": {"By hand"}, "day": {"2099-01-05"}, "from": {"10:00"},
 		"to": {"11:00"}, "repeats": {"week"}}); w.StatusCode != 303 {
 		t.Error(w.Status)

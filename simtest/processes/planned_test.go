@@ -71,6 +71,9 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 		for k, v := range fields {
 			f.Set(k, v)
 		}
+		if f.Get("ends") != "" {
+			f.Set("repeat-end", "date")
+		}
 		page = browser.ask("POST", "/calendar/event", "application/x-www-form-urlencoded", strings.NewReader(f.Encode()))
 		if hasAlert(page) {
 			t.Fatalf("%v: %s", f, page)

@@ -63,11 +63,11 @@ func TestIntegrationQueueCommandsWorkWithThousandsOfMessages(t *testing.T) {
 	}
 	says("for praha", "queue", "show", of[1].ID)
 	says("1 message put on hold.", "queue", "hold", of[1].ID)
-	says("2 messages deleted.", "queue", "delete", "--to", "praha", "--yes")
+	says("2 messages deleted.", "queue", "remove", "--to", "praha", "--yes")
 	says(fmt.Sprint(many, " messages put on hold."), "queue", "hold", "--to", "plzen")
 	says(fmt.Sprint(many, " messages released."), "queue", "release", "--all")
 	says("plzen is unreachable", "queue", "retry", "--all")
-	says(fmt.Sprint(many, " messages deleted."), "queue", "delete", "--all", "--yes")
+	says(fmt.Sprint(many, " messages deleted."), "queue", "remove", "--all", "--yes")
 	if left := JSON[[]apitypes.QueueEntry](t, m.typed("hq", "", "queue", "list", "--json")); len(left) > 0 {
 		t.Errorf("%d messages still wait", len(left))
 	}

@@ -1,11 +1,9 @@
 package processes
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,7 +15,7 @@ import (
 // release is a line of packaging/released.
 type release struct{ commit, number string }
 
-// released returns the releases from which offices may be updated.
+// released returns the releases, oldest first.
 func released(t testing.TB) (releases []release) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "packaging", "released"))
@@ -40,16 +38,17 @@ func released(t testing.TB) (releases []release) {
 	return releases
 }
 
-// program returns the path of the program of a release, such as "1.2". It is built once on a machine, and kept
-// in the user's cache folder.
-func program(t testing.TB, number string) string {
+// latestRelease returns the only release that works in one mesh with the current version.
+func latestRelease(t testing.TB) release {
 	t.Helper()
-	releases := released(t)
-	i := slices.IndexFunc(releases, func(r release) bool { return r.number == number })
-	if i < 0 {
-		t.Fatalf("packaging/released has no release %s", number)
-	}
-	commit := releases[i].commit
+	all := released(t)
+	return all[len(all)-1]
+}
+
+// program returns the path of the release's program. It is built once on a machine, and kept in the user's cache folder.
+func (r release) program(t testing.TB) string {
+	t.Helper()
+	commit := r.commit
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
@@ -98,26 +97,10 @@ func lockFolder(t testing.TB, dir string) *os.File {
 	return folder
 }
 
-// upRelease starts a released program's demo of three offices. That demo would use this machine's rspamd
-// when asked about the filter, so it is restarted with another address.
+// upRelease starts a released program's demo of three offices.
 func upRelease(t *testing.T, program string) *Mesh {
 	t.Helper()
 	m := upWith(t, program, three)
-	run(t, program, "demo", "down", "--dir", m.Dir)
-	for _, n := range m.State().Nodes {
-		config, err := os.ReadFile(n.ConfigFile)
-		if err == nil && !strings.Contains(string(config), "\nrspamd =") {
-			err = os.WriteFile(n.ConfigFile, fmt.Appendf(nil, "rspamd = %q\n%s", demo.NoRspamd(n.Address), config), 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	run(t, program, "demo", "up", "--detach", "--dir", m.Dir)
-	m.WaitFor("hq is the master again", 30*time.Second, func() bool {
-		s, err := m.Status("hq")
-		return err == nil && s.Master == "hq"
-	})
 	m.agree(30*time.Second, three...)
 	return m
 }

@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -21,11 +20,10 @@ import (
 // internet runs each office as a process in its own namespace of a closed network.
 type internet struct {
 	*Mesh
-	t        *testing.T
-	network  *testnet.Network
-	state    demo.State
-	programs map[string]string // by office, if not the current one
-	procs    map[string]*Proc
+	t       *testing.T
+	network *testnet.Network
+	state   demo.State
+	procs   map[string]*Proc
 }
 
 func newInternet(t *testing.T) *internet {
@@ -110,10 +108,7 @@ func (in *internet) start(office string) {
 	p := &Proc{m: in.Mesh, Office: office}
 	in.procs[office] = p
 	in.t.Cleanup(p.Kill)
-	current := in.bin
-	in.bin = cmp.Or(in.programs[office], current)
 	p.Exec()
-	in.bin = current
 	p.Ready(5 * time.Second)
 }
 

@@ -93,7 +93,7 @@ func TestPartARealDomainController(t *testing.T) {
 		return err == nil
 	})
 	add := []string{"directory", "add", "--url", "ldaps://dc1.company.test", "--ca", ca, "--base", "DC=company,DC=test", "--bind",
-		"reader@company.test", "--home", "ou:Plzen=plzen", "--filter", "(mail=*)", "--link"}
+		"reader@company.test", "--home-rule", "ou:Plzen=plzen", "--filter", "(mail=*)", "--link"}
 	out := m.typed("hq", slapdtest.ReaderPassword+"\n", append(add, "--dry-run")...)
 	t.Log(out)
 	if !strings.Contains(out, "Found 3 users, 1 group, 0 without an address, and 0 addresses already in use") {

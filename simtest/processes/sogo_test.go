@@ -203,7 +203,7 @@ func TestPartMigrationFromSOGoWithAMasterLogin(t *testing.T) {
 	list := ""
 	for _, name := range []string{"petr.n", "iva", "ghost"} { // SOGo does not know the last
 		u := &migrant{User: demo.User{Address: name + "@company.test", Password: "a new password", Home: "hq"}, mail: map[string]string{}}
-		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
+		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", u.Home)
 		m.WaitFor("Dovecot responds", time.Minute, func() bool {
 			u.old, _ = imapclient.DialTLS(m.dovecot, &imapclient.Options{TLSConfig: &tls.Config{InsecureSkipVerify: true}}) // the test's own
 			return u.old != nil

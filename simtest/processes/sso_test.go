@@ -92,7 +92,7 @@ func TestPartSingleSignOnWithOIDCProvider(t *testing.T) {
 	must(api.CreateAdministrator.Do(ctx, m.API("hq"),
 		apitypes.AdministratorChange{Name: "eva", Password: "a long admin password", User: &eva}))
 	show := func() apitypes.SingleSignOn {
-		return JSON[apitypes.SingleSignOn](t, m.typed("hq", "", "sso", "show", "--json"))
+		return JSON[apitypes.SingleSignOn](t, m.typed("hq", "", "sso", "status", "--json"))
 	}
 	issuer, caFile, stopProvider := startOIDCProvider(t, modules, show().RedirectURIs)
 	audit := func(name string) {

@@ -11,17 +11,15 @@ import (
 	"posthouse/simtest/need"
 )
 
-// The branch can only dial out, and its router drops all UDP except DNS. The other branch runs a release without tunnels.
+// The branch can only dial out, and its router drops all UDP except DNS.
 func TestPartOfficeWithoutUDP(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "ip", "nft", "unshare")
-	older := program(t, "1.2")
 	if !namespaced(t) {
 		return
 	}
 	in := newInternet(t)
-	in.programs = map[string]string{"brno": older}
 	in.office("hq")
 	in.branch("brno", "masquerade")
 	in.branch("plzen", "masquerade")
@@ -43,7 +41,7 @@ func TestPartOfficeWithoutUDP(t *testing.T) {
 	t.Log("--- rooms are booked in both directions")
 	for _, way := range [][2]string{{"plzen", "hq"}, {"hq", "plzen"}} {
 		u, room, id := in.User(way[0], 0), "room-"+way[1]+"@company.test", NewID()
-		in.typed("hq", "", "room", "add", room, "--home", way[1])
+		in.typed("hq", "", "room", "add", room, "--office", way[1])
 		path := "calendar/" + id + ".ics"
 		if code, text := in.dav(u, u.Home, "PUT", path, meeting(id, meetingDay().Add(9*time.Hour), u.Address, room)); code != 201 {
 			t.Fatal(code, text)
@@ -61,7 +59,7 @@ func TestPartOfficeWithoutUDP(t *testing.T) {
 	}
 	// Other checks fail, because this Internet has no mail server.
 	text, _ := exec.Command("ip", "netns", "exec", "plzen", in.bin, "doctor", "--config", in.Node("plzen").ConfigFile,
-		"--at", "hq.company.test", "--outside", "nowhere.test").CombinedOutput()
+		"--at", "hq.company.test", "--test-domain", "nowhere.test").CombinedOutput()
 	if !strings.Contains(string(text), reason) || !strings.Contains(string(text), "traffic will use its HTTPS port 443") {
 		t.Errorf("doctor:\n%s", text)
 	}

@@ -36,7 +36,7 @@ func rollBackSharedBodies(t *testing.T, old, current string) {
 		return api.ChangeReplicas.Do(t.Context(), m.API("hq"), apitypes.ReplicasChange{On: true})
 	})
 	for office, at := range map[string]string{"praha": "plzen", "plzen": "praha", "hq": "praha"} {
-		m.typed("hq", "", "replica", "set", office, "--at", at)
+		m.typed("hq", "", "replica", "set", office, "--to", at)
 	}
 	first, second, last := m.User("praha", 0), m.User("praha", 1), m.User("praha", 2)
 	s.send("large news", 100_000, first, second, last)
@@ -63,7 +63,7 @@ func rollBackSharedBodies(t *testing.T, old, current string) {
 	m.stop("praha")
 	m.WaitFor("praha is down", 30*time.Second, func() bool { return api.PlanFailover.Do(t.Context(), m.API("hq"), "praha") == nil })
 	m.agree(30*time.Second, "hq", "plzen")
-	m.typed("hq", "", "node", "failover", "praha", "--yes")
+	m.typed("hq", "", "office", "failover", "praha", "--yes")
 	last.Home = "plzen"
 	s.eventually("the last holder reads the messages at plzen", func() error {
 		inbox, err := m.Messages(last)

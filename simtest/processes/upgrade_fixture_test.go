@@ -19,60 +19,39 @@ func mobileUser() demo.User {
 	return demo.User{Address: "mobile@company.test", Password: "seven green boats", Home: "praha"}
 }
 
-// addFixtureData gives praha the data that only fixtures include: collecting needs Dovecot, and finalizing cannot be undone.
+// addFixtureData gives praha the data that only fixtures include: collecting needs Dovecot, and a new CA locks the test's clients out.
 func (w *workload) addFixtureData() {
 	w.t.Helper()
 	u := mobileUser()
-	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
+	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", u.Home)
 
-	if w.has.collecting {
-		provider := newMailProvider(w.Mesh)
-		provider.collect("imaps", u.Address, []string{Text(NewID(), Friend, u.Address), Text(NewID(), Friend, u.Address)})
-		provider.awaitLeft("hq", 0, "imaps")
-	}
+	provider := newMailProvider(w.Mesh)
+	provider.collect("imaps", u.Address, []string{Text(NewID(), Friend, u.Address), Text(NewID(), Friend, u.Address)})
+	provider.awaitLeft("hq", 0, "imaps")
 
-	if w.has.activeSync {
-		w.typed("hq", "", "settings", "set", "--activesync", "on")
-		w.connectPhones(u)
-		w.typed(u.Home, "", "user", "phone", "block", u.Address, "Lost", "--yes")
-	}
+	w.typed("hq", "", "settings", "set", "--activesync", "on")
+	w.connectPhones(u)
+	w.typed(u.Home, "", "user", "phone", "block", u.Address, "Lost", "--yes")
 
-	if w.has.ambiguousInput {
-		w.enterAmbiguousInput()
-	}
-	if w.has.labels {
-		w.addLabelsAndNotes(u)
-	}
-	if w.has.assistants {
-		w.addAssistantData(u)
-	}
-	if w.has.meteredLines {
-		w.commands("office set plzen --candidate=false --yes", "office set plzen --metered")
-	}
-	if w.has.legalHolds {
-		w.commands("hold add " + u.Address + " --note case-1 --turn-on-archive --yes")
-		w.awaitOutput("hold list", " active ")
-	}
-	if w.has.removals {
-		w.removePhishingAndSecure()
-	}
-	if w.has.waitingCopies {
-		w.WaitFor("praha has copies of the mail that waits at hq", time.Minute, func() bool {
-			own, err := api.OfficeReplicas.Call(w.t.Context(), w.API("hq"))
-			return err == nil && own.Waiting != nil && own.Waiting.Protected > 0
-		})
-	}
-	if w.has.autoFailover {
-		w.commands("office set praha --auto-failover 24h --yes", "office accept-risk hq --topic administration", "filter set --branch-hourly 200")
-	}
-	if w.has.caReplacement { // the test's clients trust only the first CA, so none connects after this
-		w.commands("certificate new-ca", "certificate switch-ca --yes", "certificate new-ca")
-	}
+	w.addLabelsAndNotes(u)
+	w.addAssistantData(u)
+	w.commands("office set plzen --candidate=false --yes", "office set plzen --metered")
 
-	if w.has.finalizing {
-		w.typed("hq", "", "update", "finalize", "--yes")
-		w.agree(30*time.Second, three...)
-	}
+	w.commands("hold add " + u.Address + " --note case-1 --turn-on-archive --yes")
+	w.awaitOutput("hold list", " active ")
+	w.removePhishingAndSecure()
+
+	w.WaitFor("praha has copies of the mail that waits at hq", time.Minute, func() bool {
+		own, err := api.OfficeReplicas.Call(w.t.Context(), w.API("hq"))
+		return err == nil && own.Waiting != nil && own.Waiting.Protected > 0
+	})
+	w.commands("office set praha --auto-failover 24h --yes", "office accept-risk hq --topic administration", "filter set --branch-hourly 200")
+
+	// The test's clients trust only the first CA, so none connects after this.
+	w.commands("certificate new-ca", "certificate switch-ca --yes", "certificate new-ca")
+
+	w.typed("hq", "", "update", "finalize", "--yes")
+	w.agree(30*time.Second, three...)
 }
 
 func (w *workload) connectPhones(u demo.User) {
@@ -83,29 +62,6 @@ func (w *workload) connectPhones(u demo.User) {
 		p.SkipsSchema = true
 		w.must(p.Provision())
 		p.Open("Inbox")
-	}
-}
-
-// enterAmbiguousInput runs commands that a stricter check could take for mistakes. It undoes them, because only the replay needs them.
-func (w *workload) enterAmbiguousInput() {
-	w.t.Helper()
-	for _, condition := range []string{
-		"subject=Congratulations, Winner", "subject=Berlin, Germany", "subject=Pay now OR lose access", "subject=*URGENT*",
-		"body=card ending *1234", "body=/wp-admin/", "from=Eva Novak, Chief Executive", "from=Eva Novak <eva@example.net>",
-		`header=Content-Type: "koi8-r"`, "attachment=backup.tar.gz",
-	} {
-		w.typed("hq", "", "mail-rule", "add", "Literal", "--if", condition, "--action", "reject", "--yes")
-		w.commands("mail-rule remove Literal --yes")
-	}
-
-	for _, list := range []string{
-		"Office,WAN IP\nzlin,203.0.113.7\n",
-		"name,address,host,title\nzlin,203.0.113.7,zlin.company.test,Morava\n",
-		"Office,Address\nzlin,203.0.113.7,,Morava\n",
-		"Office,Address,Host,Name\nzlin,203.0.113.7,,Morava\n",
-	} {
-		w.typed("hq", list, "office", "expect", "--file", "-")
-		w.commands("office expect zlin --withdraw")
 	}
 }
 
@@ -153,7 +109,7 @@ func hijackedUser() demo.User {
 func (w *workload) removePhishingAndSecure() {
 	w.t.Helper()
 	u := hijackedUser()
-	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", u.Home)
+	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", u.Home)
 	w.deliverPhishing()
 	w.commands("message remove --sender " + phishingSender + " --yes")
 	w.awaitOutput("message status", "Confirmed by: hq, plzen, praha")
@@ -200,15 +156,8 @@ func startBucket(t *testing.T, canLock bool) string {
 // backUpToBucket has praha copy the backups of all offices to a bucket. Only fixtures include this, because it needs an S3 server.
 func (w *workload) backUpToBucket() {
 	w.t.Helper()
-	endpoint := startBucket(w.t, w.has.bucketLocks)
-	args := []string{"backup", "on", "s3://" + s3test.Bucket + "/mail", "--endpoint", endpoint, "--via", "praha", "--keep", "--yes"}
-	if w.has.compression {
-		args = append(args, "--compress")
-	}
-	if w.has.bucketLocks {
-		args = append(args, "--lock", "7d")
-	}
-
+	args := []string{"backup", "on", "s3://" + s3test.Bucket + "/mail", "--endpoint", startBucket(w.t, true), "--via", "praha",
+		"--keep", "--yes", "--compress", "--lock", "7d"}
 	w.typed("hq", s3test.AccessKey+"\n"+s3test.SecretKey+"\n", args...)
 	w.typed("praha", "", "backup", "now", "--all")
 }

@@ -57,27 +57,20 @@ func (w *workload) mustExchange(u *workloadUser, office string, commands ...stri
 	return responses
 }
 
-// checkIMAPExtensions checks that the extensions depend on the home's version, not on that of the
-// office that the client connects to.
-func (w *workload) checkIMAPExtensions(phone *upgradePhone, hasExtensions func(office string) bool) {
+// checkIMAPExtensions checks that the extensions work through another office, whichever versions the two run.
+func (w *workload) checkIMAPExtensions(phone *upgradePhone) {
 	w.t.Helper()
 	for _, u := range w.residents {
 		capabilities := w.mustExchange(u, nextOffice(u.Home), "CAPABILITY")[0]
 		for _, name := range []string{" QRESYNC ", " SORT ", " ACL ", " NOTIFY ", " MULTIAPPEND "} {
-			if strings.Contains(capabilities, name) != hasExtensions(u.Home) {
-				w.t.Errorf("round %d, %s:%sin %s", w.round, u.name, name, capabilities)
+			if !strings.Contains(capabilities, name) {
+				w.t.Errorf("round %d, %s: no%sin %s", w.round, u.name, name, capabilities)
 			}
-		}
-		if !w.has.sharing || !hasExtensions(u.Home) {
-			continue
 		}
 		for _, home := range three {
 			got := w.mustExchange(u, nextOffice(u.Home), "ENABLE QRESYNC", "EXAMINE "+sharedPath(teamAddress(home))+" (QRESYNC (1 1))",
 				"FETCH 1 MODSEQ", "SORT (DATE) UTF-8 1", "THREAD REFERENCES UTF-8 1", "MYRIGHTS "+sharedPath(teamAddress(home)), "FETCH 1 UID")
-			want := []string{"a OK", "[NOMODSEQ]", "a BAD", "a NO", "a NO", "* MYRIGHTS", "(UID 1)"}
-			if hasExtensions(home) {
-				want = []string{"a OK", "[HIGHESTMODSEQ ", "MODSEQ (", "* SORT 1\n", "* THREAD (1)\n", "* MYRIGHTS", "(UID 1)"}
-			}
+			want := []string{"a OK", "[HIGHESTMODSEQ ", "MODSEQ (", "* SORT 1\n", "* THREAD (1)\n", "* MYRIGHTS", "(UID 1)"}
 			for i := range want {
 				if !strings.Contains(got[i], want[i]) {
 					w.t.Errorf("round %d, %s in the mailbox at %s: %q has no %q", w.round, u.name, home, got[i], want[i])
@@ -85,19 +78,16 @@ func (w *workload) checkIMAPExtensions(phone *upgradePhone, hasExtensions func(o
 			}
 		}
 	}
-	w.changeAndResync(phone, hasExtensions(w.mover.Home))
+	w.changeAndResync(phone)
 }
 
-// changeAndResync changes a folder in any version, and resynchronizes the phone if that is possible.
-func (w *workload) changeAndResync(phone *upgradePhone, hasQresync bool) {
+// changeAndResync changes a folder, and resynchronizes the phone.
+func (w *workload) changeAndResync(phone *upgradePhone) {
 	w.t.Helper()
 	const add = "APPEND Phone {6+}\r\nA: b\r\n"
 	office := nextOffice(w.mover.Home)
 	changes := w.mustExchange(w.mover, office, "CREATE Phone", add, add, add, "SELECT Phone", `STORE 1 +FLAGS (\Deleted)`, "EXPUNGE",
 		fmt.Sprintf("STORE 1 +FLAGS (round%d)", w.round), "UID FETCH 1:* FLAGS")
-	if !hasQresync {
-		return
-	}
 	if len(phone.flags) > 0 {
 		phone.resyncs++
 	}

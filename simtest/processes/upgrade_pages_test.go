@@ -13,9 +13,6 @@ import (
 // useCalendarAndContacts has the resident of an office use these pages through the next office, which runs the other version.
 func (w *workload) useCalendarAndContacts(home string, isHomeUpdated bool) {
 	w.t.Helper()
-	if !w.has.calendarPages {
-		return
-	}
 	web, name := w.signInToWebmail(w.t, w.resident(home), nextOffice(home)), fmt.Sprintf("%s%d", home, w.round)
 	open := func(path string) webPage {
 		w.t.Helper()
@@ -43,18 +40,17 @@ func (w *workload) useCalendarAndContacts(home string, isHomeUpdated bool) {
 	if events := w.events(w.resident(home)); !strings.Contains(events, "SUMMARY:Lunch "+name) {
 		w.t.Errorf("round %d: the event form at %s has not saved the event: %s", w.round, home, events)
 	}
-	if isHomeUpdated || w.has.calendarFiles {
-		const page, form = "/calendar?transfer", "/calendar/show"
-		open(page)
-		web.upload(form+"?transfer=upload", "events.ics", "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:"+name+
-			"\r\nSUMMARY:Imported "+name+"\r\nDTSTART;VALUE=DATE:"+start.Format("20060102")+"\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n")
-		awaitText(page, "Imported "+name)
-		values := formValues(web.form(open(page), form))
-		values.Set("do", "import")
-		_, err := web.request("POST", form+"?transfer", "application/x-www-form-urlencoded", []byte(values.Encode()))
-		w.must(err)
-		awaitText(page+"=export&in=calendar", "SUMMARY:Imported "+name)
-	}
+
+	const page, form = "/calendar?transfer", "/calendar/show"
+	open(page)
+	web.upload(form+"?transfer=upload", "events.ics", "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:"+name+
+		"\r\nSUMMARY:Imported "+name+"\r\nDTSTART;VALUE=DATE:"+start.Format("20060102")+"\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n")
+	awaitText(page, "Imported "+name)
+	values := formValues(web.form(open(page), form))
+	values.Set("do", "import")
+	_, err := web.request("POST", form+"?transfer", "application/x-www-form-urlencoded", []byte(values.Encode()))
+	w.must(err)
+	awaitText(page+"=export&in=calendar", "SUMMARY:Imported "+name)
 
 	for _, path := range []string{"/contacts", "/contacts/new", "/contacts/import"} {
 		open(path)

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/demo"
 	"posthouse/simtest/need"
 )
@@ -56,16 +55,15 @@ func restoreWithRelease(t *testing.T, old string) {
 }
 
 // recoverBesideRelease damages a message at praha and makes a room and an organizer there due for a comparison, while the
-// replica and the other halves of the bookings are at offices that run a release. If that cannot return its copy, the repair
-// waits for its update.
-func recoverBesideRelease(t *testing.T, old, current string, has features) {
+// replica and the other halves of the bookings are at offices that run a release.
+func recoverBesideRelease(t *testing.T, old, current string) {
 	t.Parallel()
 	m := upRelease(t, old)
 	s := &sharedBodies{workload: &workload{Mesh: m, t: t}, bodies: map[string]string{}}
-	m.typed("hq", "", "room", "add", hallAddress, "--home", "hq")
-	m.typed("hq", "", "room", "add", hqRoom, "--home", "hq")
+	m.typed("hq", "", "room", "add", hallAddress, "--office", "hq")
+	m.typed("hq", "", "room", "add", hqRoom, "--office", "hq")
 	m.typed("hq", "", "replica", "on")
-	m.typed("hq", "", "replica", "set", "praha", "--at", "plzen")
+	m.typed("hq", "", "replica", "set", "praha", "--to", "plzen")
 	rooms, start := &roomBookings{workload: s.workload}, meetingDay().Add(9*time.Hour)
 	staying, moving, reader := m.User("plzen", 0), m.User("hq", 1), m.User("praha", 0)
 	book := func(u demo.User, uid, room, want string) {
@@ -109,31 +107,11 @@ func recoverBesideRelease(t *testing.T, old, current string, has features) {
 		}
 		return nil
 	}
-	if has.repairs {
-		m.WaitFor("the message is repaired from the release", 2*time.Minute, func() bool { return read() == nil })
-	} else {
-		s.eventually("the alert names the offices to update", func() error {
-			if read() == nil {
-				t.Fatal("the damaged message is readable")
-			}
-			status, err := m.Status("praha")
-			if !slices.ContainsFunc(status.Conditions, func(c alerts.Condition) bool {
-				return c.Name == alerts.MailDamaged && strings.Contains(c.NextStep, "plzen")
-			}) {
-				return fmt.Errorf("alerts: %+v, %v", status.Conditions, err)
-			}
-			return nil
-		})
-		m.WaitFor("praha has asked a release for the message", 2*time.Minute, func() bool {
-			log, err := os.ReadFile(m.Node("praha").LogFile)
-			return err == nil && regexp.MustCompile(`cannot repair from a copy.*plzen`).Match(log)
-		})
-	}
+	m.WaitFor("the message is repaired from the release", 2*time.Minute, func() bool { return read() == nil })
 	checkBookings("before")
 
 	m.replace("plzen", current)
 	m.agree(30*time.Second, three...)
-	// An attempt during the restart is repeated after a minute.
-	m.WaitFor("the message is repaired from the replica that the release kept", 2*time.Minute, func() bool { return read() == nil })
+	s.eventually("the repaired message is still there", read)
 	checkBookings("after")
 }

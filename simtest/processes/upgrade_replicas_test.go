@@ -1,33 +1,26 @@
 package processes
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 )
 
-// replication follows replicas, maintenance and restore points, which releases before 1.2 lack. The office that
-// rolls back, plzen, stores the replicas of both others.
+// replication follows replicas and restore points. The office that rolls back, plzen, stores the replicas of both others.
 type replication struct {
 	*workload
-	current   string // the program under test
-	backupKey string
-	point     apitypes.RestorePoint // of plzen, made before its rollback
+	point apitypes.RestorePoint // of plzen, made before its rollback
 }
 
 // replicaPlace returns the office that stores an office's replicas.
@@ -38,56 +31,14 @@ func replicaPlace(office string) string {
 	return "plzen"
 }
 
-// checkRefused runs a command line of the current program. It must never succeed, and must fail with the
-// given text once the updated offices have reported their versions.
-func (r *replication) checkRefused(office, line, want string) {
-	r.t.Helper()
-	r.eventually(line+" is refused at "+office, func() error {
-		ctx, cancel := context.WithTimeout(r.t.Context(), slack)
-		defer cancel()
-		c := exec.CommandContext(ctx, r.current, append(strings.Fields(line), "--socket", r.Node(office).ControlSocket)...)
-		c.Stdin = strings.NewReader(r.backupKey + "\n")
-		out, err := c.CombinedOutput()
-		if err == nil {
-			r.t.Fatalf("round %d: %s succeeded at %s: %s", r.round, line, office, out)
-		}
-		if !strings.Contains(string(out), want) {
-			return fmt.Errorf("want %q, got %w: %s", want, err, out)
-		}
-		return nil
-	})
-}
-
-// restoreLine restores the first user of an office as of a day.
-func (r *replication) restoreLine(office, day string) string {
-	return fmt.Sprintf("restore %s --user %s --as-of %s", office, r.User(office, 0).Address, day)
-}
-
-// checkRefusals checks that nothing that a release would ignore is accepted while only hq runs one.
-func (r *replication) checkRefusals() {
-	r.t.Helper()
-	r.checkRefused("praha", "replica on", "Update hq first")
-	r.checkRefused("praha", "node drain plzen", "hq runs an older version")
-	r.checkRefused("praha", "backup on praha --keep", "hq runs a version that cannot keep restore points")
-	r.checkRefused("praha", r.restoreLine("hq", "2999-01-01"), "Update hq first")
-	// hq stores this backup, and offers it without knowing of dates.
-	r.checkRefused("praha", r.restoreLine("praha", "2001-01-01"), "no restore point on or before 2001-01-01")
-
-	// The package is installed, but the old program is still running.
-	r.checkRefused("hq", "replica on", "404")
-	r.checkRefused("hq", "node drain plzen", "404")
-	r.checkRefused("hq", "backup on praha --keep", `unknown field "keep"`)
-	r.checkRefused("hq", r.restoreLine("hq", "2999-01-01"), `unknown field "as_of"`)
-}
-
-// turnOn turns on replicas and restore points. All offices run a version that has them.
+// turnOn turns on replicas and restore points.
 func (r *replication) turnOn() {
 	r.t.Helper()
 	r.eventually("replicas are turned on", func() error { // hq may not have reported its version yet
 		return api.ChangeReplicas.Do(r.t.Context(), r.API("hq"), apitypes.ReplicasChange{On: true})
 	})
 	for _, office := range three {
-		r.typed("hq", "", "replica", "set", office, "--at", replicaPlace(office))
+		r.typed("hq", "", "replica", "set", office, "--to", replicaPlace(office))
 	}
 	r.typed("hq", "", "backup", "on", "praha", "--keep")
 }
@@ -174,37 +125,11 @@ func (r *replication) restorePoints() (points []apitypes.RestorePoint) {
 	return points
 }
 
-// checkRolledBack checks that the alert names plzen, and that plzen neither serves its replicas nor returns
-// them as old mail. A release that has replicas must keep them current instead.
+// checkRolledBack checks that plzen keeps its replicas current, and does not return them as old mail.
 func (r *replication) checkRolledBack() {
 	r.t.Helper()
-	if r.has.replicas {
-		r.sendFromPlzen("during the rollback")
-		r.awaitReplicas()
-		r.checkNoOldMail()
-		return
-	}
-	r.eventually("the alert names plzen", func() error {
-		s, err := r.Status("hq")
-		if !slices.ContainsFunc(s.Conditions, func(c alerts.Condition) bool {
-			return c.Name == "replica.outdated" && c.Subject == "plzen" && strings.Contains(c.Text, "plzen")
-		}) {
-			return fmt.Errorf("alerts: %+v, %v", s.Conditions, err)
-		}
-		return nil
-	})
-	list, err := api.Replicas.Call(r.t.Context(), r.API("hq"))
-	r.must(err)
-	for _, o := range list.Offices {
-		// The office that stored the replicas before plzen may still have them, and a failover to that one works.
-		_, destinations, _ := strings.Cut(o.Summary, "would fail over to ")
-		destinations, _, _ = strings.Cut(destinations, ". ")
-		if o.At == "plzen" && (o.State == apitypes.ReplicasReplicating || strings.Contains(destinations, "plzen")) {
-			r.t.Errorf("a failover to plzen is promised: %+v", o)
-		}
-	}
-	r.checkRefused("hq", r.restoreLine("plzen", "2999-01-01"), "Update plzen first")
-	r.sendFromPlzen("during the rollback") // no replica has it
+	r.sendFromPlzen("during the rollback")
+	r.awaitReplicas()
 	r.checkNoOldMail()
 }
 
@@ -251,7 +176,7 @@ func (r *replication) failOverPraha(traffic *Traffic) {
 		return api.PlanFailover.Do(r.t.Context(), r.API("hq"), "praha") == nil
 	})
 	r.agree(30*time.Second, "hq", "plzen")
-	r.typed("hq", "", "node", "failover", "praha", "--yes")
+	r.typed("hq", "", "office", "failover", "praha", "--yes")
 	for i := range users {
 		users[i].Home = "plzen"
 	}

@@ -23,7 +23,7 @@ const (
 	weekly    = "RRULE:FREQ=WEEKLY\r\n"
 )
 
-// roomBookings follows weekly series without an end, which rooms of releases before 1.2 decline.
+// roomBookings follows weekly series without an end.
 type roomBookings struct {
 	*workload
 	series []hallSeries
@@ -51,7 +51,7 @@ func (w *workload) bookHall() *roomBookings {
 		{"from-hq", first, w.resident("hq"), []demo.User{w.User("hq", 1), w.resident("praha")}},
 		{"from-praha", first.AddDate(0, 0, 1), w.resident("praha"), []demo.User{w.User("hq", 1)}},
 	}}
-	w.typed("hq", "", "room", "add", hallAddress, "--home", "plzen")
+	w.typed("hq", "", "room", "add", hallAddress, "--office", "plzen")
 	w.Barrier("hq")
 	for _, s := range r.series {
 		r.request(w.resident("plzen"), "before-"+s.uid, s.date(takenWeek), "", "ACCEPTED")
@@ -111,14 +111,6 @@ func (r *roomBookings) awaitAnswers(u demo.User, uid string, first time.Time, at
 	})
 }
 
-// checkOldRefusal checks that the hall, still at a release, declines all of a series from an updated office.
-func (r *roomBookings) checkOldRefusal() {
-	r.t.Helper()
-	s := r.series[1]
-	r.request(s.organizer, "too-early", s.first, weekly, "DECLINED")
-	r.checkBusy(false)
-}
-
 // bookSeries books the series. The hall's office and praha are updated, and hq is not.
 func (r *roomBookings) bookSeries() {
 	r.t.Helper()
@@ -158,17 +150,15 @@ func (r *roomBookings) checkSeries() {
 			})
 		}
 	}
-	r.checkBusy(true)
+	r.checkBusy()
 }
 
-func (r *roomBookings) checkBusy(hasSeries bool) {
+func (r *roomBookings) checkBusy() {
 	r.t.Helper()
 	want, first := slices.Clone(r.others), r.series[0].first
 	for _, s := range r.series {
 		for week := range hallWeeks {
-			if hasSeries || week == takenWeek {
-				want = append(want, s.date(week))
-			}
+			want = append(want, s.date(week))
 		}
 	}
 	slices.SortFunc(want, time.Time.Compare)

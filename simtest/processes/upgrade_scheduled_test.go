@@ -3,13 +3,12 @@ package processes
 import (
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/demo"
 )
 
-// scheduledMail is a message that a user has scheduled for next week, which releases before 1.2 cannot send.
+// scheduledMail is a message that a user has scheduled for next week.
 type scheduledMail struct {
 	*workload
 	author  demo.User
@@ -21,7 +20,7 @@ func (w *workload) schedule(office string) scheduledMail {
 	w.t.Helper()
 	u := demo.User{Address: "planner-" + office + "@company.test", Password: "seven green boats", Home: office}
 	s := scheduledMail{w, u, "next week from " + office}
-	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", office)
+	w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", office)
 	web := w.signInToWebmail(w.t, u, office)
 	web.submit(web.get("/webmail/write"), "/webmail/write", url.Values{"to": {w.recipient().Address}, "subject": {s.subject},
 		"text": {czech}, "later": {time.Now().AddDate(0, 0, 7).Format("2006-01-02T15:04")}})
@@ -38,15 +37,6 @@ func (s scheduledMail) checkWaiting() {
 	inbox, err := s.Inbox(s.recipient())
 	if err != nil || slices.Contains(inbox, s.subject) {
 		s.t.Errorf("%q was sent early, or the inbox is unreadable: %v", s.subject, err)
-	}
-}
-
-// checkMoveIsRefused checks that the mailbox does not move to an office that cannot send the message.
-func (s scheduledMail) checkMoveIsRefused(office string) {
-	s.t.Helper()
-	out, err := s.Command("move", s.author.Address, "--to", office, "--socket", s.Node(s.author.Home).ControlSocket)
-	if err == nil || !strings.Contains(out, "has scheduled messages") {
-		s.t.Errorf("the move to %s was not refused because of the scheduled message: %v, %s", office, err, out)
 	}
 }
 

@@ -3,15 +3,11 @@ package processes
 import (
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
@@ -19,7 +15,7 @@ import (
 )
 
 // signInSecurity follows two-factor authentication, app passwords, access rules and the ban on external
-// forwarding, which releases before 1.2 lack.
+// forwarding.
 type signInSecurity struct {
 	*workload
 	old, current string
@@ -36,18 +32,16 @@ type securedUser struct {
 }
 
 // newSignInSecurity creates the users and signs a colleague in. All offices still run the release, which also
-// creates the credentials if it can.
+// creates the credentials.
 func newSignInSecurity(w *workload, old, current string) *signInSecurity {
 	w.t.Helper()
 	add := func(office string) securedUser {
 		u := demo.User{Address: "treasurer-" + office + "@company.test", Password: "seven green boats", Home: office}
-		w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", office)
+		w.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", office)
 		return securedUser{User: u}
 	}
 	s := &signInSecurity{workload: w, old: old, current: current, remote: add("praha"), local: add("plzen")}
-	if s.has.signInSecurity {
-		s.turnOn()
-	}
+	s.turnOn()
 	s.releaseSession, _ = s.enterPassword(w.User("praha", 1), "plzen")
 	s.checkOpensPages("the release's session", s.releaseSession, true)
 	return s
@@ -117,7 +111,7 @@ func (s *webSession) submitStep(page webPage, changes url.Values) webPage {
 	return page
 }
 
-// settingChanges returns the operations that turn features on, by the name that the alert has for each.
+// settingChanges returns the operations that turn features on, by their names.
 func (s *signInSecurity) settingChanges(office string) map[string]func() error {
 	ctx, client := s.t.Context(), s.API(office)
 	return map[string]func() error{
@@ -139,38 +133,10 @@ func (s *signInSecurity) settingChanges(office string) map[string]func() error {
 	}
 }
 
-// checkRefusals checks that no feature can be turned on while only hq runs the release.
-func (s *signInSecurity) checkRefusals() {
-	s.t.Helper()
-	provider := httptest.NewTLSServer(http.NotFoundHandler())
-	defer provider.Close()
-	changes := s.settingChanges("praha")
-	changes["single sign-on"] = func() error {
-		return api.SetSingleSignOn.Do(s.t.Context(), s.API("praha"),
-			apitypes.SingleSignOnChange{Issuer: &provider.URL, ClientID: new("posthouse"), Secret: new("secret")})
-	}
-	changes["signing out everywhere"] = func() error { return api.SignOutEverywhere.Do(s.t.Context(), s.API("praha"), s.remote.Address) }
-	changes["POP3"] = func() error { return s.setPOP3("praha", true) }
-	for name, change := range changes {
-		s.eventually(name+" is refused", func() error {
-			err := change()
-			if err == nil {
-				s.t.Fatalf("%s was accepted although hq runs a release", name)
-			}
-			if !strings.Contains(err.Error(), "Update hq first") {
-				return err
-			}
-			return nil
-		})
-	}
-}
-
 // checkReleaseSession checks that updating all offices has signed nobody out.
 func (s *signInSecurity) checkReleaseSession() {
 	s.t.Helper()
-	if s.has.signedSessions {
-		s.checkOpensPages("the release's session after the update", s.releaseSession, true)
-	}
+	s.checkOpensPages("the release's session after the update", s.releaseSession, true)
 }
 
 // enroll sets up an authenticator app.
@@ -199,42 +165,28 @@ func (s *signInSecurity) turnOn() {
 	s.enroll(&s.local)
 }
 
-// rollBackAndUpdate turns the features on, and has plzen run the release and then the current program. It is separate from
-// the workload's rollback, whose users forward their mail externally.
-func (s *signInSecurity) rollBackAndUpdate() {
+// rollBackAndUpdate turns the remaining features on, and has plzen run the release and then the current program. It is separate
+// from the workload's rollback, whose users forward their mail externally. It calls afterReplacing after both replacements.
+func (s *signInSecurity) rollBackAndUpdate(afterReplacing func()) {
 	s.t.Helper()
 	pop3 := s.openPOP3()
 	s.checkPOP3(pop3, " messages (")
-	if !s.has.signInSecurity {
-		s.turnOn()
-	}
-	changes := s.settingChanges("hq")
-	s.must(changes[forwardingBan]())
+	s.must(s.settingChanges("hq")[forwardingBan]())
 
 	s.replace("plzen", s.old)
 	s.agree(30*time.Second, three...)
-	if s.has.signInSecurity {
-		s.checkAlert(nil)
-		s.checkPOP3(pop3, " messages (")
-	} else {
-		s.checkAlert(slices.Collect(maps.Keys(changes)))
-		s.checkPOP3(pop3, "-ERR [SYS/TEMP] Your mailbox is hosted at plzen, which runs an older version")
-	}
+	s.checkPOP3(pop3, " messages (")
 	s.must(s.setPOP3("hq", false))
 	s.checkMainPasswordIsRefused(s.remote)
 	s.checkAppPasswordOpensNoPage()
 	weak, _ := s.enterPassword(s.local.User, "plzen")
-	s.checkOpensPages("the password at a home that runs the release", weak, !s.has.signInSecurity) // as the alert warns
-	if s.has.signedSessions {
-		s.checkOpensPages("the session that plzen has signed, at hq", s.carry(weak, "hq"), false)
-	}
+	s.checkOpensPages("the password at a home that runs the release", weak, false)
 	s.must(api.ChangeSettings.Do(s.t.Context(), s.API("hq"), apitypes.SettingsChange{ExternalForwarding: new(apitypes.ForwardingAllow)}))
 	s.checkSameState()
+	afterReplacing()
 
 	s.replace("plzen", s.current)
 	s.agree(30*time.Second, three...)
-	s.checkAlert(nil)
-	s.checkOpensPages("the session that plzen has signed, after its update", weak, false)
 	for _, u := range []securedUser{s.remote, s.local} {
 		s.checkMainPasswordIsRefused(u)
 		b, page := s.enterPassword(u.User, "plzen")
@@ -249,34 +201,7 @@ func (s *signInSecurity) rollBackAndUpdate() {
 		s.t.Errorf("the access rule does not refuse CalDAV: %d %.300s", code, text)
 	}
 	s.checkSameState()
-}
-
-// carry returns a browser at another office with the same cookies, as under the shared host name.
-func (s *signInSecurity) carry(from *webSession, office string) *webSession {
-	to := s.newBrowser(office)
-	source, err := url.Parse(from.origin)
-	s.must(err)
-	target, err := url.Parse(to.origin)
-	s.must(err)
-	to.client.Jar.SetCookies(target, from.client.Jar.Cookies(source))
-	return to
-}
-
-// checkAlert waits until hq says that plzen does not enforce the features or, if there are none, has no such alert.
-func (s *signInSecurity) checkAlert(names []string) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("the alert about plzen names %q", names), func() error {
-		status, err := s.Status("hq")
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(status.Conditions, func(c alerts.Condition) bool { return c.Name == "security.older" })
-		isUnnamed := func(name string) bool { return !strings.Contains(status.Conditions[i].Text, name) }
-		if (i >= 0) != (names != nil) || i >= 0 && (isUnnamed("plzen") || slices.ContainsFunc(names, isUnnamed)) {
-			return fmt.Errorf("alerts: %+v", status.Conditions)
-		}
-		return nil
-	})
+	afterReplacing()
 }
 
 // checkMainPasswordIsRefused checks that the password of an enrolled user opens neither mail nor pages through plzen.
@@ -314,8 +239,7 @@ func (s *signInSecurity) checkSameState() {
 			return err
 		}
 		plzen, err := s.Status("plzen")
-		hasDiverged := s.has.sameAuditText && plzen.StateHash != hq.StateHash
-		if err == nil && (plzen.State != "serving" || plzen.AppliedIndex != hq.AppliedIndex || hasDiverged) {
+		if err == nil && (plzen.State != "serving" || plzen.AppliedIndex != hq.AppliedIndex || plzen.StateHash != hq.StateHash) {
 			err = fmt.Errorf("plzen is %s with %s at %d, and hq has %s at %d", plzen.State, plzen.StateHash, plzen.AppliedIndex,
 				hq.StateHash, hq.AppliedIndex)
 		}

@@ -7,55 +7,26 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"posthouse/appliance/core/api"
 )
 
 var writeRelease = flag.String("write-release", "", "store praha's data folder here once a release has filled it, and skip the update")
 
+// TestUpgrade creates a company with the latest release, and updates its offices one by one while mail flows. Then one office is
+// rolled back and updated again. The workload covers shares, rooms, the web pages, rules, replicas and restore points. A second
+// rollback covers sign-in security.
 func TestUpgrade(t *testing.T) {
-	all := released(t)
-	upgradeFrom(t, all[len(all)-1:])
+	old := latestRelease(t).program(t)
+	t.Run("its command lines are understood", func(t *testing.T) { commandLines(t, old, Binary(t)) })
+	t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t)) })
+	t.Run("it keeps shared bodies", func(t *testing.T) { rollBackSharedBodies(t, old, Binary(t)) })
+	t.Run("it restores a backup with the archive", func(t *testing.T) { restoreWithRelease(t, old) })
+	t.Run("repairs and comparisons work beside it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t)) })
+	t.Run("its phones need no new setup", func(t *testing.T) { keepPhoneWorking(t, old, Binary(t)) })
 }
 
-func TestUpgradeFromOldestRelease(t *testing.T) {
-	upgradeFrom(t, released(t)[:1])
-}
-
-func TestUpgradeFromOlderReleases(t *testing.T) {
-	all := released(t)
-	upgradeFrom(t, all[1:len(all)-1])
-}
-
-// upgradeFrom creates a company with each released version, and updates its offices one by one while mail flows. Then
-// one office is rolled back and updated again. The workload covers shares, rooms, the web pages and rules, as far as
-// featuresOf says that the release has them. Replicas and restore points are on during the rollback, and sign-in
-// security during a second one. If the release has them, they are on from the start.
-func upgradeFrom(t *testing.T, releases []release) {
-	for _, r := range releases {
-		t.Run(r.commit+"-"+r.number, func(t *testing.T) {
-			t.Parallel()
-			has := featuresOf(t, r.number)
-			old := program(t, r.number)
-			t.Run("its command lines are understood", func(t *testing.T) { commandLines(t, old, Binary(t)) })
-			t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t), has) })
-			if has.replicas {
-				t.Run("it keeps shared bodies", func(t *testing.T) { rollBackSharedBodies(t, old, Binary(t)) })
-				t.Run("it restores a backup with the archive", func(t *testing.T) { restoreWithRelease(t, old) })
-				t.Run("repairs and comparisons work beside it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t), has) })
-			}
-			if has.activeSync {
-				t.Run("its phones need no new setup", func(t *testing.T) { keepPhoneWorking(t, old, Binary(t)) })
-			}
-			if r.number == lastWithoutAssistants {
-				t.Run("proposals and automatic replies work beside it", func(t *testing.T) { assistBesideRelease(t, old, Binary(t)) })
-			}
-			if r.number == lastUnfinalizable {
-				t.Run("finalizing shuts it out", func(t *testing.T) { finalizeBesideRelease(t, old, Binary(t)) })
-			}
-		})
-	}
-}
-
-func upgrade(t *testing.T, old, current string, has features) {
+func upgrade(t *testing.T, old, current string) {
 	t.Parallel()
 	began := time.Now()
 	step := func(what string) { t.Logf("%4.0f s: %s", time.Since(began).Seconds(), what) }
@@ -68,24 +39,22 @@ func upgrade(t *testing.T, old, current string, has features) {
 	key := fill(t, m)
 	before := survey(t, m)
 	x := newMixed(m, old)
-	daily := newWorkload(t, m, has, &x.ivo)
+	daily := newWorkload(t, m, &x.ivo)
 	hall := daily.bookHall()
-	replicas := &replication{workload: daily, current: current, backupKey: key}
+	replicas := &replication{workload: daily}
 	security := newSignInSecurity(daily, old, current)
-	before.lists["settings show"] = daily.listing("hq", "settings show") // two-factor authentication may be on now
-	if has.replicas {
-		replicas.turnOn()
-		replicas.prepareRollback()
-	}
+	before.lists["settings show"] = daily.listing("hq", "settings show") // two-factor authentication is on now
+	replicas.turnOn()
+	replicas.prepareRollback()
 	step("filled")
 	if *writeRelease != "" {
 		daily.addFixtureData()
-		if has.buckets {
-			daily.backUpToBucket()
-		}
+		daily.backUpToBucket()
 		m.keep(t, "praha", fixture, key)
 		return
 	}
+
+	absence := daily.newAbsence()
 
 	// The users whose mailboxes are compared get no mail meanwhile.
 	var to []string
@@ -118,16 +87,10 @@ func upgrade(t *testing.T, old, current string, has features) {
 		before.same(t, m)
 		m.bin = program
 		daily.check(office)
-		daily.checkIMAPExtensions(phone, func(office string) bool { return has.imapExtensions || x.runs[office] == current })
+		daily.checkIMAPExtensions(phone)
 		step(office + " runs another version")
 	}
 	replaced("praha", current)
-	if !has.internetPage {
-		daily.checkInternetBesideRelease()
-	}
-	if !has.endlessSeries {
-		hall.checkOldRefusal()
-	}
 	daily.useCalendarAndContacts("praha", true)
 	daily.useCalendarAndContacts("plzen", false)
 	replaced("plzen", current)
@@ -135,16 +98,9 @@ func upgrade(t *testing.T, old, current string, has features) {
 	hall.rename(hall.series[0])
 	hall.checkSeriesBlocksOthers()
 	step("an updated room serves a released office")
-	if has.replicas {
-		replicas.awaitReplicas()
-	} else {
-		replicas.checkRefusals()
-	}
-	if !has.signInSecurity {
-		security.checkRefusals()
-	}
-	step("new features wait for the last office")
+	replicas.awaitReplicas()
 	replaced("hq", current) // the master last
+	m.awaitFinalized(three...)
 	hall.checkSeries()
 	security.checkReleaseSession()
 	m.healthy()
@@ -156,22 +112,24 @@ func upgrade(t *testing.T, old, current string, has features) {
 
 	m.bin = current
 	atHQ, atPlzen := daily.schedule("hq"), daily.schedule("plzen")
-	if !has.replicas {
-		replicas.turnOn()
-		replicas.prepareRollback()
-	}
-	step("replicas and restore points are on")
+	absence.change()
+	m.typed("hq", "", "backup", "off", "--yes")
+	x.areBackupsOff = true
+	delete(before.lists, "backup status")
+	step("the current version has changed the settings")
 	replaced("plzen", old)
+	m.awaitFinalized("plzen")
+	m.checkBackupsAreOff()
+	absence.check()
 	replicas.checkRolledBack()
 	step("the replicas have survived the rollback")
 	atPlzen.checkWaiting()
-	if !has.sendLater {
-		atHQ.checkMoveIsRefused("plzen")
-	}
 	hall.acceptSeries()
 	hall.checkSeriesBlocksOthers()
 	step("the room has its series after the rollback")
 	replaced("plzen", current)
+	m.checkBackupsAreOff()
+	absence.check()
 	hall.rename(hall.series[1])
 	hall.checkSeriesBlocksOthers()
 	atHQ.checkWaiting()
@@ -189,7 +147,8 @@ func upgrade(t *testing.T, old, current string, has features) {
 	atPlzen.awaitArrival()
 	step("all mail is there: " + tr.String())
 	restored(t, m, key)
-	security.rollBackAndUpdate()
+	m.typed("hq", "", "backup", "on", "praha")
+	security.rollBackAndUpdate(func() { x.backsUp("plzen") })
 	step("sign-in security has survived a rollback")
 	replicas.checkResumed()
 	step("the replicas are verified")
@@ -205,5 +164,26 @@ func (m *Mesh) healthy() {
 			s, err := m.Status(office)
 			return err == nil && s.Health.OK && s.State == "serving"
 		})
+	}
+}
+
+// awaitFinalized waits until the offices report the company as finalized.
+func (m *Mesh) awaitFinalized(offices ...string) {
+	m.tb.Helper()
+	for _, office := range offices {
+		m.WaitFor("the company is finalized at "+office, 30*time.Second, func() bool {
+			updates, err := api.Updates.Call(m.tb.Context(), m.API(office))
+			return err == nil && updates.Finalization != nil
+		})
+	}
+}
+
+func (m *Mesh) checkBackupsAreOff() {
+	m.tb.Helper()
+	for _, office := range three {
+		backup, err := api.Backup.Call(m.tb.Context(), m.API(office))
+		if err != nil || backup.On {
+			m.tb.Errorf("%s reports backups to %q: %v", office, backup.To, err)
+		}
 	}
 }

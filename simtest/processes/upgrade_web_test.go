@@ -77,6 +77,14 @@ func (s *webSession) get(path string) webPage {
 	return page
 }
 
+// post submits a form's values without opening its page.
+func (s *webSession) post(action string, values url.Values) {
+	s.t.Helper()
+	if _, err := s.request("POST", action, "application/x-www-form-urlencoded", []byte(values.Encode())); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
 // submit posts the page's form for an action with its current values, overridden by changes.
 func (s *webSession) submit(page webPage, action string, changes url.Values) webPage {
 	s.t.Helper()

@@ -19,99 +19,6 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// features says what a release has beyond what all releases have: IMAP flags and drafts, forwarding,
-// vacation replies and mailbox moves.
-type features struct {
-	webmail        bool // /webmail
-	filterRules    bool // /me/rules
-	sharing        bool // posthouse shared, posthouse folder
-	calendarPages  bool // /calendar, /contacts
-	signedSessions bool // browser sessions survive a restart
-	sameAuditText  bool // mesh/domain words the audit log, which is part of the state hash, as the current version does
-	imapExtensions bool // QRESYNC, SORT, ACL, NOTIFY
-	calendarFiles  bool // calendar import and export
-	endlessSeries  bool // rooms accept a series without an end
-	sendLater      bool // scheduled messages
-	replicas       bool // also maintenance and restore points
-	signInSecurity bool // two-factor authentication, app passwords, access rules, POP3
-	mailingLists   bool // posthouse mailing-list
-	routes         bool // posthouse route
-	buckets        bool // backups to S3
-	repairs        bool // an office returns its copy of a damaged message
-	companyRules   bool // posthouse mail-rule
-	collecting     bool // posthouse collect
-	activeSync     bool // posthouse user phone
-	finalizing     bool // posthouse update finalize
-	internetPage   bool // Connect to the Internet
-	labels         bool // also muted conversations and notes
-	assistants     bool // also stored proposals and the audience of automatic replies
-	compression    bool // posthouse backup on --compress
-	meteredLines   bool // posthouse office set --metered
-	legalHolds     bool // posthouse hold
-	removals       bool // posthouse message remove, posthouse user secure
-	waitingCopies  bool // a second copy of queued and quarantined mail
-	autoFailover   bool // also accepted risks of posthouse whatif, and the limit for branches
-	bucketLocks    bool // posthouse backup on --lock
-	caReplacement  bool // posthouse certificate new-ca
-	ambiguousInput bool // conditions that look like patterns, and lists of offices with unknown headings
-}
-
-// featuresOf returns the features of a release in packaging/released.
-func featuresOf(t *testing.T, number string) (has features) {
-	t.Helper()
-	switch number {
-	case "1.6":
-		has.legalHolds = true
-		has.removals = true
-		has.waitingCopies = true
-		has.autoFailover = true
-		has.bucketLocks = true
-		has.caReplacement = true
-		fallthrough
-	case "1.5":
-		has.internetPage = true
-		has.labels = true
-		has.assistants = true
-		has.compression = true
-		has.meteredLines = true
-		fallthrough
-	case "1.4":
-		has.companyRules = true
-		has.collecting = true
-		has.activeSync = true
-		has.finalizing = true
-		has.ambiguousInput = number == "1.4"
-		fallthrough
-	case "1.3":
-		has.routes = true
-		has.buckets = true
-		has.repairs = true
-		fallthrough
-	case "1.2":
-		has.imapExtensions = true
-		has.calendarFiles = true
-		has.endlessSeries = true
-		has.sendLater = true
-		has.replicas = true
-		has.signInSecurity = true
-		has.mailingLists = true
-		fallthrough
-	case "1.1":
-		has.webmail = true
-		has.filterRules = true
-		has.sharing = true
-		has.calendarPages = true
-		has.signedSessions = true
-		fallthrough
-	case "1.0":
-		has.sameAuditText = true
-	case "0.9":
-	default:
-		t.Fatalf("the features of release %s are unknown: add it to featuresOf", number)
-	}
-	return has
-}
-
 // workload is the daily work of some users during an upgrade. The old release creates their data. Each
 // replacement of an office's program starts a round, which checks all earlier data and adds to it.
 //
@@ -120,7 +27,6 @@ func featuresOf(t *testing.T, number string) (has features) {
 type workload struct {
 	*Mesh
 	t         *testing.T
-	has       features
 	round     int
 	residents []*workloadUser
 	mover     *workloadUser // moves to another office in each round
@@ -133,7 +39,6 @@ type workloadUser struct {
 	*demo.User
 	name    string
 	folders map[string]folderFlags // the expected contents
-	inbox   []string               // subjects expected in INBOX, among others
 	sent    map[string][]string    // subjects sent from the webmail, by the folder that gets the copy
 	web     *webSession
 }
@@ -167,12 +72,12 @@ func sharedPath(address string) string {
 
 // newWorkload creates the users' data. All offices still run the old release. The caller moves the
 // mailbox of mover and keeps its Home current.
-func newWorkload(t *testing.T, m *Mesh, has features, mover *demo.User) *workload {
+func newWorkload(t *testing.T, m *Mesh, mover *demo.User) *workload {
 	t.Helper()
-	w := &workload{Mesh: m, t: t, has: has, listings: map[string]any{}, mover: &workloadUser{User: mover}}
+	w := &workload{Mesh: m, t: t, listings: map[string]any{}, mover: &workloadUser{User: mover}}
 	for _, office := range three {
 		u := &demo.User{Address: "clerk-" + office + "@company.test", Password: "seven green boats", Home: office}
-		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", office)
+		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--office", office)
 		w.residents = append(w.residents, &workloadUser{User: u})
 	}
 	for _, u := range w.users() {
@@ -180,23 +85,17 @@ func newWorkload(t *testing.T, m *Mesh, has features, mover *demo.User) *workloa
 		u.sent = map[string][]string{}
 		w.fillMailbox(u)
 	}
-	if has.sharing {
-		w.createShares()
+	w.createShares()
+	for _, office := range three {
+		m.commands("mailing-list add "+officeList(office)+" --policy=anyone --office="+office,
+			"mailing-list member add "+officeList(office)+" "+Friend)
 	}
-	if has.mailingLists {
-		for _, office := range three {
-			m.commands("mailing-list add "+officeList(office)+" --policy=anyone --home="+office,
-				"mailing-list members add "+officeList(office)+" "+Friend)
-		}
-	}
-	if has.routes { // no mail is sent to this domain
-		m.typed("hq", "relay password\n", "route", "add", "partner.test", "--host", "relay.partner.test:587", "--user", "company")
-		w.listings["route list"] = w.listing("hq", "route list")
-	}
-	if has.companyRules { // no message matches this rule
-		m.commands("mail-rule add Macros --direction incoming --if attachment=docm,xlsm --if subject=urgent --action quarantine --yes")
-		w.listings["mail-rule list"] = w.listing("hq", "mail-rule list")
-	}
+	// no mail is sent to this domain
+	m.typed("hq", "relay password\n", "route", "add", "partner.test", "--host", "relay.partner.test:587", "--user", "company")
+	w.listings["route list"] = w.listing("hq", "route list")
+	// no message matches this rule
+	m.commands("mail-rule add Macros --direction incoming --if attachment=docm,xlsm --if subject=urgent --action quarantine --yes")
+	w.listings["mail-rule list"] = w.listing("hq", "mail-rule list")
 	w.deliver("hq")
 	w.checkMailboxes("hq")
 	return w
@@ -244,16 +143,10 @@ func (w *workload) fillMailbox(u *workloadUser) {
 	u.folders["Projects"]["plan of "+u.name] = w.appendMessage(c, "Projects", "plan of "+u.name, "$later", `\flagged`, `\seen`)
 	u.folders["Drafts"]["notes of "+u.name] = w.appendMessage(c, "Drafts", "notes of "+u.name, `\draft`)
 	w.typed("hq", "", "user", "set", u.Address, "--forward-to", Friend, "--keep-copy", "--vacation", vacationText)
-	if w.has.webmail || w.has.filterRules {
-		u.web = w.signInToWebmail(w.t, *u.User, nextOffice(u.Home))
-	}
-	if w.has.filterRules {
-		u.web.submit(u.web.get("/me/rules/edit"), "/me/rules/edit",
-			url.Values{"do": {"save"}, "what": {"subject"}, "text": {"invoice"}, "folder": {"Invoices"}, "flag": {"on"}})
-	}
-	if w.has.webmail {
-		w.saveDraft(u)
-	}
+	u.web = w.signInToWebmail(w.t, *u.User, nextOffice(u.Home))
+	u.web.submit(u.web.get("/me/rules/edit"), "/me/rules/edit",
+		url.Values{"do": {"save"}, "what": {"subject"}, "text": {"invoice"}, "folder": {"Invoices"}, "flag": {"on"}})
+	w.saveDraft(u)
 }
 
 // createShares creates a shared mailbox at each office, and shares each user's Projects with the residents.
@@ -264,7 +157,7 @@ func (w *workload) createShares() {
 		members = append(members, u.Address)
 	}
 	for _, office := range three {
-		w.typed("hq", "", "shared", "add", teamAddress(office), "--home", office, "--member", strings.Join(members, ","))
+		w.typed("hq", "", "shared", "add", teamAddress(office), "--office", office, "--member", strings.Join(members, ","))
 	}
 	commands := []string{"shared list"}
 	for _, u := range w.users() {
@@ -297,27 +190,19 @@ func (w *workload) listing(office, line string) any {
 }
 
 // beforeReplacing starts a round. The office's resident sends messages that are normally still in the
-// webmail's undo period when the office stops. Release 1.1 leaves them to the next version, one of
-// them as a draft at another office. Later versions must send them before they stop.
+// webmail's undo period when the office stops. It must send them before it stops.
 func (w *workload) beforeReplacing(office string) {
 	w.t.Helper()
 	w.round++
-	if w.has.webmail {
-		u := w.residents[slices.Index(three, office)]
-		w.send(u, u.Address, fmt.Sprintf("pending %d of %s", w.round, u.name))
-		if w.has.sharing {
-			w.send(u, teamAddress(nextOffice(office)), fmt.Sprintf("pending reply %d of %s", w.round, u.name))
-		}
-	}
+	u := w.residents[slices.Index(three, office)]
+	w.send(u, u.Address, fmt.Sprintf("pending %d of %s", w.round, u.name))
+	w.send(u, teamAddress(nextOffice(office)), fmt.Sprintf("pending reply %d of %s", w.round, u.name))
 }
 
 // useWebmail has each resident send the draft of the previous round, save a new one, and send as a shared
 // mailbox. check waits for these messages later, so that other work fills the undo period.
 func (w *workload) useWebmail() {
 	w.t.Helper()
-	if !w.has.webmail {
-		return
-	}
 	for _, u := range w.residents {
 		u.web = w.signInToWebmail(w.t, *u.User, nextOffice(u.Home))
 		subject := draftSubject(u, w.round-1)
@@ -325,11 +210,9 @@ func (w *workload) useWebmail() {
 		w.expectSent(u, u.Address, subject)
 		delete(u.folders["Drafts"], subject)
 		w.saveDraft(u)
-		if w.has.sharing {
-			address := teamAddress(nextOffice(u.Home))
-			w.readInWebmail(u, sharedPath(address), "order for "+address) // waits for the office, which may just have restarted
-			w.send(u, address, fmt.Sprintf("reply %d of %s", w.round, u.name))
-		}
+		address := teamAddress(nextOffice(u.Home))
+		w.readInWebmail(u, sharedPath(address), "order for "+address) // waits for the office, which may just have restarted
+		w.send(u, address, fmt.Sprintf("reply %d of %s", w.round, u.name))
 	}
 }
 
@@ -337,20 +220,16 @@ func (w *workload) useWebmail() {
 func (w *workload) check(office string) {
 	w.t.Helper()
 	w.deliver(office)
-	if w.has.sharing {
-		w.tagShares()
+	w.tagShares()
+	w.mover.web = w.signInToWebmail(w.t, *w.mover.User, nextOffice(w.mover.Home))
+	w.openDraft(w.mover, draftSubject(w.mover, 0))
+	for _, u := range w.users() {
+		w.readInWebmail(u, "Projects", "plan of "+u.name)
 	}
-	if w.has.webmail {
-		w.mover.web = w.signInToWebmail(w.t, *w.mover.User, nextOffice(w.mover.Home))
-		w.openDraft(w.mover, draftSubject(w.mover, 0))
-		for _, u := range w.users() {
-			w.readInWebmail(u, "Projects", "plan of "+u.name)
-		}
-		for u, share := range w.eachShare {
-			w.readInWebmail(u, share.path, share.subject)
-		}
-		w.checkSent()
+	for u, share := range w.eachShare {
+		w.readInWebmail(u, share.path, share.subject)
 	}
+	w.checkSent()
 	w.checkMailboxes(office)
 }
 
@@ -375,11 +254,7 @@ func (w *workload) deliver(office string) {
 		subject := fmt.Sprintf("invoice %d for %s", w.round, u.name)
 		w.must(s.Send(subject, u.Address))
 		w.forwarded = append(w.forwarded, subject)
-		if w.has.filterRules {
-			u.folders["Invoices"][subject] = []string{`\flagged`}
-		} else {
-			u.inbox = append(u.inbox, subject)
-		}
+		u.folders["Invoices"][subject] = []string{`\flagged`}
 	}
 	for _, share := range w.shares {
 		if share.owner == nil {
@@ -388,12 +263,10 @@ func (w *workload) deliver(office string) {
 			share.contents[subject] = nil
 		}
 	}
-	if w.has.mailingLists {
-		for _, home := range three {
-			subject := fmt.Sprintf("news %d from %s", w.round, home)
-			w.must(s.Send(subject, officeList(home)))
-			w.forwarded = append(w.forwarded, subject)
-		}
+	for _, home := range three {
+		subject := fmt.Sprintf("news %d from %s", w.round, home)
+		w.must(s.Send(subject, officeList(home)))
+		w.forwarded = append(w.forwarded, subject)
 	}
 }
 
@@ -438,7 +311,6 @@ func (w *workload) checkMailboxes(office string) {
 				return err
 			})
 		}
-		w.awaitOnce(c, "INBOX", u.inbox)
 		rules, err := api.MailRules.Call(w.t.Context(), w.API(office), u.Address)
 		if err != nil || rules.ForwardTo != Friend || !rules.KeepCopy || rules.AutoReply != vacationText {
 			w.t.Errorf("round %d: rules of %s at %s: %+v, %v", w.round, u.name, office, rules, err)

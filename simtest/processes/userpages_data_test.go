@@ -58,7 +58,7 @@ func (f *pageFixture) check(err error) {
 // fillMail creates folders, a shared mailbox, and messages of each kind that the webmail displays differently.
 func (f *pageFixture) fillMail() {
 	f.t.Helper()
-	f.commands("shared add team@company.test --home hq --member " + f.user.Address)
+	f.commands("shared add team@company.test --office hq --member " + f.user.Address)
 	c, _, err := f.folder(f.user, "INBOX")
 	f.check(err)
 	defer c.Close()
@@ -140,7 +140,7 @@ func (f *pageFixture) fillCalendar(day time.Time) {
 // fillSettings makes the user an administrator and turns on what adds to the settings pages.
 func (f *pageFixture) fillSettings() {
 	f.t.Helper()
-	f.typed("hq", "correct horse\n", "admin", "add", "boss", "--person", f.user.Address)
+	f.typed("hq", "correct horse\n", "admin", "add", "boss", "--user", f.user.Address)
 	f.commands("user set " + f.user.Address + " --vacation Away")
 	n := f.Node("hq") // the office stands in for the company's old server
 	var change apitypes.OldServerChange
@@ -158,5 +158,5 @@ func (f *pageFixture) fillSettings() {
 // welcomePath returns the link with which the colleague can choose a password.
 func (f *pageFixture) welcomePath() string {
 	f.t.Helper()
-	return regexp.MustCompile(`/welcome/[\w-]+`).FindString(f.typed("hq", "", "user", "letters", f.colleague.Address))
+	return regexp.MustCompile(`/welcome/[\w-]+`).FindString(f.typed("hq", "", "user", "invite", f.colleague.Address))
 }

@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -100,7 +99,6 @@ func userPages() []userPage {
 		{"calendarfiles/transfer", "canceled", "", clicks("[value=close]"), "[name=file]"},
 		{"feeds/internet", "", "/calendar/internet", nil, "[name=address]"},
 		{"scheduling/find", "", "/plan?who={colleague}&seats=2&minutes=60", nil, ".choice"},
-		{"scheduling/made", "", "", submitReleasedBookingForm, ".card .sentence"},
 		{"scheduling/rooms", "", "/plan/rooms?day={day}", nil, "table.rooms"},
 
 		{"contacts/people", "list", "/contacts", nil, ".entry"},
@@ -208,13 +206,6 @@ func trashAllResults(f *pageFixture, b *browsertest.Browser) {
 	b.Click("#list [name=page]")
 	b.Click("#list [name=all]")
 	b.Click("#list [value=delete]")
-}
-
-// submitReleasedBookingForm adds and submits a form that only pages of an older version have.
-func submitReleasedBookingForm(f *pageFixture, b *browsertest.Browser) {
-	action := fmt.Sprintf("/plan/book?id=%032x&start=%d&who=%s", 1, time.Now().AddDate(0, 2, 0).Unix(), f.colleague.Address)
-	browsertest.Eval[chromedp.Void](b, `document.querySelector("main").innerHTML = '<form method="post" action="`+action+`"><button>Book'`)
-	b.Click("main button")
 }
 
 func createContactGroup(_ *pageFixture, b *browsertest.Browser) {

@@ -169,7 +169,7 @@ func (y *years) checkMail() {
 
 func (y *years) addTemp() {
 	y.temps = append(y.temps, fmt.Sprintf("temp%d@company.test", y.day))
-	y.command("hq", "user", "add", y.temps[len(y.temps)-1], "--home=plzen", "--generate")
+	y.command("hq", "user", "add", y.temps[len(y.temps)-1], "--office=plzen", "--generate")
 }
 
 func (y *years) removeTemps() {
