@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -16,7 +17,7 @@ import (
 // written by that release:
 //
 //	fields    one command of each kind and one record of each kind, with every field set
-//	log       the commands of a small company, which from 1.4 on ends by finalizing
+//	log       the commands of a small company, which from 1.4 on ends by finalizing, and from 1.6 on has a refused command
 //	snapshot  the state that these commands made
 //
 // All files but the snapshot are sequences of a 4-byte big-endian length and bytes. A record begins with its kind.
@@ -120,10 +121,11 @@ func writeFixtures(t *testing.T, dir string) {
 		add(&fields, append([]byte{byte(kind)}, mustEncode(record)...))
 	}
 	m := NewMachine()
-	for i, b := range append(smallCompany(), &Finalize{}) {
+	refused := overInitialLimits()
+	for i, b := range append(smallCompany(), refused, &Finalize{}) {
 		c := Command{ID: id(500 + i), Actor: "anna", Via: founder, At: Time(1_800_000_000_000 + 1000*i), Body: b}
 		add(&log, c.Encode())
-		if r, err := m.ApplyResult(uint64(i+1), 1, c.Encode()); err != nil || r.Code != OK {
+		if r, err := m.ApplyResult(uint64(i+1), 1, c.Encode()); err != nil || (r.Code != OK) != (b == refused) {
 			t.Fatalf("command %d: %+v, %v", i+1, r, err)
 		}
 	}
@@ -137,6 +139,15 @@ func writeFixtures(t *testing.T, dir string) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// overInitialLimits returns a command that only the limits before Finalize refuse. A replayed log must refuse it again.
+func overInitialLimits() Body {
+	attributes := map[string]string{}
+	for i := range InitialLimits().Attributes + 1 {
+		attributes[fmt.Sprintf("test.a%d", i)] = "x"
+	}
+	return &UpdateUser{User: id(10), Attributes: attributes}
 }
 
 // fill sets every field to a value that is not omitted when it is encoded.
@@ -227,7 +238,6 @@ func TestReadOnlyFieldsAreNeverWritten(t *testing.T) {
 	prepare := func(b Body) ([]byte, error) {
 		return r.m.Prepare((&Command{ID: id(9), Body: b}).Encode(), founder, r.now.Std())
 	}
-	// An older office forwards it:
 	raw, err := prepare(&AdmitNode{ID: branch, Name: "plzen", Key: key(2), Seal: sealKey(branch), Voter: true, OldMX: true})
 	if err != nil {
 		t.Fatal(err)
