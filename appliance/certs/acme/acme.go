@@ -87,7 +87,9 @@ func (c *Manager) library(directory, answers string) (*library, error) {
 		return current.Load(), nil
 	}})
 	l.cfg = certmagic.New(l.cache, certmagic.Config{Storage: accountStorage{c.storage()}, Logger: log, OnEvent: c.event,
-		RenewalWindowRatio: renewal.PublicRemainingFraction, OCSP: certmagic.OCSPConfig{DisableStapling: true}})
+		RenewalWindowRatio: renewal.PublicRemainingFraction, OCSP: certmagic.OCSPConfig{DisableStapling: true},
+		// The default is P-384, which is slower and which fewer mail clients and devices support.
+		KeySource: certmagic.StandardKeyGenerator{KeyType: certmagic.P256}})
 	// The library finds our listener at that address and leaves it alone. Only HTTP-01:
 	// a question over TLS for the name of all offices may reach one that has no answer.
 	l.issuer = certmagic.NewACMEIssuer(l.cfg, certmagic.ACMEIssuer{CA: directory, Agreed: true, Logger: log, HTTPProxy: c.proxy,

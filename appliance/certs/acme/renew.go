@@ -36,7 +36,7 @@ func (c *Manager) renew(ctx context.Context, l *library, name string, old *x509.
 	// RenewCertSync may prompt on the terminal. RenewCertAsync blocks while it retries, so end it at the first failure.
 	attempt, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	cfg := certmagic.New(l.cache, certmagic.Config{Storage: storage, Logger: l.cfg.Logger, Issuers: l.cfg.Issuers,
+	cfg := certmagic.New(l.cache, certmagic.Config{Storage: storage, Logger: l.cfg.Logger, Issuers: l.cfg.Issuers, KeySource: l.cfg.KeySource,
 		OnEvent: func(_ context.Context, event string, data map[string]any) error {
 			if err, ok := data["error"].(error); ok && event == "cert_failed" {
 				stop(err)

@@ -16,6 +16,11 @@ import (
 // MaxResponseBytes is the maximum size of a browser's WebAuthn response when it registers or uses a passkey.
 const MaxResponseBytes = 32 << 10
 
+// responsePolicy accepts CBOR maps in any order, because some authenticators do not sort their keys.
+func responsePolicy() protocol.ParseOption {
+	return protocol.WithResponsePolicy(protocol.ResponsePolicy{AllowNonCanonicalKeyOrder: true})
+}
+
 // holder implements webauthn.User for an account's passkeys under one relying party.
 type holder struct {
 	id, name string
@@ -75,8 +80,7 @@ func (s *Service) BeginPasskeyRegistration(account credentials.Account, host str
 	if err != nil {
 		return nil, err
 	}
-	h := s.holder(account, c.site)
-	options, _, err := party.BeginRegistration(h, webauthn.WithExclusions(h.passkeys.CredentialDescriptors()))
+	options, _, err := party.BeginRegistration(s.holder(account, c.site))
 	if err != nil {
 		return nil, fmt.Errorf("begin passkey registration: %w", err)
 	}
@@ -99,7 +103,7 @@ func (s *Service) FinishPasskeyRegistration(account credentials.Account, host, n
 	if len(response) > MaxResponseBytes {
 		return nil, s.refusePasskey(errors.New("the response is too large"))
 	}
-	parsed, err := protocol.ParseCredentialCreationResponseBytes(response)
+	parsed, err := protocol.ParseCredentialCreationResponseBytes(response, responsePolicy())
 	if err != nil {
 		return nil, s.refusePasskey(err)
 	}
@@ -156,7 +160,7 @@ func (s *Service) verifyPasskey(account credentials.Account, host string, respon
 	if len(response) > MaxResponseBytes {
 		return s.refusePasskey(errors.New("the response is too large"))
 	}
-	parsed, err := protocol.ParseCredentialRequestResponseBytes(response)
+	parsed, err := protocol.ParseCredentialRequestResponseBytes(response, responsePolicy())
 	if err != nil {
 		return s.refusePasskey(err)
 	}
