@@ -190,8 +190,8 @@ func maintenancePart(n *Node) Part {
 func restartPlans(n *Node) updates.Plans { return updates.Plans{Host: n.host("updates")} }
 
 func updatesPart(n *Node, describeMachine func() apitypes.Machine) Part {
-	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status, Merges: n.merges.List,
-		IsDowngraded: n.cluster.Peers.IsDowngraded, RestartOf: restartPlans(n).RestartOf, Machine: describeMachine}).Part()
+	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status,
+		IsTooOld: n.cluster.Peers.IsTooOld, RestartOf: restartPlans(n).RestartOf, Machine: describeMachine}).Part()
 }
 
 // Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.

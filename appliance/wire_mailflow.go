@@ -144,7 +144,7 @@ func listParts(n *Node) (operations, pages Part, err error) {
 func newRelaying(n *Node) *relaying.Service {
 	return relaying.New(n.host("relay"), relaying.Deps{Store: n.localDelivery, IsDiskFull: n.space.IsDiskFull,
 		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) }, // the history is opened during startup
-		IsDowngraded: n.cluster.Peers.IsDowngraded,
+		IsTooOld:     n.cluster.Peers.IsTooOld,
 		Disk:         n.diskWatch.Context,
 		Confirm:      n.cluster.Recovery.ConfirmDelivery,
 		CheckAuthor:  n.withdrawals.CheckRelayed,

@@ -51,20 +51,6 @@ const (
 	KindReseal        Kind = 60
 )
 
-// Level is the feature level of this build, which each node reports. Raise it for a setting that older offices would
-// not enforce; such a setting is rejected until every office has that level. A new command kind, field or record is
-// never written before Finalize, because a node stops on one that it does not know. Nor is one removed: obsolete ones are
-// read but never written. DESIGN.md describes where new data goes.
-//
-// Level 2 adds replicas, failover and maintenance. Level 3 adds app passwords, two-factor
-// authentication, single sign-on and access rules. Level 4 adds the company's sender lists,
-// footers, retention and mailing lists. Level 5 adds API tokens, and copy limits, which are allowed beside older offices.
-// Level 6 adds restores that keep delivery IDs, company mail rules, collected mailboxes, and Finalize.
-// Level 7 adds sending on behalf of a colleague, metered lines and compressed backups.
-// Level 8 adds the branches' names for clients, copies of waiting mail, and automatic failover.
-// Level 9 stores each removal of messages as its own value.
-const Level uint32 = 9
-
 type kindInfo struct {
 	name string
 	min  uint32
@@ -84,7 +70,7 @@ func candidatesOnly(*state, Body, mesh.NodeID) bool { return false }
 var kinds = map[Kind]kindInfo{
 	KindFound:         {"found", 1, candidatesOnly, func() Body { return new(Found) }},
 	KindPromote:       {"promote", 1, candidatesOnly, func() Body { return new(Promote) }},
-	KindFinalize:      {"finalize", FinalLevel, candidatesOnly, func() Body { return new(Finalize) }},
+	KindFinalize:      {"finalize", finalLevel, candidatesOnly, func() Body { return new(Finalize) }},
 	KindAdmitNode:     {"admit node", 1, candidatesOnly, func() Body { return new(AdmitNode) }},
 	KindRevokeNode:    {"revoke node", 1, candidatesOnly, func() Body { return new(RevokeNode) }},
 	KindUpdateNode:    {"update node", 1, ownAddresses, func() Body { return new(UpdateNode) }},
@@ -147,7 +133,7 @@ type Command struct {
 	// command succeeds.
 	Seal *Reseal
 	// IfUnchanged makes the command conditional. It is a result of Machine.Fingerprint, and Prepare refuses the command
-	// as Stale if the master's fingerprint differs. It never reaches the log, and older masters ignore it.
+	// as Stale if the master's fingerprint differs. It never reaches the log.
 	IfUnchanged []byte
 }
 
@@ -270,7 +256,7 @@ func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]by
 	if err != nil {
 		return nil, err
 	}
-	if r := first(m.keepInitialFormat(c.Body), c.Body.check(), checkNewCommand(c.Body)); r.Code != OK {
+	if r := first(c.Body.check(), checkNewCommand(c.Body)); r.Code != OK {
 		return nil, r.Err()
 	}
 	if err := m.MayPropose(c.Body.kind()); err != nil {
@@ -279,7 +265,7 @@ func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]by
 	if r := m.allow(c, from); r.Code != OK {
 		return nil, r.Err()
 	}
-	if err := cmp.Or(m.checkUnchanged(c), m.CheckReserve(c), m.checkRelays(c.Body), m.checkUnverified(c.Body)); err != nil {
+	if err := cmp.Or(m.checkUnchanged(c), m.checkReserve(c), m.checkRelays(c.Body), m.checkUnverified(c.Body)); err != nil {
 		return nil, err
 	}
 	c.Via, c.At, c.Seal, c.IfUnchanged = from, TimeOf(now), nil, nil

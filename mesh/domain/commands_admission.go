@@ -106,7 +106,7 @@ type AskAdmission struct {
 	// From is the network address that the join endpoint saw. At the limit for one address or for all, the oldest open
 	// request is dropped, so that a flood of requests cannot lock other nodes out.
 	From string `cbor:"10,keyasint,omitempty"`
-	// Level is the node's feature level. It is zero unless the company is finalized.
+	// Level is the node's feature level. Release 1.6 omits it unless the company is finalized.
 	Level uint32 `cbor:"11,keyasint,omitempty"`
 }
 

@@ -108,16 +108,15 @@ const (
 	AlertValues       = 200                        // from this number of values on, administrators should be warned
 )
 
-// Reserve tells CheckReserve which keys emergency operations write. Call it before the machine is in use.
+// Reserve tells Prepare which keys emergency operations write. Call it before the machine is in use.
 func (m *Machine) Reserve(isReserved func(key string) bool) { m.isReserved = isReserved }
 
 // ValueCount returns the number of values in the settings, which Limits bounds.
 func (m *Machine) ValueCount() int { return len(m.Settings().Values) }
 
-// CheckReserve returns a *Refusal with the code Limit if c increases the number of keys that are not reserved for
-// emergencies and leaves more than Limits.OrdinaryValues in the settings. Prepare calls it. So should the proposer, because
-// older masters do not.
-func (m *Machine) CheckReserve(c *Command) error {
+// checkReserve returns a *Refusal with the code Limit if c increases the number of keys that are not reserved for
+// emergencies and leaves more than Limits.OrdinaryValues in the settings.
+func (m *Machine) checkReserve(c *Command) error {
 	b, ok := c.Body.(*SetSettings)
 	if !ok {
 		return nil

@@ -1,16 +1,13 @@
 package domain
 
 import (
-	"strings"
-
 	"posthouse/mesh"
 )
 
-// FinalLevel is the Level from which a node knows Finalize and can read a finalized state.
-const FinalLevel uint32 = 6
+// finalLevel is the Level from which a node knows Finalize and can read a finalized state.
+const finalLevel uint32 = 6
 
-// Finalize raises the company's Limits. Afterward, no node below FinalLevel can read the state or be admitted. No command
-// undoes it.
+// Finalize raises the company's Limits. The master proposes it whenever the state lacks it. No command undoes it.
 type Finalize struct{}
 
 func (*Finalize) kind() Kind    { return KindFinalize }
@@ -51,7 +48,7 @@ type Limits struct {
 	Attributes     int // of one user
 }
 
-// InitialLimits returns the limits of a company that is not finalized. Every feature must work within them.
+// InitialLimits returns the limits before Finalize. They are part of the log's format: a replay must refuse what they refused.
 func InitialLimits() Limits {
 	return Limits{Values: MaxValues, OrdinaryValues: MaxOrdinaryValues, AlertValues: AlertValues, Attributes: MaxAttributes}
 }
@@ -75,12 +72,6 @@ func (s *state) limits() Limits {
 	return FinalLimits()
 }
 
-// IsOutOfRoom reports whether a command was refused because of one of the Limits, as opposed to a limit that Finalize
-// does not raise. Only the text can tell them apart, because codes are part of the state.
-func (r Result) IsOutOfRoom() bool {
-	return r.Code == Limit && (strings.Contains(r.Text, " values") || strings.Contains(r.Text, " attributes"))
-}
-
 func (l Limits) checkValues(count int) Result {
 	if count > l.Values {
 		return no(Limit, "more than %d values in the settings", l.Values)
@@ -95,41 +86,9 @@ func (l Limits) checkAttributes(count int) Result {
 	return Result{}
 }
 
-// initialMapPairs is the size of the largest map that a node below FinalLevel can decode.
-const initialMapPairs = 2 * MaxValues
-
-// keepInitialFormat makes a new command one that nodes below FinalLevel read in the same way, unless the company is
-// finalized. It refuses what only the wider bounds of Decode and check have let through.
-func (m *Machine) keepInitialFormat(b Body) Result {
-	if !m.Founded() || m.IsFinalized() {
-		return Result{}
-	}
-	switch b := b.(type) {
-	case *AskAdmission:
-		b.Level = 0
-	case *CreateUser:
-		return InitialLimits().checkAttributes(len(b.User.Attributes))
-	case *UpdateUser:
-		if len(b.Attributes) > initialMapPairs {
-			return InitialLimits().checkAttributes(len(b.Attributes))
-		}
-	case *SetSettings:
-		if pairs := max(len(b.Values), len(b.Secrets)); pairs > initialMapPairs {
-			return InitialLimits().checkValues(pairs)
-		}
-	}
-	return Result{}
-}
-
-// CheckJoinLevel returns a *Refusal that names a joining node if its level is too low to read the state.
-func (m *Machine) CheckJoinLevel(name string, level uint32) error {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.s.checkJoinLevel(name, level).Err()
-}
-
+// checkJoinLevel is part of the log's format. CheckJoinLevel is the rule for new nodes.
 func (s *state) checkJoinLevel(name string, level uint32) Result {
-	if s.finalization != nil && level < FinalLevel {
+	if s.finalization != nil && level < finalLevel {
 		return no(Conflict, "the office %s must run Posthouse 1.4 or later to join, because the company has finalized its update", name)
 	}
 	return Result{}

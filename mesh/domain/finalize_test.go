@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/fxamacker/cbor/v2"
 )
 
 func numbered(count int, value string) map[string]string {
@@ -59,33 +57,15 @@ func TestUnfinalizedBytesAreThoseOfTheLastEarlierRelease(t *testing.T) {
 	}
 }
 
-func TestUnfinalizedMasterProposesOnlyWhatEarlierReleasesRead(t *testing.T) {
-	r := founded(t)
-	user := User{ID: id(10), Mailbox: box(10), Address: "eva@company.com", Home: founder, Attributes: numbered(MaxAttributes+1, "x")}
-	for _, b := range []Body{
-		&CreateUser{user}, &UpdateUser{User: id(3), Attributes: numbered(513, "")}, &SetSettings{Values: numbered(513, "")},
-	} {
-		before := r.index
-		if code := r.prepare(Command{ID: id(100), Body: b}); code != Limit || r.index != before {
-			t.Errorf("%s: got %s, or it reached the log", b.kind(), code)
-		}
-	}
-	ask := &AskAdmission{ID: id(60), Key: key(57), Seal: sealKey(branch), Name: "cheb", Level: Level}
-	r.prepare(Command{ID: id(101), Body: ask})
-	if p, ok := r.m.Pending(ask.ID); !ok || p.Level != 0 {
-		t.Errorf("the join request is %+v", p)
-	}
-}
-
 func TestFinalizeNeedsEveryMemberAndRunsAlone(t *testing.T) {
 	r := founded(t)
 	r.ok(&ReportVersion{Node: founder, Level: Level})
-	r.ok(&AdmitNode{ID: branch, Name: "plzen", Key: key(2), Seal: sealKey(branch), Level: FinalLevel - 1})
+	r.ok(&AdmitNode{ID: branch, Name: "plzen", Key: key(2), Seal: sealKey(branch), Level: finalLevel - 1})
 	command := (&Command{ID: id(100), Body: &Finalize{}}).Encode()
 	if _, err := r.m.Prepare(command, founder, r.now.Std()); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "plzen") {
 		t.Errorf("beside an older member: %v", err)
 	}
-	r.ok(&ReportVersion{Node: branch, Level: FinalLevel})
+	r.ok(&ReportVersion{Node: branch, Level: finalLevel})
 	if _, err := r.m.Prepare(command, founder, r.now.Std()); err != nil {
 		t.Errorf("after the update: %v", err)
 	}
@@ -119,7 +99,7 @@ func TestFinalizeRaisesTheLimits(t *testing.T) {
 	if got := r.prepare(Command{ID: id(103), Body: &CreateUser{user}}); got != OK {
 		t.Errorf("a user with 256 attributes: %s", got)
 	}
-	if result := r.do(&UpdateUser{User: user.ID, Attributes: map[string]string{"one more": "x"}}); !result.IsOutOfRoom() {
+	if result := r.do(&UpdateUser{User: user.ID, Attributes: map[string]string{"one more": "x"}}); result.Code != Limit {
 		t.Errorf("attribute 257: %+v", result)
 	}
 
@@ -127,7 +107,7 @@ func TestFinalizeRaisesTheLimits(t *testing.T) {
 	for name := range numbered(MaxSecrets+1, "") {
 		secrets[name] = &Sealed{Candidates: []byte("x"), Key: 1}
 	}
-	if result := r.do(&SetSettings{Secrets: secrets}); result.Code != Limit || result.IsOutOfRoom() {
+	if result := r.do(&SetSettings{Secrets: secrets}); result.Code != Limit {
 		t.Errorf("secret 257: %+v", result)
 	}
 }
@@ -154,33 +134,19 @@ func TestLargestFinalizedStateSurvivesASnapshot(t *testing.T) {
 	}
 }
 
-// An earlier release must take a finalized snapshot for a newer one, not for a damaged one, whatever follows the head.
-func TestFinalizedSnapshotBeginsWithAnUnknownField(t *testing.T) {
-	var snapshot bytes.Buffer
-	finalized(t).m.Snapshot().WriteTo(&snapshot)
-	var earlierHead struct {
-		Index uint64 `cbor:"1,keyasint"`
-		Term  uint64 `cbor:"2,keyasint"`
-	}
-	_, err := decStrict.UnmarshalFirst(snapshot.Bytes()[10:], &earlierHead)
-	if _, ok := errors.AsType[*cbor.UnknownFieldError](err); !ok {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestFinalizedCompanyAdmitsNoOlderNode(t *testing.T) {
 	r := finalized(t)
 	ask := &AskAdmission{ID: id(60), Key: key(2), Seal: sealKey(branch), Name: "plzen"}
 	r.ok(ask)
-	ask.Level = FinalLevel
+	ask.Level = finalLevel
 	r.ok(ask)
-	if p, ok := r.m.OpenRequest(ask.Key, r.now); !ok || p.Level != FinalLevel {
+	if p, ok := r.m.OpenRequest(ask.Key, r.now); !ok || p.Level != finalLevel {
 		t.Errorf("the repeated request is %+v", p)
 	}
-	admission := &AdmitNode{ID: branch, Name: "plzen", Key: key(2), Seal: sealKey(branch), Level: FinalLevel - 1}
+	admission := &AdmitNode{ID: branch, Name: "plzen", Key: key(2), Seal: sealKey(branch), Level: finalLevel - 1}
 	if result := r.do(admission); result.Code != Conflict || !strings.Contains(result.Text, "plzen must run Posthouse 1.4") {
 		t.Errorf("an older node: %+v", result)
 	}
-	admission.Level = FinalLevel
+	admission.Level = finalLevel
 	r.ok(admission)
 }

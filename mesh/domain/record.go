@@ -243,7 +243,7 @@ type Pending struct {
 	Seal      mesh.SealKey `cbor:"13,keyasint"`
 	Plain     bool         `cbor:"14,keyasint,omitempty"` // asks to join as a plain member
 	From      string       `cbor:"15,keyasint,omitempty"` // the network address that it came from
-	Level     uint32       `cbor:"16,keyasint,omitempty"` // the node's feature level; 0 unless it has asked since Finalize
+	Level     uint32       `cbor:"16,keyasint,omitempty"` // the node's feature level; 0 if unknown
 }
 
 // StateAt returns State, except that an open request that is past its time counts as expired.

@@ -61,9 +61,8 @@ func (k recordKind) maxBytes() uint32 {
 }
 
 type head struct {
-	Index uint64 `cbor:"1,keyasint"`
-	Term  uint64 `cbor:"2,keyasint"`
-	// Finalization is in the first record, so that an older node stops before it can mistake a larger one for damage.
+	Index        uint64        `cbor:"1,keyasint"`
+	Term         uint64        `cbor:"2,keyasint"`
 	Finalization *Finalization `cbor:"3,keyasint,omitempty"`
 }
 

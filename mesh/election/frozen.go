@@ -144,7 +144,7 @@ func (e *Election) saveTail(t storedTail) error {
 	return err
 }
 
-// keepCopy updates the frozen state. The last update of a run leaves no tail, because earlier releases do not read it.
+// keepCopy updates the frozen state. The last update of a run leaves no tail.
 func (e *Election) keepCopy(isLast bool) {
 	l := e.current()
 	if l == nil || l.needsSnapshot.Load() {

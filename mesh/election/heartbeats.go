@@ -26,7 +26,7 @@ type sparseHeartbeats struct {
 	l *raftInstance
 
 	mu        sync.Mutex                   // guards followers
-	followers map[raft.ServerID]lastAppend // the members whose latest poll reply had HasGrace
+	followers map[raft.ServerID]lastAppend // the members that replied to the latest poll
 }
 
 // lastAppend describes the latest request that a follower accepted.
@@ -35,12 +35,12 @@ type lastAppend struct {
 	sent time.Time
 }
 
-// setGrace records whether a member tolerates sparse heartbeats.
-func (s *sparseHeartbeats) setGrace(node mesh.NodeID, hasGrace bool) {
+// setResponding records whether a member replied to a poll. One that did not gets every heartbeat.
+func (s *sparseHeartbeats) setResponding(node mesh.NodeID, isResponding bool) {
 	id := raft.ServerID(node.String())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !hasGrace {
+	if !isResponding {
 		delete(s.followers, id)
 	} else if _, ok := s.followers[id]; !ok {
 		s.followers[id] = lastAppend{}

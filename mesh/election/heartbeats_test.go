@@ -15,11 +15,8 @@ import (
 )
 
 // addBranch adds a member that never votes.
-func (w *world) addBranch(id mesh.NodeID, isOlder bool) *node {
+func (w *world) addBranch(id mesh.NodeID) *node {
 	w.plain.Store(id, true)
-	w.net.mu.Lock()
-	w.net.older[id] = isOlder
-	w.net.mu.Unlock()
 	n := w.start(id, NewMemStorage())
 	w.nodes[1].say("admit %s -1", id)
 	w.until(time.Minute, "the branch has the state", func() bool { return w.equal(1, id) })
@@ -46,16 +43,15 @@ func (w *world) requestRates(master mesh.NodeID) map[mesh.NodeID]float64 {
 
 func TestIdleNonVotersGetFewRequests(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		const older = mesh.NodeID(6)
 		a := w.found(4, inMemory) // the spare is pipelined, and branches are not
 		spare := a.State().Others[0]
-		w.addBranch(5, false)
-		w.addBranch(older, true)
+		w.addBranch(5)
+		w.addBranch(6)
 		time.Sleep(2 * pollEvery)
 		checkRates := func(master *node) {
 			t.Helper()
 			for id, rate := range w.requestRates(master.id) {
-				if id == older || slices.Contains(master.State().Voters, id) {
+				if slices.Contains(master.State().Voters, id) {
 					if rate < 2.3 {
 						t.Errorf("%s gets %.2f requests per second, fewer than a voter needs", id, rate)
 					}
@@ -100,8 +96,8 @@ func TestIdleNonVotersGetFewRequests(t *testing.T) {
 func TestNonVoterReportsLostMasterAfterGrace(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.found(1, inMemory)
-		w.addBranch(3, false) // two nodes would exchange every heartbeat
-		b := w.addBranch(2, false)
+		w.addBranch(3) // two nodes would exchange every heartbeat
+		b := w.addBranch(2)
 		var published atomic.Uint64
 		b.Watch(func(s State) { published.Store(uint64(s.Master)) })
 		for range 30 {
@@ -124,7 +120,7 @@ func TestNonVoterReportsLostMasterAfterGrace(t *testing.T) {
 func TestFormerMasterSendsNoDelayedHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, inMemory)
-		b := w.addBranch(4, false)
+		b := w.addBranch(4)
 		time.Sleep(2 * pollEvery)
 		for _, voter := range []mesh.NodeID{2, 3} {
 			w.net.cut(voter, a.id, true)
@@ -141,36 +137,29 @@ func TestFormerMasterSendsNoDelayedHeartbeat(t *testing.T) {
 
 var largeTakeovers = flag.Int("large-takeovers", 0, "how often TestTakeoverAmongThirty kills the master")
 
-// This measurement compares the time until all nodes know the new master, with and without sparse heartbeats.
+// This measures the time until all nodes know the new master.
 func TestTakeoverAmongThirty(t *testing.T) {
 	if *largeTakeovers == 0 {
 		t.Skip("set -large-takeovers to run this measurement")
 	}
-	var medians []time.Duration
-	for _, isOlder := range []bool{true, false} {
-		var all []time.Duration
-		bubble(t, func(t *testing.T, w *world) {
-			w.found(3, inMemory)
-			for id := mesh.NodeID(4); id <= 30; id++ {
-				w.addBranch(id, isOlder)
-			}
-			for range *largeTakeovers {
-				time.Sleep(20*time.Second + rand.N(5*time.Second))
-				a := w.master(1, 2, 3)
-				a.host.down()
-				rest := slices.DeleteFunc(slices.Collect(maps.Values(w.nodes)), func(n *node) bool { return n == a })
-				all = append(all, w.until(time.Minute, "all know the new master", func() bool {
-					return !slices.ContainsFunc(rest, func(n *node) bool { m := n.State().Master; return m == 0 || m == a.id })
-				}))
-				a.shut()
-				w.start(a.id, a.store)
-			}
-		})
-		slices.Sort(all)
-		medians = append(medians, all[len(all)/2])
-		t.Logf("older branches %v: median %v, p90 %v", isOlder, all[len(all)/2], all[len(all)*9/10])
-	}
-	if medians[1] > medians[0]+time.Second {
-		t.Error("sparse heartbeats slow the takeover")
-	}
+	var all []time.Duration
+	bubble(t, func(t *testing.T, w *world) {
+		w.found(3, inMemory)
+		for id := mesh.NodeID(4); id <= 30; id++ {
+			w.addBranch(id)
+		}
+		for range *largeTakeovers {
+			time.Sleep(20*time.Second + rand.N(5*time.Second))
+			a := w.master(1, 2, 3)
+			a.host.down()
+			rest := slices.DeleteFunc(slices.Collect(maps.Values(w.nodes)), func(n *node) bool { return n == a })
+			all = append(all, w.until(time.Minute, "all know the new master", func() bool {
+				return !slices.ContainsFunc(rest, func(n *node) bool { m := n.State().Master; return m == 0 || m == a.id })
+			}))
+			a.shut()
+			w.start(a.id, a.store)
+		}
+	})
+	slices.Sort(all)
+	t.Logf("median %v, p90 %v", all[len(all)/2], all[len(all)*9/10])
 }

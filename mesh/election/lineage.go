@@ -79,7 +79,7 @@ func (c chain) fork(theirs chain) uint64 {
 type header struct {
 	Version uint8 `cbor:"1,keyasint"`
 	Chain   chain `cbor:"2,keyasint"`
-	// HasRepeats offers repeatConn, which applies if both ends do. Older versions do not.
+	// HasRepeats is always set. Release 1.6 uses repeatConn only if the other end sets it.
 	HasRepeats bool `cbor:"3,keyasint,omitempty"`
 }
 
@@ -160,8 +160,5 @@ func exchange(c net.Conn, mine chain, dialled bool) (_ net.Conn, theirs chain, e
 	if err := c.SetDeadline(time.Time{}); err != nil {
 		return nil, nil, fmt.Errorf("exchange lineages: %w", err)
 	}
-	if received.HasRepeats {
-		c = newRepeatConn(c)
-	}
-	return c, received.Chain, nil
+	return newRepeatConn(c), received.Chain, nil
 }

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"posthouse/mesh"
 )
 
@@ -23,7 +21,6 @@ type simNet struct {
 	lines map[*simLine]struct{}
 
 	writes map[[2]mesh.NodeID]int // Raft's requests and replies between two nodes
-	older  map[mesh.NodeID]bool   // nodes that reply as a version without HasGrace does
 }
 
 const (
@@ -52,7 +49,7 @@ type simLine struct {
 
 func newSimNet() *simNet {
 	return &simNet{hosts: map[mesh.NodeID]*simHost{}, cuts: map[[2]mesh.NodeID]bool{}, lines: map[*simLine]struct{}{},
-		writes: map[[2]mesh.NodeID]int{}, older: map[mesh.NodeID]bool{}}
+		writes: map[[2]mesh.NodeID]int{}}
 }
 
 func pair(a, b mesh.NodeID) [2]mesh.NodeID { return [2]mesh.NodeID{min(a, b), max(a, b)} }
@@ -148,13 +145,9 @@ func (h *simHost) Forward(ctx context.Context, to mesh.NodeID, req []byte) ([]by
 		return nil, err
 	}
 	h.net.mu.Lock()
-	e, isOlder := h.net.hosts[to].e, h.net.older[to]
+	e := h.net.hosts[to].e
 	h.net.mu.Unlock()
 	rep := e.HandleForward(h.id, req)
-	if r := (reply{}); isOlder && cbor.Unmarshal(rep, &r) == nil {
-		r.HasGrace = false
-		rep, _ = cbor.Marshal(r)
-	}
 	return rep, h.cross(ctx, to)
 }
 

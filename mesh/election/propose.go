@@ -50,7 +50,7 @@ type reply struct {
 	Text   string `cbor:"2,keyasint,omitempty"`
 	Index  uint64 `cbor:"3,keyasint,omitempty"`
 	Result []byte `cbor:"4,keyasint,omitempty"`
-	// HasGrace, in a reply to askStatus, declares that the node applies Config.nonVoterGrace. Older versions do not.
+	// HasGrace is set in every reply to askStatus. A master of 1.6 would otherwise send every heartbeat.
 	HasGrace bool `cbor:"5,keyasint,omitempty"`
 }
 
@@ -309,7 +309,7 @@ func (e *Election) ask(ctx context.Context, id mesh.NodeID, l *raftInstance) Con
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
 	r, err := e.forward(ctx, id, request{Kind: askStatus, Last: l.raft.LastIndex()})
-	l.sparse.setGrace(id, err == nil && r.HasGrace)
+	l.sparse.setResponding(id, err == nil)
 	if err != nil || r.Code != replyOK {
 		return Contact{ID: id}
 	}

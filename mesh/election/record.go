@@ -31,7 +31,7 @@ type record struct {
 	Term  uint64 `cbor:"7,keyasint,omitempty"`
 
 	Forked []Command `cbor:"8,keyasint,omitempty"`
-	// WasWiped means that Wiped has ended within the lineage; see thawIfEmpty. Releases before 1.5 ignore it.
+	// WasWiped means that Wiped has ended within the lineage; see thawIfEmpty.
 	WasWiped bool `cbor:"9,keyasint,omitempty"`
 }
 

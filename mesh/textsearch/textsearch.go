@@ -91,14 +91,6 @@ func (q Query) Missing(fields ...string) Query {
 	return missing
 }
 
-// IsNearMiss reports whether a whole address of q occurs in the fields only as part of another address, or with other
-// accents. Offices before release 1.6 return such records as matches.
-func (q Query) IsNearMiss(fields ...string) bool {
-	return slices.ContainsFunc(q.Addresses().Missing(fields...).addresses, func(address string) bool {
-		return strings.Contains(q.fold(strings.Join(fields, "\n")), q.fold(address))
-	})
-}
-
 // bounceTag matches the signature that some servers put before their users' envelope senders (BATV).
 var bounceTag = regexp.MustCompile(`^(prvs|msprvs1|btv1)=+[^=@]+=+`)
 

@@ -36,8 +36,8 @@ func TestWholeAddressMatchesOnlyItself(t *testing.T) {
 		"to anna@x.test-a.example":      false,
 	} {
 		for _, q := range []Query{Words("Anna@x.test", fold), Phrase(" anna@x.test ", fold)} {
-			if q.Matches(field) != want || q.IsNearMiss(field) == want {
-				t.Errorf("%q: match %v, near miss %v", field, q.Matches(field), q.IsNearMiss(field))
+			if q.Matches(field) != want {
+				t.Errorf("%q: match %v", field, q.Matches(field))
 			}
 		}
 	}
@@ -58,8 +58,8 @@ func TestOtherTermsMatchInPart(t *testing.T) {
 		"invoice joanna@x.test": false, "eva@x.test": false,
 	} {
 		q := Words(text, fold)
-		if q.Matches(fields...) != want || q.IsNearMiss(fields...) {
-			t.Errorf("%q: match %v, near miss %v", text, q.Matches(fields...), q.IsNearMiss(fields...))
+		if q.Matches(fields...) != want {
+			t.Errorf("%q: match %v", text, q.Matches(fields...))
 		}
 	}
 
@@ -68,7 +68,7 @@ func TestOtherTermsMatchInPart(t *testing.T) {
 	}
 }
 
-// The archive's index and the filtering of older offices' results rely on every match being a substring.
+// The archive's index relies on every match being a substring.
 func FuzzMatchIsASubstring(f *testing.F) {
 	f.Add("anna@x.test", "joanna@x.test <Anna@x.test>")
 	f.Add("İ@x.test \xff", "..İ@x.test-\xff")

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -22,9 +21,6 @@ const (
 // were never shown and that no address matches.
 func (s *Service) expect(ctx context.Context, r apitypes.ExpectRequest) ([]apitypes.ExpectedOffice, error) {
 	if err := s.catchUp(ctx); err != nil {
-		return nil, err
-	}
-	if err := officelevel.Require(s.state.Members(), requiredLevel, "expected.older"); err != nil {
 		return nil, err
 	}
 	rows, err := rowsOf(r)

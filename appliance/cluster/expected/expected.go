@@ -16,23 +16,19 @@ import (
 	"posthouse/mesh/domain"
 )
 
-const (
-	// requiredLevel is the domain.Level from which offices withhold data from an unverified one.
-	requiredLevel = 6
-	// maxEntries limits the announcements. The codes of as many offices fit into one value.
-	maxEntries = 100
-)
+// maxEntries limits the announcements. The codes of as many offices fit into one value.
+const maxEntries = 100
 
 var (
 	// announcements holds the announced offices, as a JSON array of objects with name, from, host, shown, token (the ID of the
 	// join token) and waived.
 	announcements = setting.Key[[]entry]{Name: "office.expected.", Codec: setting.JSON[[]entry](), Pieces: setting.Numbered(8),
-		Level: requiredLevel, Label: setting.Label{Name: "announced offices", IsSecondary: true}}
+		Label: setting.Label{Name: "announced offices", IsSecondary: true}}
 	// codes holds the comparison code of each unverified office, as NODE-ID:CODE, separated by spaces.
 	codes = setting.Key[[]string]{Name: "office.codes", Codec: setting.List(" "),
 		Label: setting.Label{Name: "comparison codes", IsSecondary: true}}
 	// verified holds the node IDs of the offices that joined by their address and whose code was compared; see domain.VerifiedKey.
-	verified = setting.Key[[]string]{Name: domain.VerifiedKey, Codec: setting.List(" "), Level: requiredLevel,
+	verified = setting.Key[[]string]{Name: domain.VerifiedKey, Codec: setting.List(" "),
 		Label: setting.Label{Name: "verified offices", IsSecondary: true}}
 )
 

@@ -96,8 +96,6 @@ func TestMatch(t *testing.T) {
 		"wrong address": {func(_ *company, x *join.Caller) { x.From = netip.MustParseAddrPort("203.0.113.8:44337") }, "came from 203.0.113.8"},
 		"tunnel":        {func(_ *company, x *join.Caller) { x.From = netip.AddrPortFrom(x.From.Addr(), 0) }, "through HTTPS"},
 		"proxy":         {func(c *company, _ *join.Caller) { c.Config.TrustedProxies = []string{"203.0.113.7"} }, "announced from"},
-		"older machine": {func(_ *company, x *join.Caller) { x.Request.CommandLevel = 5 }, "older version"},
-		"older office":  {func(c *company, _ *join.Caller) { c.Apply(&domain.ReportVersion{Node: c.ID, Level: 5}) }, "another one runs"},
 		"other name":    {func(_ *company, x *join.Caller) { x.Request.Name = "brno" }, ""},
 		"withdrawn":     {func(c *company, _ *join.Caller) { c.must(c.withdraw(t.Context(), "plzen")) }, ""},
 		"no address":    {func(c *company, _ *join.Caller) { c.must(c.announce("plzen")) }, "without an address"},
@@ -159,31 +157,11 @@ func TestCrashBeforeTheCodeIsStoredKeepsTheGate(t *testing.T) {
 	if c.verify(t.Context(), apitypes.OfficeVerification{Name: "plzen"}) == nil || !c.State.IsUnverified(99) {
 		t.Fatal("an office without a code counts as verified")
 	}
-	if c.CheckJoin(join.Caller{Request: &join.Request{Name: "old", CommandLevel: 5}}, false) == nil {
-		t.Error("an older office, which would not enforce the gate, may join")
-	}
 	c.must(c.SaveCode(t.Context(), 99, "AAAA-AAAA-AAAA"))
 	c.must(c.SaveCode(t.Context(), 99, "Q3BF-2JKR-7YDK")) // the retry has reached another office
 	c.must(c.verify(t.Context(), apitypes.OfficeVerification{Name: "plzen", Code: "q3bf 2jkr 7ydk"}))
 	if c.State.IsUnverified(99) || codes.IsStored(c.State) {
 		t.Error("the comparison was not recorded")
-	}
-}
-
-func TestApprovedOlderOfficeWaitsForTheComparison(t *testing.T) {
-	c := newCompany(t)
-	c.AddUnverifiedOffice("plzen")
-	approved := &domain.AdmitNode{ID: 7, Name: "brno", Key: mesh.KeyHash{7}, Seal: mesh.SealKey{7}, Level: 1}
-	c.Apply(approved)
-	mayJoin := func(level uint32) bool {
-		return c.CheckJoin(join.Caller{Key: approved.Key, Request: &join.Request{Node: 7, Name: "brno", CommandLevel: level}}, false) == nil
-	}
-	if mayJoin(5) || !mayJoin(domain.Level) {
-		t.Errorf("after the approval, an older office may join: %v, a current one: %v", mayJoin(5), mayJoin(domain.Level))
-	}
-	c.Apply(&domain.ReportVersion{Node: 7, Version: "1.3", Level: 5})
-	if !mayJoin(5) {
-		t.Error("a member that was rolled back cannot fetch the list of offices")
 	}
 }
 

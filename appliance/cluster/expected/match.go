@@ -11,7 +11,6 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -24,17 +23,10 @@ const (
 	waivedActor = "announcement without code check"
 )
 
-// CheckJoin returns a refusal if an announcement's token or an unverified office prevents a node from joining. bringsUsers is set
+// CheckJoin returns a refusal if an announcement's token prevents a node from joining. bringsUsers is set
 // for a merge.
 func (s *Service) CheckJoin(c join.Caller, bringsUsers bool) *join.Verdict {
-	// A stored request has no version, so it can be approved. Its node learns that only from a retry, which has one.
-	x, isRetry := s.state.NodeByKey(c.Key)
-	hasJoined := isRetry && x.Version != ""
-	if !hasJoined && c.Request.CommandLevel < requiredLevel && len(s.unverified()) > 0 {
-		return &join.Verdict{Code: "join.version",
-			Text: "This office runs an older version of Posthouse, and cannot join until the codes of all new offices have been compared."}
-	}
-	if isRetry {
+	if _, isRetry := s.state.NodeByKey(c.Key); isRetry {
 		return nil
 	}
 	e, ok := s.find(c.Request.Name)
@@ -68,7 +60,7 @@ func (s *Service) Names(c join.Caller) (host, displayName string) {
 func (s *Service) Match(ctx context.Context, c join.Caller) (token mesh.ID, actor string, ok bool) {
 	q := c.Request
 	e, ok := s.find(q.Name)
-	if !ok || c.From.Port() == 0 || q.CommandLevel < requiredLevel || s.obstacle(e, c.Key, q.Node) != nil {
+	if !ok || c.From.Port() == 0 || s.obstacle(e, c.Key, q.Node) != nil {
 		return mesh.ID{}, "", false
 	}
 	if !s.isFrom(ctx, e, c.From.Addr().Unmap()) {
@@ -100,8 +92,6 @@ func (s *Service) obstacle(e entry, key mesh.KeyHash, node mesh.NodeID) *phrase.
 		return phrase.New("This office was announced without an address.")
 	case s.isHostTaken(e.Host):
 		return phrase.New("The host name %s is already in use.", e.Host)
-	case officelevel.Require(s.state.Members(), requiredLevel, "expected.older") != nil:
-		return phrase.New("Announcements admit no office while another one runs an older version of Posthouse.")
 	}
 	return nil
 }
@@ -124,7 +114,7 @@ func (s *Service) isFrom(ctx context.Context, e entry, address netip.Addr) bool 
 }
 
 // Explain returns why an announcement has not admitted a waiting request, or "" if its name was not announced. A stored request
-// has neither the transport nor the version, and the list of requests must not wait for DNS.
+// does not name the transport, and the list of requests must not wait for DNS.
 func (s *Service) Explain(p *domain.Pending) string {
 	e, ok := s.find(p.Name)
 	if !ok {
@@ -137,5 +127,5 @@ func (s *Service) Explain(p *domain.Pending) string {
 		return phrase.New("This office was announced from %s, but the request came from %s.", e.From, p.From).String()
 	}
 	return phrase.New("This office was announced from %s. A request waits if that is not exactly its address, "+
-		"if it came through HTTPS because UDP is blocked, or if the machine runs an older version.", e.From).String()
+		"or if it came through HTTPS because UDP is blocked.", e.From).String()
 }

@@ -142,10 +142,6 @@ type Joiner struct {
 	// IsKnownKey, if set, reports whether a server's key is trusted. Any other server is accepted
 	// only if it matches Intent.VerificationCode.
 	IsKnownKey func(mesh.KeyHash) bool
-	// NeedsMerge is true if this node is joining with its own users (a merge). Try then skips servers
-	// that are too old to support merges. Such a server would not know that the merge was approved.
-	// It would reject the used token, or admit the node with the token's role.
-	NeedsMerge bool
 	// OnProgress is called at each step with a line of text for the setup page and the log. It must
 	// not block.
 	OnProgress func(line string)
@@ -216,11 +212,6 @@ func (j *Joiner) Run(ctx context.Context, in Intent) (*Admission, error) {
 func (j *Joiner) Try(ctx context.Context, in Intent) (*Admission, error) {
 	var admission *Admission
 	err := j.tryEach(ctx, in, func(addr string, token *identity.Token) (fail *Failure) {
-		if j.NeedsMerge {
-			if _, fail = j.exchangeMerge(ctx, addr, in, token, nil); fail != nil {
-				return fail
-			}
-		}
 		admission, fail = j.requestAdmission(ctx, addr, in, token)
 		return fail
 	})
@@ -262,7 +253,7 @@ func (j *Joiner) tryEach(ctx context.Context, in Intent, attempt func(addr strin
 			return context.Cause(ctx)
 		}
 		switch err.Code {
-		case "join.unreachable", "join.no-master", "join.not-here", "join.fingerprint", CodeNoMerge:
+		case "join.unreachable", "join.no-master", "join.not-here", "join.fingerprint":
 		default:
 			return err // a definite response, which every server of this mesh would give
 		}

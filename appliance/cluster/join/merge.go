@@ -11,8 +11,8 @@ import (
 )
 
 // A node that has its own company exchanges merge messages before it joins; package merge defines
-// their content. The node sends a Request with mergeVersion, which older servers reject without any
-// side effect. The server replies with codeReady, the node sends one message (a 4-byte big-endian
+// their content. The node sends a Request with mergeVersion.
+// The server replies with codeReady, the node sends one message (a 4-byte big-endian
 // length and the bytes; length 0 only probes), and the server replies with codeAnswered.
 const (
 	mergeVersion = 2
@@ -23,9 +23,6 @@ const (
 // MaxMergeBytes is the maximum size of a merge message, with which a node asks to bring its own
 // users into a company.
 const MaxMergeBytes = 4 << 20
-
-// CodeNoMerge is the Failure code for a server that is too old to accept a node with users.
-const CodeNoMerge = "join.no-merge"
 
 // Company identifies the company that a server belongs to.
 type Company struct {
@@ -126,10 +123,6 @@ func (j *Joiner) exchangeMerge(ctx context.Context, addr string, in Intent, toke
 	switch {
 	case err != nil:
 		return MergeReply{}, &Failure{Code: "join.unreachable", Text: addr + " stopped responding.", Cause: err}
-	case a.Code == "join.version" && reply.Company.ID.IsZero():
-		return MergeReply{}, &Failure{Code: CodeNoMerge,
-			Text:     addr + " runs an older version of Posthouse that cannot accept a server with users.",
-			NextStep: "Update that office first.", Permanent: true}
 	case a.Code != codeAnswered:
 		known := failures[a.Code]
 		return MergeReply{}, &Failure{Code: a.Code, Text: a.Text, NextStep: known.next, Permanent: known.final}

@@ -17,7 +17,7 @@ type HTTPS struct {
 	Port uint16
 }
 
-// URL returns the entry of an address list that ParseAddresses turns into h. Older versions skip it as an unknown name.
+// URL returns the entry of an address list that ParseAddresses turns into h.
 func (h HTTPS) URL() string { return "https://" + net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) }
 
 // ParseAddresses splits a comma-separated list of names and addresses. An entry such as https://hq.company.com:8443

@@ -8,7 +8,7 @@ import (
 )
 
 // A machine whose key is refused asks whether that is because an administrator has chosen between it and its twin. It
-// sends a Request with twinVersion, which older servers reject without any side effect, and gets a TwinAnswer. The
+// sends a Request with twinVersion, and gets a TwinAnswer. The
 // session stays open, so that the machine can hand over mail.
 const twinVersion = 3
 

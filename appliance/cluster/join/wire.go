@@ -97,7 +97,7 @@ type Response struct {
 	Merge []byte `cbor:"14,keyasint,omitempty"`
 	// Twin is the reply to Joiner.AskAboutTwin.
 	Twin *TwinAnswer `cbor:"15,keyasint,omitempty"`
-	// IsNameTaken is Verdict.IsNameTaken. Versions before 1.4 ignore it, and keep showing their comparison code.
+	// IsNameTaken is Verdict.IsNameTaken.
 	IsNameTaken bool `cbor:"16,keyasint,omitempty"`
 }
 
@@ -115,7 +115,7 @@ type Peer struct {
 	Addresses []string `cbor:"4,keyasint" json:"addresses"`
 	// Candidate is true if the office can become the master.
 	Candidate bool `cbor:"5,keyasint,omitempty" json:"candidate,omitempty"`
-	// HTTPSPort is the port on which the office accepts tunnels, or 0 if it does not. Older servers omit it.
+	// HTTPSPort is the port on which the office accepts tunnels, or 0 if it does not.
 	HTTPSPort *uint16 `cbor:"6,keyasint,omitempty" json:"-"`
 }
 

@@ -18,9 +18,6 @@ func (s *Service) confirmDrain(_ context.Context, name string) (apitypes.Confirm
 	if err != nil || IsOn(state, x.ID) {
 		return apitypes.Confirmation{}, err
 	}
-	if err := checkLevel(state.Members()); err != nil {
-		return apitypes.Confirmation{}, err
-	}
 	v := s.d.CurrentView()
 	c := apitypes.Confirmf("%s will hand over its work to the other offices and defer new mail from the Internet. The office's alerts are "+
 		"silenced until you end the maintenance. The office's users can keep working until its server is switched off.", x.Name)

@@ -23,13 +23,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// requiredLevel is the domain.Level that every office needs before one can be drained. An older
-// office would keep sending mail and alerts as usual, and would hand the master role back.
-const requiredLevel = 2
-
 // drainedAt exists while an office is in maintenance. It holds the time of the drain, in RFC 3339 format.
-var drainedAt = setting.Key[string]{Name: "maintenance.", Codec: setting.Text, Owner: setting.Machine, Level: requiredLevel,
-	IsReserved: true,
+var drainedAt = setting.Key[string]{Name: "maintenance.", Codec: setting.Text, Owner: setting.Machine, IsReserved: true,
 	Label: setting.Label{Name: "maintenance status", IsSecondary: true, Sentences: map[string]string{
 		"set": "Started maintenance at the office %s", "none": "Ended maintenance at the office %s"}}}
 
@@ -93,28 +88,13 @@ func (s *Service) office(name string) (*domain.Node, error) {
 	return s.h.Company.NodeByName(name)
 }
 
-// checkLevel returns an error that names the first office that would not enforce maintenance.
-func checkLevel(members []*domain.Node) error {
-	for _, x := range members {
-		if x.Level < requiredLevel {
-			return apitypes.Errorf(apitypes.Conflict, "maintenance.older",
-				"%s runs an older version of Posthouse that does not support maintenance.", x.Name).
-				WithNext("Update that office first.")
-		}
-	}
-	return nil
-}
-
 // drain implements api.DrainNode. For an office that is already in maintenance, it only reports the progress.
 func (s *Service) drain(ctx context.Context, name string) (apitypes.Maintenance, error) {
 	x, err := s.office(name)
 	if err != nil {
 		return apitypes.Maintenance{}, err
 	}
-	if state := s.h.Company.State(); !IsOn(state, x.ID) {
-		if err := checkLevel(state.Members()); err != nil {
-			return apitypes.Maintenance{}, err
-		}
+	if !IsOn(s.h.Company.State(), x.ID) {
 		if err := s.set(ctx, x, s.h.Company.Now().UTC().Format(time.RFC3339)); err != nil {
 			return apitypes.Maintenance{}, err
 		}

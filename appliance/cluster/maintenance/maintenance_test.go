@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -35,7 +34,7 @@ func company(offices ...string) (*mesh.View, []*domain.Node) {
 			m.Role, v.Master = mesh.RoleMaster, m.ID
 		}
 		v.Members = append(v.Members, m)
-		nodes = append(nodes, &domain.Node{ID: m.ID, Name: m.Name, Voter: !is("branch"), Level: requiredLevel})
+		nodes = append(nodes, &domain.Node{ID: m.ID, Name: m.Name, Voter: !is("branch")})
 	}
 	return v, nodes
 }
@@ -51,17 +50,6 @@ func expectLines(t *testing.T, what string, got []string, want ...string) {
 func TestSettingKeyIsStable(t *testing.T) {
 	if got := drainedAt.For(mesh.NodeID(0xab).String()).Name; got != "maintenance.00000000000000ab" {
 		t.Errorf("the key is %q", got)
-	}
-}
-
-func TestOlderOfficeIsNamed(t *testing.T) {
-	_, nodes := company("hq master", "plzen")
-	if err := checkLevel(nodes); err != nil {
-		t.Error(err)
-	}
-	nodes[1].Level = 1
-	if err := checkLevel(nodes); err == nil || !strings.Contains(err.Error(), "plzen runs an older version") {
-		t.Errorf("got %v", err)
 	}
 }
 
@@ -115,8 +103,6 @@ func TestProgress(t *testing.T) {
 			obstacles: []string{"twice"}},
 		{name: "replicas", offices: []string{drained, "plzen master"}, own: handover{ReplicasBehind: 2, ReplicasStuck: 1},
 			pending: []string{"2 mailboxes"}, obstacles: []string{"1 mailbox"}},
-		{name: "rolled back", offices: []string{drained, "plzen master"}, otherErr: api.ErrUnknownPath,
-			obstacles: []string{"plzen runs an older"}},
 		{name: "no answer", offices: []string{drained, "plzen master"}, otherErr: transport.ErrNoSpace, pending: []string{"Waiting for plzen"}},
 	} {
 		v, nodes := company(c.offices...)

@@ -2,7 +2,6 @@ package maintenance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -96,8 +95,6 @@ func progress(v *mesh.View, members []*domain.Node, x *domain.Node, answers map[
 			if x.Candidate() && !m.Maintenance {
 				r.note("The unreachable office %s may send some external mail twice if it returns while %s is off.", m.Name, x.Name)
 			}
-		case errors.Is(a.err, api.ErrUnknownPath):
-			r.obstacle("%s runs an older version of Posthouse that does not support maintenance. Update that office first.", m.Name)
 		case !wasAsked || a.err != nil || !a.IsKnown:
 			r.pending("Waiting for %s to confirm the maintenance.", m.Name)
 		case m.ID == x.ID:

@@ -130,7 +130,7 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 	if refusal := checkKeyOwner(ms.cl.state, key, q.Name); refusal != nil {
 		return *refusal
 	}
-	if refusal := ms.checkJoinLevel(ctx, key, q); refusal != nil {
+	if refusal := checkJoinLevel(q); refusal != nil {
 		return *refusal
 	}
 	addrs := q.Addresses
@@ -209,7 +209,7 @@ func (ms *Members) fillResponse(a *join.Response) {
 
 // checkSignInPolicy returns a refusal if the caller may not join at all, and otherwise whether its administrator's password is not enough.
 func (ms *Members) checkSignInPolicy(c join.Caller) (needsApproval bool, _ *join.Verdict) {
-	needsApproval, refusal := ms.cl.d.SignInPolicy.CheckJoin(c.Key, c.Request.Name, c.Request.CommandLevel, c.Admin, c.From.Addr().Unmap())
+	needsApproval, refusal := ms.cl.d.SignInPolicy.CheckJoin(c.Admin, c.From.Addr().Unmap())
 	if refusal != nil {
 		return false, &join.Verdict{Code: refusal.Code, Text: refusal.Text}
 	}

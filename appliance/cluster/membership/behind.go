@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -48,10 +47,6 @@ func (cl *Cluster) officesBehind(ctx context.Context) ([]string, error) {
 func (cl *Cluster) awaitPosition(ctx context.Context, office mesh.NodeID, wanted stateorder.Position) bool {
 	for cl.Peers.IsReachable(office) {
 		body, err := cl.Ask(ctx, office, Call{Method: callState})
-		if errors.As(err, new(remoteError)) { // an older version, which is connected and so gets the change
-			return true
-		}
-
 		var report stateReport
 		if err == nil && callDecoder.Unmarshal(body, &report) == nil {
 			at := report.Position

@@ -21,7 +21,7 @@ const (
 	// longest pause between attempts to reach a follower.
 	catchUpLimit = 15 * time.Second
 	// signOutsLimit bounds the further wait for the other offices' publications, which hold their
-	// sign-outs. An older office may have none.
+	// sign-outs.
 	signOutsLimit = 2 * time.Second
 	// confirmedFor is how long forwarding trusts a domain state that the master has confirmed. It is
 	// shorter than it takes to notice a cut line.
@@ -201,6 +201,7 @@ func (c *CatchUp) Hold(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if path := r.URL.Path; path != "/livez" && path != "/readyz" && path != "/metrics" {
 			if err := c.Wait(r.Context()); err != nil {
+				w.Header().Set("Retry-After", "5")
 				http.Error(w, "This office is starting.", http.StatusServiceUnavailable)
 				return
 			}

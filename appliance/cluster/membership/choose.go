@@ -33,7 +33,7 @@ const (
 	// tokenDeliveryLimit covers the longest interval between a twin's dials, and rejoinLimit another one, its restart and its join.
 	tokenDeliveryLimit = 45 * time.Second
 	rejoinLimit        = time.Minute
-	// masterLimit is how long the master may take to revoke the key. An older one never does.
+	// masterLimit is how long the master may take to revoke the key.
 	masterLimit = 10 * time.Second
 )
 

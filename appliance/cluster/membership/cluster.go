@@ -44,12 +44,11 @@ type Cluster struct {
 	Recovery  *Recovery
 	CatchUp   *CatchUp
 
-	d          Deps
-	state      *domain.Machine
-	version    string
-	changes    changeGate
-	renewal    renewal
-	downgrades downgrades
+	d       Deps
+	state   *domain.Machine
+	version string
+	changes changeGate
+	renewal renewal
 }
 
 // New returns a Cluster for a node that runs the given software version. h.Log must not name a feature, because the
@@ -134,8 +133,7 @@ type Deps struct {
 		SetOutbound(context.Context, *domain.Node, mesh.Outbound) error
 	}
 	SignInPolicy interface {
-		CheckJoin(key mesh.KeyHash, name string, level uint32, admin string, from netip.Addr) (needsApproval bool, refusal *apitypes.Error)
-		CheckOffice(name string, level uint32) error
+		CheckJoin(admin string, from netip.Addr) (needsApproval bool, refusal *apitypes.Error)
 	}
 	Audit interface {
 		NoteProposal(ctx context.Context, command mesh.ID)

@@ -17,7 +17,7 @@ type guardedState struct {
 }
 
 // Prepare implements election.Machine. It dates a command by the trusted time if the wall clock would purge a user sooner.
-// It also refuses a member's key under another name, which an older office may have passed on.
+// It also refuses a member's key under another name, which an office with an outdated state may have passed on.
 func (s guardedState) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
 	c, err := domain.Decode(command)
 	if err != nil {

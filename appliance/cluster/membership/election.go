@@ -237,7 +237,7 @@ func (el *Elections) refusedLeader(id mesh.NodeID) {
 func (el *Elections) reportVersion(ctx context.Context) error {
 	for {
 		err := el.updateOwnRecord(ctx)
-		if err == nil { // the stored state may lack what an older version has reported since
+		if err == nil { // the stored state may lack what another version has reported since
 			err = el.WaitUntilCaughtUp(ctx)
 		}
 		if err == nil {

@@ -15,8 +15,8 @@ import (
 	"posthouse/transport/link"
 )
 
-// Gossip provides only hints. It affects how members are shown and which are dialed next, and a downgraded office gets no
-// mail (see finalized.go), but no other decision depends on it.
+// Gossip provides only hints. It affects how members are shown and which are dialed next, and an office that is too old gets no
+// mail (see tooold.go), but no other decision depends on it.
 
 const (
 	serviceGossip = "gossip/1"
@@ -59,7 +59,7 @@ func (ps *Peers) buildGossip(heard func()) error {
 			}
 			cl.Recovery.ObserveGossip(e.Node, e.Tags.Boot, e.Tags.Digests[logDigest])
 			cl.observePublication(e)
-			if cl.observeLevel(e) {
+			if cl.Peers.observeLevel(e) {
 				cl.d.OnIndirectRoute(e.Node) // its mail has waited
 			}
 			if e.Status == gossip.Alive {

@@ -12,7 +12,6 @@ import (
 	"posthouse/appliance/core/clientnames"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/hostname"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -21,8 +20,6 @@ import (
 // This file changes a member's host name, and makes the member follow. See "Names and host names" in DESIGN.md.
 
 const (
-	// adoptionLevel is the domain.Level from which an office adopts the host name that the company has for it.
-	adoptionLevel = 6
 	// renameDelay lets the request that caused a restart finish, and a browser load the next page.
 	renameDelay = 2 * time.Second
 	// adoptionRetry is the pause while no master confirms a new host name.
@@ -55,10 +52,7 @@ func (ms *Members) CheckNewHost(x *domain.Node, host string) (string, error) {
 	if len(members) > 1 && host == mesh.DomainKey(state.Settings().ClientName) {
 		return "", apitypes.Errorf(apitypes.Conflict, "node.host", "%s is the shared host name. Choose another host name for the office.", host)
 	}
-	if !hostname.IsValid(x.Host) { // an older office keeps that name, for which it has no certificate or DNS record to lose
-		return host, nil
-	}
-	return host, officelevel.Require([]*domain.Node{x}, adoptionLevel, "node.host-version")
+	return host, nil
 }
 
 // followedNames returns rec with the names that a member must save, given the company's record of it.

@@ -232,7 +232,7 @@ func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
 func (ms *Members) join(ctx context.Context, in join.Intent) {
 	cl := ms.cl
 	j := ms.NewJoiner(in)
-	j.OnProgress, j.NeedsMerge = ms.ReportProgress, cl.d.Switchover.IsArriving()
+	j.OnProgress = ms.ReportProgress
 	j.OnAnswer = func(a join.Answer) { ms.answer.Store(&a) }
 	j.OnFailure = func(f *join.Failure) {
 		if f.Code == join.CodeKeyTaken && ms.replaceTakenKey(in) {

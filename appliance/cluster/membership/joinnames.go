@@ -130,10 +130,9 @@ func (ms *Members) findNamesake(name, host string) (*domain.Node, bool) {
 	return nil, false
 }
 
-// hasNames reports whether a stored request has the names of q. An older office stores a short host name as it is.
+// hasNames reports whether a stored request has the names of q.
 func (ms *Members) hasNames(p *domain.Pending, q *join.Request) bool {
-	host, _ := hostname.Complete(p.Host, ms.cl.firstDomain())
-	return strings.EqualFold(p.Name, q.Name) && strings.EqualFold(host, q.Host)
+	return strings.EqualFold(p.Name, q.Name) && strings.EqualFold(p.Host, q.Host)
 }
 
 // A replaced request stays in the domain state for weeks, and anyone can cause one. These limits keep such requests from

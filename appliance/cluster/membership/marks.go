@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// markLevel is the domain.Level from which an office has marks.
-	markLevel = 6
 	// markInterval is how often an office that changes adds a mark to its trail.
 	markInterval = 10 * time.Second
 	// markRounds is the number of intervals after which a mark is announced again, so that the revert of an idle office is found too.
@@ -37,11 +35,10 @@ func (r *Recovery) progress() rollback.Progress {
 	return p
 }
 
-// publishLogEnd serves the offices that have no marks. Gossip sends each change to every office several times, and even an idle
-// log grows every minute.
-func (r *Recovery) publishLogEnd() {
-	hasOlder := slices.ContainsFunc(r.cl.state.Members(), func(x *domain.Node) bool { return x.Level < markLevel })
-	if hasOlder || r.cl.Peers.hasUnpublishedTags() {
+// publishChangedTags leaves out a log that has merely grown. Gossip sends each change to every office several times, and even
+// an idle log grows every minute.
+func (r *Recovery) publishChangedTags() {
+	if r.cl.Peers.hasUnpublishedTags() {
 		r.cl.Peers.PublishTags()
 	}
 }

@@ -65,16 +65,14 @@ func (ms *Members) Part() part.Part {
 			ms.joinRequestConditions(now, add)
 			ms.twinConditions(now, add)
 			ms.hostConditions(add)
-			cl.Peers.downgradeConditions(now, add)
+			cl.Peers.versionConditions(now, add)
 		},
 		OnChange: func(c domain.Change) {
-			cl.downgrades.onChange(c)
 			if c.Parts&domain.Nodes != 0 {
 				ms.hosts.wake.Notify()
 			}
 		},
-		Tasks: []task.Task{{Name: "snapshot after finalizing", Wake: &cl.downgrades.wake, Step: cl.prepareForDowngrade},
-			{Name: "host name adoption", Wake: &ms.hosts.wake, Step: ms.hosts.step}},
+		Tasks: []task.Task{{Name: "host name adoption", Wake: &ms.hosts.wake, Step: ms.hosts.step}},
 	}
 }
 
@@ -116,8 +114,8 @@ func isName(at string) bool {
 	return err != nil
 }
 
-// dialAddresses returns a node's advertised addresses, plus its host name if they include no name. Releases before 1.1
-// do not advertise the host name.
+// dialAddresses returns a node's advertised addresses, plus its host name if they include no name. A record that was stored
+// before 1.1 has none.
 func dialAddresses(x *domain.Node) []string {
 	if x.Host == "" || slices.ContainsFunc(x.Addresses, isName) {
 		return x.Addresses

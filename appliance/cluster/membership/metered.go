@@ -4,16 +4,12 @@ import (
 	"context"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
 
-// meteredLevel is the domain.Level from which an office spares a metered line.
-const meteredLevel = 7
-
 // meteredLine is set for an office whose line is billed by volume. It counts only while the office is branch-only.
-var meteredLine = setting.Key[bool]{Name: "metered.", Codec: setting.Flag("yes"), Owner: setting.Office, Level: meteredLevel,
+var meteredLine = setting.Key[bool]{Name: "metered.", Codec: setting.Flag("yes"), Owner: setting.Office,
 	Label: setting.Label{Name: "metered line"}}
 
 // IsMetered reports whether an office trades a slower detection of outages for less idle traffic.
@@ -23,8 +19,7 @@ func IsMetered(state *domain.Machine, x *domain.Node) bool {
 
 // checkMetered refuses a change that would leave a master candidate metered.
 func (ms *Members) checkMetered(x *domain.Node, r apitypes.NodeChange) error {
-	wasMetered := IsMetered(ms.cl.state, x)
-	isMetered := wasMetered
+	isMetered := IsMetered(ms.cl.state, x)
 	if r.Metered != nil {
 		isMetered = *r.Metered
 	}
@@ -33,12 +28,9 @@ func (ms *Members) checkMetered(x *domain.Node, r apitypes.NodeChange) error {
 		isCandidate = *r.Candidate
 	}
 
-	switch {
-	case isMetered && isCandidate:
+	if isMetered && isCandidate {
 		return apitypes.Errorf(apitypes.Conflict, "node.metered", "A master candidate cannot have a metered line.").
 			WithNext("Make %s a branch-only office, or do not mark its line as metered.", x.Name)
-	case isMetered && !wasMetered:
-		return officelevel.Require(ms.cl.state.Members(), meteredLevel, "node.version")
 	}
 	return nil
 }

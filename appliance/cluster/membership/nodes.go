@@ -43,11 +43,6 @@ func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 	if err := placement.CheckVerified(ms.cl.state, x.ID); err != nil && addsRole {
 		return err
 	}
-	if r.Candidate != nil && *r.Candidate && !x.Candidate() {
-		if err := ms.cl.d.SignInPolicy.CheckOffice(x.Name, x.Level); err != nil {
-			return err
-		}
-	}
 	if r.Candidate != nil && !*r.Candidate && ms.cl.state.IsRelay(x.ID) {
 		return errBranchOnlyRelay().WithNext("To stop using it, run: posthouse office remove %s.", x.Name)
 	}

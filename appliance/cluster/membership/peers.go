@@ -43,6 +43,8 @@ type Peers struct {
 	returned sync.Map
 	// viewing is held while a view is built. Nothing blocks under it.
 	viewing sync.Mutex
+	// tooOld has the running offices that announce a level below domain.MinLevel.
+	tooOld sync.Map // from mesh.NodeID to struct{}
 	// admitting is held while the members are passed to the link, so that an older list cannot replace a newer one.
 	admitting sync.Mutex
 }

@@ -8,7 +8,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
@@ -75,12 +74,8 @@ func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domai
 	if _, known := cl.state.Node(cl.id()); known && !promotes && cl.state.Allows(c.Body, cl.id()) != nil {
 		return domain.Result{}, cl.Members.branchOnlyError()
 	}
-	var b []byte
-	err := cl.state.CheckReserve(c) // an older master does not check it
-	if err == nil {
-		cl.d.Audit.NoteProposal(ctx, c.ID)
-		b, err = e.Propose(ctx, c.Encode())
-	}
+	cl.d.Audit.NoteProposal(ctx, c.ID)
+	b, err := e.Propose(ctx, c.Encode())
 	if r, ok := errors.AsType[*domain.Refusal](err); ok {
 		return r.Result, cl.refused(r.Result)
 	} else if err != nil {
@@ -127,9 +122,5 @@ func (cl *Cluster) refused(r domain.Result) error {
 	case domain.Limit:
 		kind = apitypes.Unavailable
 	}
-	e := &apitypes.Error{Kind: kind, Code: code, Text: i18n.CLIEnglish.Translate(apitypes.FormatSentence(r.Text))}
-	if r.IsOutOfRoom() {
-		return officelevel.SuggestFinalizing(cl.state, e)
-	}
-	return e
+	return &apitypes.Error{Kind: kind, Code: code, Text: i18n.CLIEnglish.Translate(apitypes.FormatSentence(r.Text))}
 }

@@ -6,7 +6,6 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
@@ -14,8 +13,6 @@ import (
 )
 
 const (
-	// relayLevel is the domain.Level from which offices put no data on a relay server.
-	relayLevel = 5
 	// relayLead is how far a relay server's priority is above that of the offices when it joins.
 	relayLead = 100
 	// crowdedRelays is the length of relayList from which tokens that are no longer open are removed. About 120 entries fit.
@@ -23,11 +20,11 @@ const (
 )
 
 // relayList holds the IDs of relay servers and of their join tokens; see domain.RelaysKey.
-var relayList = setting.Key[[]string]{Name: domain.RelaysKey, Codec: setting.List(" "), Level: relayLevel,
+var relayList = setting.Key[[]string]{Name: domain.RelaysKey, Codec: setting.List(" "),
 	Label: setting.Label{Name: "relay servers", IsSecondary: true}}
 
 // waitingRelays holds the IDs of the latest join tokens whose relay servers join with the outbound mode "none".
-var waitingRelays = setting.Key[[]string]{Name: "office.waiting-relays", Codec: setting.List(" "), Level: 6,
+var waitingRelays = setting.Key[[]string]{Name: "office.waiting-relays", Codec: setting.List(" "),
 	Label: setting.Label{Name: "relay servers", IsSecondary: true}}
 
 // Declared lists what the package stores in the domain state.
@@ -41,7 +38,7 @@ func (ms *Members) checkRelayRequest(r apitypes.TokenRequest) error {
 	case r.Reusable:
 		return apitypes.Errorf(apitypes.Usage, "token.role", "A relay server's token cannot be reusable. Create one token for each server.")
 	}
-	return officelevel.Require(ms.cl.state.Members(), relayLevel, "relay.older")
+	return nil
 }
 
 func errBranchOnlyRelay() *apitypes.Error {
@@ -98,17 +95,12 @@ func (ms *Members) checkRelayJoin(c join.Caller, bringsUsers bool) *join.Verdict
 	_, isFormerMember := state.Node(q.Node)
 	token, hasToken := state.Token(c.Token)
 	switch {
-	case q.CommandLevel < relayLevel && (isRelay || len(placement.Offices(state)) < len(state.Members())):
-		return &join.Verdict{Code: "join.version", Text: "This office runs an older version of Posthouse that does not support relay servers."}
 	case !isRelay:
 		return nil
 	case q.BranchOnly || hasToken && token.Plain:
 		return refuse(errBranchOnlyRelay().Text)
 	case bringsUsers || isFormerMember && !state.IsRelay(q.Node):
 		return refuse("This token is for a relay server, but this machine has been an office. Use a new machine or an ordinary token.")
-	}
-	if err := officelevel.Require(state.Members(), relayLevel, "relay.older"); err != nil { // one may have joined after the token was created
-		return refuse(err.Error())
 	}
 	return nil
 }

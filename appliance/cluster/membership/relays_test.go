@@ -28,10 +28,8 @@ func TestRelayServersRestrictJoins(t *testing.T) {
 			t.Errorf("%s: got %+v, want %q", name, got, want)
 		}
 	}
-	fresh, older := join.Request{Node: 9, CommandLevel: domain.Level}, join.Request{Node: 9, CommandLevel: 4}
+	fresh := join.Request{Node: 9, CommandLevel: domain.Level}
 	check("new machine", relayToken, fresh, false, "")
-	check("older office without a relay server", mesh.ID{}, older, false, "")
-	check("older relay server", relayToken, older, false, "older version")
 	check("merge", relayToken, fresh, true, "has been an office")
 	check("former office", relayToken, join.Request{Node: formerOffice.ID, CommandLevel: domain.Level}, false, "has been an office")
 	check("former relay server", mesh.ID{}, join.Request{Node: formerRelay.ID, CommandLevel: domain.Level}, false, "")
@@ -40,10 +38,7 @@ func TestRelayServersRestrictJoins(t *testing.T) {
 		"cannot be branch-only")
 
 	hq.AddOffice("relay", true)
-	check("older office beside a relay server", mesh.ID{}, older, false, "older version")
 	check("merge beside a relay server", mesh.ID{}, fresh, true, "")
-	hq.Apply(&domain.ReportVersion{Node: hq.ID, Version: "old", Level: 4})
-	check("older member", relayToken, fresh, false, "Update hq first")
 
 	rejoin := &domain.AdmitNode{ID: formerRelay.ID}
 	if ms.preferRelay(rejoin); !rejoin.Voter || rejoin.Priority != relayLead {

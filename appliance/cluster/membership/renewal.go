@@ -93,7 +93,6 @@ func checkKeyOwner(state *domain.Machine, key mesh.KeyHash, name string) *join.V
 	if !ok || strings.EqualFold(owner.Name, name) {
 		return nil
 	}
-	// The text includes the next step, because versions before 1.4 have none for this code.
 	return &join.Verdict{Code: join.CodeKeyTaken, Text: fmt.Sprintf("This server has the key of the office %s. "+
 		"If both were made from one template, update Posthouse on this server, which then creates its own key. "+
 		"If this server is that office, set its name in the configuration to %s.", owner.Name, owner.Name)}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -12,7 +13,6 @@ import (
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/hostname"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -32,12 +32,14 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	waits := join.Verdict{Code: "join.pending", Text: "The office is waiting for an administrator's approval."}
 	_, waits.IsNameTaken = ms.findNamesake(q.Name, q.Host) // the request is stored anyway, because the node may replace that office
 	open, isOpen := cl.state.OpenRequest(key, domain.TimeOf(cl.Now()))
+	// A candidate of 1.6 needs the level for an approval once the company is finalized, and a master of 1.6 drops it until then.
+	lacksLevel := isOpen && open.Level != q.CommandLevel && cl.state.IsFinalized()
 	switch {
 	case isOpen && !ms.hasNames(open, q) && !merge.IsMergeRequest(open):
 		if refusal := ms.withdrawRequest(ctx, open); refusal != nil {
 			return *refusal
 		}
-	case isOpen && open.Code == code:
+	case isOpen && open.Code == code && !lacksLevel:
 		return waits
 	case !isOpen && ms.isPaused(key, q):
 		return join.Verdict{Code: "join.refused",
@@ -45,7 +47,7 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	}
 	r, err := cl.ProposeAs(ctx, cl.actor(), &domain.AskAdmission{ID: identity.NewID(), Node: q.Node, Key: key, Name: q.Name,
 		Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String(),
-		Level: ms.requestLevel(q)})
+		Level: q.CommandLevel})
 	if err != nil {
 		return verdict(r, err)
 	}
@@ -132,15 +134,11 @@ func (ms *Members) Approve(ctx context.Context, r apitypes.JoinApproval) error {
 		return apitypes.Errorf(apitypes.Conflict, "pending.old", "This join request does not identify its office. Send a new request from %s.",
 			p.Name)
 	}
-	level, err := ms.approvedLevel(ctx, p)
-	if err != nil {
-		return err
+	level := cmp.Or(p.Level, domain.MinLevel) // the node reports its level once it is a member
+	if err := domain.CheckJoinLevel(p.Name, level); err != nil {
+		return apitypes.Errorf(apitypes.Conflict, "pending.version", "%v", apitypes.FormatSentence(err.Error()))
 	}
-	host, err := hostname.Complete(p.Host, ms.cl.firstDomain()) // an older office may have stored the request
-	if err != nil {
-		return err
-	}
-	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate ||
+	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: p.Host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate ||
 		!p.Plain && ms.NeedsCandidates(), Level: level, Pending: p.ID, Seal: p.Seal}
 	ms.preferRelay(admission)
 	_, err = ms.cl.Propose(ctx, admission)

@@ -56,10 +56,10 @@ func newRecovery(cl *Cluster) *Recovery {
 		},
 		Peers:       func() []mesh.NodeID { return readmissionWitnesses(cl.state, cl.Peers.View.Load(), r.IsRolledBack) },
 		QueryStatus: r.queryStatus, LogEnd: func() uint64 { return cl.Store.Journal().Applied() },
-		PublishLogEnd: r.publishLogEnd,
-		OnRollback:    cl.Lifecycle.Changes.Send,
-		NodeName:      cl.state.NodeName,
-		Logger:        cl.logger("mesh"),
+		OnLogGrowth: r.publishChangedTags,
+		OnRollback:  cl.Lifecycle.Changes.Send,
+		NodeName:    cl.state.NodeName,
+		Logger:      cl.logger("mesh"),
 	})
 	return r
 }

@@ -14,7 +14,7 @@ import (
 // Where UDP fails, the link dials a peer's HTTPS port. Each node announces that port by gossip and in its responses to
 // joins. The others store it, because they need it when they have no connection.
 
-// digestHTTPS is the gossip digest that holds a node's HTTPS port. Older nodes have none.
+// digestHTTPS is the gossip digest that holds a node's HTTPS port.
 const digestHTTPS = "https"
 
 // httpsPort returns the port on which a node accepts tunnels, or 0 if it does not.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"posthouse/appliance/core/setting"
-	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -76,13 +75,6 @@ func officeConflicts(state *domain.Machine, m *Manifest, server record) (conflic
 			conflicts = append(conflicts, fmt.Sprintf("The company already has an office named %s. Rename the joining server.", server.Name))
 		case x.Member() && server.Host != "" && mesh.DomainKey(x.Host) == mesh.DomainKey(server.Host):
 			conflicts = append(conflicts, fmt.Sprintf("The company already has an office with the host name %s.", server.Host))
-		}
-	}
-	if slices.ContainsFunc(m.Users, func(u User) bool { return kindOf(u.Attributes) == kindList }) {
-		for _, x := range state.Members() {
-			if x.Level < mailinglists.RequiredLevel {
-				conflicts = append(conflicts, fmt.Sprintf("Update %s first, because its version does not support the server's mailing lists.", x.Name))
-			}
 		}
 	}
 	devices := state.AllDevices()

@@ -142,7 +142,7 @@ type Omitted struct {
 	// SetupLinks is the number of users who have not used their password setup link yet. They need
 	// a new link.
 	SetupLinks int `cbor:"3,keyasint,omitempty"`
-	// Admins names the administrators. Earlier releases send neither this field nor the following ones.
+	// Admins names the administrators.
 	Admins []string `cbor:"4,keyasint,omitempty"`
 	// Settings names the company's settings and secrets.
 	Settings []string `cbor:"5,keyasint,omitempty"`

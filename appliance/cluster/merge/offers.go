@@ -174,7 +174,7 @@ func (t *Target) conflictsFor(m *Manifest, server record, level uint32, isAuthor
 		addresses = []string{"Some addresses are in use in both companies. " +
 			"To see these addresses, join with a token or an administrator's password."}
 	}
-	return truncate(slices.Concat(levelConflicts(t.state, server.Name, level), officeConflicts(t.state, m, server), addresses))
+	return truncate(slices.Concat(levelConflicts(server.Name, level), officeConflicts(t.state, m, server), addresses))
 }
 
 func (t *Target) commit(ctx context.Context, approved record, m *Manifest, isFinal bool) (Answer, error) {

@@ -106,10 +106,6 @@ func (m *Manifest) omittedSettings(state *domain.Machine) []string {
 
 // sentences describes what addOmitted has found.
 func (o Omitted) sentences() (lines []string) {
-	if len(o.Admins) == 0 { // every company has an administrator
-		return []string{"The joining server runs an older version, which loses its mailing lists and does not report what else it leaves out. " +
-			"Update that server before you approve."}
-	}
 	add := func(names []string, format string) {
 		if len(names) > 0 {
 			lines = append(lines, fmt.Sprintf(format, joinNames(names...)))

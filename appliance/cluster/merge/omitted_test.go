@@ -16,11 +16,6 @@ func TestMailingListsAreCarriedOver(t *testing.T) {
 	list := s.plzen.addUser("club@"+separateDomain, map[string]string{"shared": "yes", "shared.readers": s.plzen.user("eva").ID.String(),
 		"mailinglist": "club.test", "mailinglist.policy": "members", "mailinglist.subscription": "closed", "mailinglist.prefix": "[club]"})
 	s.build()
-	s.hq.do(&domain.ReportVersion{Node: s.hq.id, Level: 3})
-	if answer, _ := s.tryOffer(false); !strings.Contains(strings.Join(answer.Conflicts, " "), "Update hq") {
-		t.Errorf("a company that cannot send posts answers %+v", answer)
-	}
-	s.hq.do(&domain.ReportVersion{Node: s.hq.id, Level: domain.Level})
 	s.join()
 	s.finish()
 	if got := s.hq.user(list.Address).Attributes; !maps.Equal(got, list.Attributes) {

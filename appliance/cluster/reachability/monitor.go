@@ -15,7 +15,7 @@ const (
 	firstCheck = time.Minute
 	// checkInterval bounds how long a new address goes unnoticed. Such a check is one short request.
 	checkInterval = 10 * time.Minute
-	// maxAsked is the number of offices that one check may ask. Some are in the same building or run an older version.
+	// maxAsked is the number of offices that one check may ask. Some are in the same building.
 	maxAsked = 5
 	// retestPeriod is how long a closed port is retested every minute, while an administrator sets up the router.
 	retestPeriod = time.Hour

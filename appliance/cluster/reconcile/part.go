@@ -83,7 +83,7 @@ func (p *Reconciler) reportConditions(add func(alerts.Condition)) {
 	if len(awaited) > 0 {
 		add(alerts.Warningf(alerts.ReportAwaited, "", "These offices have not reported the changes that the promotion has discarded: %s. "+
 			"Until then, mail for unknown addresses is deferred.", apitypes.FormatList(awaited)).
-			WithNext("Reconnect them, and update those that run an older version. To stop waiting, run: posthouse mesh discarded --dismiss."))
+			WithNext("Reconnect them. To stop waiting, run: posthouse mesh discarded --dismiss."))
 	}
 	if len(blocked) > 0 || len(p.ReportedChanges()) > 0 {
 		add(alerts.Warningf(alerts.ChangesDiscarded, p.h.Offices.Name(), "Branch-only offices report changes that the promotion has discarded.").

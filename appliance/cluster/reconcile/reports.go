@@ -79,7 +79,7 @@ func (p *Reconciler) fetchVerifier(ctx context.Context, u *domain.User) (*domain
 		return nil, nil
 	}
 	r, err := reportCall.Do(ctx, p.h.Offices, u.Home, p.d.Lineage())
-	if err != nil && !errors.Is(err, peer.ErrOlder) {
+	if err != nil {
 		return nil, err
 	}
 
@@ -129,15 +129,12 @@ func (p *Reconciler) collectReports(ctx context.Context) (time.Duration, error) 
 	promotion, _ := p.recentPromotion()
 	for _, x := range p.unheard() {
 		r, err := reportCall.Do(ctx, p.h.Offices, x.ID, promotion.ID)
-		switch {
-		case errors.Is(err, peer.ErrOlder): // the alert names each office that has not reported
-			next = min(next, time.Minute)
-		case err != nil:
+		if err != nil {
 			next = askInterval
-		default:
-			if err := p.accept(x.ID, promotion.ID, r); err != nil {
-				return 0, err
-			}
+			continue
+		}
+		if err := p.accept(x.ID, promotion.ID, r); err != nil {
+			return 0, err
 		}
 	}
 	return next, nil

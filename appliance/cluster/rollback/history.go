@@ -21,7 +21,7 @@ const publishInterval = 10 * time.Second
 // Position is the last observed progress of another node. A node that later lacks the mark, or
 // reports lower counters, has been rolled back to an older copy of its disk.
 type Position struct {
-	// Mark is the latest mark of the node's Trail. It is zero for a node that has only run older versions.
+	// Mark is the latest mark of the node's Trail. It is zero before the first one.
 	Mark Mark `json:"mark,omitzero"`
 	// MarkedAt is the Unix time at which the node last announced a mark, or 0.
 	MarkedAt int64 `json:"marked_at,omitempty"`
@@ -66,8 +66,8 @@ type Deps struct {
 	QueryStatus func(ctx context.Context, peer, subject mesh.NodeID) (Status, error)
 	// LogEnd returns the end position of this node's message log.
 	LogEnd func() uint64
-	// PublishLogEnd announces the end position of this node's message log to its peers.
-	PublishLogEnd func()
+	// OnLogGrowth is called periodically while this node's message log grows.
+	OnLogGrowth func()
 	// OnRollback is called when a node is found to be running on an older copy of its disk.
 	OnRollback func()
 	// NodeName returns a node's name for log messages.
@@ -120,7 +120,7 @@ func (h *History) ObserveHandshake(id mesh.NodeID, reported Position, lacks Mark
 		h.d.OnRollback()
 		return nil
 	}
-	if !isUnknown { // handshakes can arrive out of order, and an older version reports no mark
+	if !isUnknown { // handshakes can arrive out of order
 		reported.LogEnd = max(reported.LogEnd, old.LogEnd)
 		reported.Mark = later(old.Mark, reported.Mark)
 		reported.MarkedAt = old.MarkedAt
@@ -280,7 +280,7 @@ func (h *History) Run(ctx context.Context) error {
 		case <-tick.C:
 			if now := h.d.LogEnd(); now != told {
 				told = now
-				h.d.PublishLogEnd()
+				h.d.OnLogGrowth()
 			}
 		case <-ctx.Done():
 		}

@@ -29,7 +29,7 @@ func (o *office) start() {
 		SavePositions: func(s map[mesh.NodeID]rollback.Position) error { o.saved = maps.Clone(s); return nil },
 		Peers:         func() []mesh.NodeID { return []mesh.NodeID{peer, third} },
 		QueryStatus:   func(context.Context, mesh.NodeID, mesh.NodeID) (rollback.Status, error) { return o.said, nil },
-		LogEnd:        func() uint64 { return 1 }, PublishLogEnd: func() {}, OnRollback: func() {},
+		LogEnd:        func() uint64 { return 1 }, OnLogGrowth: func() {}, OnRollback: func() {},
 		NodeName: func(id mesh.NodeID) string { return id.String() }, Logger: slog.New(slog.DiscardHandler),
 	})
 	o.Load(o.saved)

@@ -27,7 +27,7 @@ const (
 	markBytes = 24
 )
 
-// trailRows are the marks by which other offices recognize a revert. Ignored before 1.4.
+// trailRows are the marks by which other offices recognize a revert.
 var trailRows = setting.Row{Name: markRows}
 
 // Declared lists what the package stores.

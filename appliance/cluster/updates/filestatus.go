@@ -99,24 +99,6 @@ func (u *Manager) fileObstacle(c fileCopy, look run) (text, next string) {
 	return text, next
 }
 
-// listFile adds the update file to a list, and marks the offices whose versions ignore it.
-func (u *Manager) listFile(all *apitypes.Updates) {
-	offered := u.offeredFile()
-	if offered.Version == "" {
-		return
-	}
-	all.File = &offered
-	for i := range all.Offices {
-		o := &all.Offices[i]
-		needsFile := isOlder(o.Version, offered.Version) && o.Newest == ""
-		if o.File == "" && needsFile && o.Text != tooOld && o.State != apitypes.UpdateRunning {
-			o.State = apitypes.UpdateManual
-			o.Text = "The installed version is too old for update files."
-			o.NextStep = "Copy the release's package to that office, and install it with apt."
-		}
-	}
-}
-
 // addSourceNotice reports an installed package that can never be updated.
 func (u *Manager) addSourceNotice(add func(alerts.Condition)) {
 	if u.hasFile(enabledTimerPath) && !u.hasFile(SourcePath) && !u.hasFile(KeyPath) {

@@ -34,9 +34,8 @@ const (
 	// restartSpacing is the least time between two restarts of a server. packaging/debian/restart enforces it.
 	restartSpacing = time.Hour
 	// maxBootIDBytes allows for a UUID.
-	maxBootIDBytes  = 64
-	tooOldToRestart = "The installed version is too old to restart the server."
-	resumeRestarts  = "After fixing the problem, restart the remaining servers: posthouse restart now --all"
+	maxBootIDBytes = 64
+	resumeRestarts = "After fixing the problem, restart the remaining servers: posthouse restart now --all"
 )
 
 // officeRestart implements api.OfficeRestart.
@@ -73,18 +72,7 @@ func (u *Manager) listRestarts(ctx context.Context) (out apitypes.Restarts, err 
 	state := setting.Snapshot(u.h.Company.State())
 	out.Hour, out.Stopped, out.Restarting = restartKeys.nightlyHour(state), restartKeys.lastFailure(state), pendingRestartKey.Get(state).Office
 	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
-		func(ctx context.Context, c *api.Client) (apitypes.OfficeRestart, error) {
-			o, err := api.OfficeRestart.Call(ctx, c)
-			if !errors.Is(err, api.ErrUnknownPath) {
-				return o, err
-			}
-			update, err := api.OfficeUpdate.Call(ctx, c) // its health and its update still hold back the others
-			if errors.Is(err, api.ErrUnknownPath) {
-				err = nil
-			}
-			return apitypes.OfficeRestart{Obstacle: tooOldToRestart, NextStep: "Update that office first.", Problem: update.Problem,
-				IsUpdating: update.State == apitypes.UpdateRunning}, err
-		}, u.officeRestart, func(office string, o apitypes.OfficeRestart) {
+		api.OfficeRestart.Call, u.officeRestart, func(office string, o apitypes.OfficeRestart) {
 			o.Office, o.Machine.Office = office, office
 			o.IsRestarting = o.IsRestarting || office == out.Restarting
 			out.Offices = append(out.Offices, o)
@@ -104,20 +92,6 @@ func (u *Manager) surveyRestarts(ctx context.Context) (survey, error) {
 			isUnknown: o.Machine.AsOf.IsZero()})
 	}
 	return s, err
-}
-
-// listForChange is listRestarts for an operation that needs the master to follow restarts.
-func (u *Manager) listForChange(ctx context.Context) (apitypes.Restarts, error) {
-	if err := u.h.Company.CheckCanAdminister(); err != nil {
-		return apitypes.Restarts{}, err
-	}
-	all, err := u.listRestarts(ctx)
-	master := u.h.Company.State().NodeName(u.h.Offices.Master())
-	if slices.ContainsFunc(all.Offices, func(o apitypes.OfficeRestart) bool { return o.Office == master && o.Obstacle == tooOldToRestart }) {
-		return all, apitypes.Errorf(apitypes.Conflict, "restart.master", "%s is the master, and its version is too old to coordinate restarts.",
-			master).WithNext("Update that office first.")
-	}
-	return all, err
 }
 
 func errUpdating(office string) error {
@@ -147,7 +121,10 @@ func (u *Manager) planRestart(ctx context.Context, office string) (target apityp
 	if err := u.checkNotRestarting(pendingRestartKey.Get(u.h.Company.State())); err != nil {
 		return target, all, err
 	}
-	if all, err = u.listForChange(ctx); err != nil {
+	if err := u.h.Company.CheckCanAdminister(); err != nil {
+		return target, all, err
+	}
+	if all, err = u.listRestarts(ctx); err != nil {
 		return target, all, err
 	}
 	for _, o := range all.Offices {
@@ -253,7 +230,10 @@ func (u *Manager) requestRestart(ctx context.Context, r apitypes.BootRequest) er
 }
 
 func (u *Manager) confirmRestartAll(ctx context.Context, _ api.None) (apitypes.Confirmation, error) {
-	all, err := u.listForChange(ctx)
+	if err := u.h.Company.CheckCanAdminister(); err != nil {
+		return apitypes.Confirmation{}, err
+	}
+	all, err := u.listRestarts(ctx)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
@@ -281,7 +261,7 @@ func (u *Manager) confirmRestartAll(ctx context.Context, _ api.None) (apitypes.C
 
 // restartAll implements api.RestartAll.
 func (u *Manager) restartAll(ctx context.Context, _ api.None) error {
-	if _, err := u.listForChange(ctx); err != nil {
+	if err := u.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
 	command := restartSinceKey.Command(u.h.Now().Format(time.RFC3339))
@@ -302,9 +282,6 @@ func (u *Manager) scheduleRestarts(ctx context.Context, s apitypes.RestartSchedu
 		return apitypes.Errorf(apitypes.Usage, "update.hour", "%q is not a valid hour.", "")
 	}
 	hour, err := formatHour(*s.Hour)
-	if err == nil && hour != "" {
-		_, err = u.listForChange(ctx)
-	}
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func newServer(o *parttest.Office) *server {
 }
 
 func (s *server) startNode() {
-	s.Manager = New(s.Host(), Deps{Version: "0.1", RestartOf: noRestart, IsDowngraded: func(mesh.NodeID) bool { return false },
+	s.Manager = New(s.Host(), Deps{Version: "0.1", RestartOf: noRestart, IsTooOld: func(mesh.NodeID) bool { return false },
 		Machine: func() apitypes.Machine { return s.machine },
 		Status:  func(context.Context) (apitypes.Status, error) { return apitypes.Status{State: s.state}, nil }})
 	s.Serve(s.Part())
@@ -127,11 +127,11 @@ func TestNightlyRestartsWaitForEachReturnAndDoNotLoop(t *testing.T) {
 
 func TestFinishedRolloutRestartsNothingLater(t *testing.T) {
 	withServers(t, func(t *testing.T, ctx context.Context, hq, praha, zlin *server, wantRequests func(...string)) {
+		zlin.machine.Restart = apitypes.RestartNotNeeded
 		hq.machine.Restart, praha.machine.IsRestartAllowed = apitypes.RestartNotNeeded, false
-		zlin.Serve(part.Part{}) // an older version
 		c, err := hq.confirmRestartAll(ctx, api.None{})
 		must(t, err)
-		want := []string{"zlin is skipped: " + tooOldToRestart, "praha is skipped: The server's owner has not allowed restarts."}
+		want := []string{"praha is skipped: The server's owner has not allowed restarts."}
 		if !slices.Equal(c.Lines, want) {
 			t.Errorf("the confirmation has %q", c.Lines)
 		}

@@ -48,12 +48,10 @@ func (u *Manager) checkNotRestarting(p pendingRestart) error {
 }
 
 // watchRestart follows the pending restart until the office is healthy with a new boot ID, or until restartLimit. It
-// reports whether there was one. A restarted candidate also confirms its own return, in case an older office has become the master.
+// reports whether there was one.
 func (u *Manager) watchRestart(ctx context.Context) bool {
 	p := pendingRestartKey.Get(u.h.Company.State())
-	isMaster := u.h.Offices.Master() == u.h.Offices.Self()
-	isOwn := p.Office == u.h.Offices.Name() && u.h.Company.CheckCanAdminister() == nil
-	if p.Office == "" || !isMaster && !isOwn {
+	if p.Office == "" || u.h.Offices.Master() != u.h.Offices.Self() {
 		u.watched = pendingRestart{}
 		return false
 	}
@@ -76,7 +74,6 @@ func (u *Manager) watchRestart(ctx context.Context) bool {
 		if u.endRestart(ctx, p, nil) == nil {
 			u.record(ctx, "The office "+p.Office+" has returned from its restart")
 		}
-	case !isMaster:
 	case waited >= restartLimit:
 		u.reportStop(ctx, u.restarts, *failure, u.endRestart(ctx, p, failure))
 	case isRequestLost && waited >= resendAfter && waited < resendUntil:

@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	tooOld = "The installed version is too old for automatic updates."
 	// manualUpdate is the next step for an office that cannot update itself.
 	manualUpdate   = "To update manually, run as root at that office: apt-get update && apt-get install posthouse"
 	serviceIsDown  = "The update service did not start."

@@ -1,6 +1,6 @@
 // Package updates coordinates Posthouse updates and restarts of the offices' servers, either at one
 // office on request or as a rollout to all offices, which can also run nightly. It also copies an uploaded
-// update file to all offices, and finalizes an update.
+// update file to all offices, and raises the company's limits.
 //
 // A node lacks the privileges to install or restart anything. It writes an empty request file, on which a
 // service that runs as root acts (see packaging/debian/update and packaging/debian/restart). This package
@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
@@ -48,10 +49,8 @@ type Deps struct {
 	Version string // the running version
 	// Status implements api.Status.
 	Status func(context.Context) (apitypes.Status, error)
-	// Merges implements api.Merges.
-	Merges func(context.Context) ([]apitypes.Merge, error)
-	// IsDowngraded reports whether an office is running a version that cannot read the finalized company's data.
-	IsDowngraded func(mesh.NodeID) bool
+	// IsTooOld reports whether an office is running a version below domain.MinLevel.
+	IsTooOld func(mesh.NodeID) bool
 	// RestartOf implements Plans.RestartOf.
 	RestartOf func(mesh.NodeID) *apitypes.PlannedRestart
 	// Machine describes this office's server.
@@ -67,6 +66,7 @@ type Manager struct {
 	dir          string
 	announceWake task.Signal
 	copyWake     task.Signal
+	finalizeWake task.Signal
 	uploadTurn   sync.Mutex // held while a chunk is stored; nobody waits for it
 
 	lastRecorded time.Time // the end of the last update in the audit log, or the start of this process
@@ -87,7 +87,7 @@ type Manager struct {
 func New(h part.Host, d Deps) *Manager {
 	u := &Manager{h: h, d: d, dir: filepath.Dir(h.Config.ControlSocket), lastRecorded: h.Now(), lastUpload: time.Now()}
 	u.updates = &rollout{rolloutKeys: updateKeys, actor: "update of all offices", survey: u.surveyUpdates, begin: u.start,
-		resume: "After fixing the problem, update the remaining offices: posthouse update all", isDone: survey.isUpdatedSince}
+		resume: "After fixing the problem, update the remaining offices: posthouse update now --all", isDone: survey.isUpdatedSince}
 	u.restarts = &rollout{rolloutKeys: restartKeys, actor: "restart of all offices", survey: u.surveyRestarts, begin: u.restart,
 		resume: resumeRestarts, isDone: func(survey, time.Time) bool { return true }}
 	return u
@@ -97,16 +97,20 @@ func New(h part.Host, d Deps) *Manager {
 func (u *Manager) Part() part.Part {
 	return part.Part{Name: "updates", Ops: []api.Route{api.Updates.Handle(u.list), api.OfficeUpdate.Handle(u.officeUpdate),
 		api.StartUpdate.Handle(api.NoResult(u.start)), api.CheckForUpdates.Handle(api.NoResult(u.checkForUpdates)),
-		api.ChangeUpdates.Handle(u.change), api.FinalizeUpdate.HandleWithConfirmation(u.confirmFinalize, u.finalize),
+		api.ChangeUpdates.Handle(u.change), api.FinalizeUpdate.Handle(u.finalize),
 		api.UploadUpdate.Handle(u.upload), api.RemoveUpdateFile.Handle(api.NoResult(u.withdraw)),
 		api.Restarts.Handle(u.listRestarts), api.OfficeRestart.Handle(u.officeRestart),
 		api.RestartOffice.HandleWithConfirmation(u.confirmRestart, api.NoResult(u.restartOffice)),
 		api.RestartAll.HandleWithConfirmation(u.confirmRestartAll, api.NoResult(u.restartAll)),
 		api.ScheduleRestarts.Handle(api.NoResult(u.scheduleRestarts)), api.RequestRestart.Handle(api.NoResult(u.requestRestart))},
-		Services:   []part.Service{{Name: fileService, Serve: u.serveFile, AdmitsUnverified: true}}, // a release is no secret
-		OnChange:   func(domain.Change) { u.copyWake.Notify() },
+		Services: []part.Service{{Name: fileService, Serve: u.serveFile, AdmitsUnverified: true}}, // a release is no secret
+		OnChange: func(domain.Change) {
+			u.copyWake.Notify()
+			u.finalizeWake.Notify()
+		},
 		OnPeerUp:   func(mesh.NodeID) { u.copyWake.Notify() },
 		Conditions: u.conditions, Tasks: []task.Task{
+			{Name: "finalization", AtMaster: true, Wake: &u.finalizeWake, Step: u.finalizeWhenDue},
 			{Name: "update file copy", Wake: &u.copyWake, Step: u.copyFile},
 			{Name: "update announcement", Wake: &u.announceWake, Step: u.announceUpdate},
 			{Name: "update audit", Step: task.Every(30*time.Second, u.recordResult)},
@@ -122,20 +126,14 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	out.Stopped = updateKeys.lastFailure(state)
 	out.Finalization = u.finalization()
 	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
-		func(ctx context.Context, c *api.Client) (apitypes.OfficeUpdate, error) {
-			o, err := api.OfficeUpdate.Call(ctx, c)
-			if errors.Is(err, api.ErrUnknownPath) {
-				return apitypes.OfficeUpdate{State: apitypes.UpdateManual, Text: tooOld, NextStep: manualUpdate}, nil
-			}
-			return o, err
-		}, u.officeUpdate, func(office string, o apitypes.OfficeUpdate) {
+		api.OfficeUpdate.Call, u.officeUpdate, func(office string, o apitypes.OfficeUpdate) {
 			o.Office = office
 			out.Offices = append(out.Offices, o)
 		})
 	if err != nil {
 		return out, err
 	}
-	u.listDowngraded(&out)
+	u.listTooOld(&out)
 	restarting, isUpdating := u.listRestarting(out.Unreachable)
 	out.Restarting = restarting
 	view := u.h.Offices.View()
@@ -155,7 +153,9 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 			}
 		}
 	}
-	u.listFile(&out)
+	if offered := u.offeredFile(); offered.Version != "" {
+		out.File = &offered
+	}
 	for i := range out.Offices { // a version that other offices run or see is available to this one too
 		if o := &out.Offices[i]; o.State == apitypes.UpdateManual && o.Newest == "" && isOlder(o.Version, newest) {
 			o.Newest = newest
@@ -166,6 +166,20 @@ func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	compare := u.rolloutOrder()
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeUpdate) int { return compare(a.Office, b.Office) })
 	return out, nil
+}
+
+// listTooOld gives each office below domain.MinLevel an entry that says how to update it. Its package refuses an automatic update.
+func (u *Manager) listTooOld(all *apitypes.Updates) {
+	for _, m := range u.h.Offices.View().Members {
+		if !u.d.IsTooOld(m.ID) {
+			continue
+		}
+		all.Unreachable = slices.DeleteFunc(all.Unreachable, func(name string) bool { return name == m.Name })
+		all.Offices = slices.DeleteFunc(all.Offices, func(o apitypes.OfficeUpdate) bool { return o.Office == m.Name })
+		all.Offices = append(all.Offices, apitypes.OfficeUpdate{Office: m.Name, State: apitypes.UpdateManual,
+			Text:     "The installed version is too old for automatic updates.",
+			NextStep: "To update manually, run as root at that office: " + officelevel.UpdateCommand})
+	}
 }
 
 // surveyUpdates implements rollout.survey.
@@ -205,10 +219,6 @@ func (u *Manager) callOffice(ctx context.Context, office string, f func(context.
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	err = f(ctx, u.h.Offices.APIClient(ctx, x))
-	if errors.Is(err, api.ErrUnknownPath) {
-		return false, apitypes.Errorf(apitypes.Conflict, "update.old", "%s runs a version that is too old for automatic updates.", x.Name).
-			WithNext(manualUpdate)
-	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
 		u.h.Log.Info("an office is not responding", "peer", x.Name, "err", err)
 		return false, errNotResponding(x.Name)
@@ -297,15 +307,6 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 	if c.Now {
 		sinceKey.MustPut(values, u.h.Company.Now().UTC().Format(time.RFC3339))
 		stoppedKey.Remove(values)
-	}
-	if values[hourKey.Name] != "" || c.Now { // the master runs the rollout
-		if all, err := u.list(ctx); err != nil {
-			return all, err
-		} else if leads := all.Offices[len(all.Offices)-1]; leads.Text == tooOld {
-			return all, apitypes.Errorf(apitypes.Conflict, "update.master",
-				"%s is the master, and its version is too old to coordinate updates.", leads.Office).
-				WithNext(manualUpdate)
-		}
 	}
 	if len(values) > 0 {
 		if _, err := u.h.Company.ProposeAs(ctx, u.h.Company.ActorName(ctx), &domain.SetSettings{Values: values}); err != nil {

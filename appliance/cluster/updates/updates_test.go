@@ -28,8 +28,7 @@ func newOffice(t *testing.T, files map[string]string) (*office, *Manager) {
 	for name, text := range files {
 		o.write(t, name, text)
 	}
-	return o, New(o.Host(), Deps{Version: "0.1", RestartOf: noRestart, IsDowngraded: func(mesh.NodeID) bool { return false },
-		Merges: func(context.Context) ([]apitypes.Merge, error) { return nil, nil },
+	return o, New(o.Host(), Deps{Version: "0.1", RestartOf: noRestart, IsTooOld: func(mesh.NodeID) bool { return false },
 		Status: func(context.Context) (apitypes.Status, error) { return apitypes.Status{State: "serving"}, nil }})
 }
 

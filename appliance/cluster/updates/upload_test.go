@@ -65,12 +65,6 @@ func TestUploadEndsARolloutOfAnotherVersion(t *testing.T) {
 			t.Errorf("same version: %v, but the rollout continues: %v", isSameVersion, isRunning)
 		}
 	}
-
-	all := apitypes.Updates{Offices: []apitypes.OfficeUpdate{{Office: "old", Version: "0.1", State: apitypes.UpdateIdle}}}
-	u.listFile(&all)
-	if old := all.Offices[0]; old.State != apitypes.UpdateManual || !strings.Contains(old.Text, "too old") {
-		t.Errorf("an office that ignores the file is listed as %+v", old)
-	}
 }
 
 // laggingCompany applies a change only when the office catches up.

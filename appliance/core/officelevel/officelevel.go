@@ -1,6 +1,6 @@
 // Package officelevel keeps a feature from being turned on while an office would not enforce it.
-// Each feature names the domain.Level that it needs, and calls Require before it changes a setting. A feature that runs
-// out of room in the settings or an account calls SuggestFinalizing.
+// Each feature names the domain.Level that it needs, and calls Require before it changes a setting. The gate goes once
+// domain.MinLevel has reached that level.
 package officelevel
 
 import (
@@ -9,6 +9,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh/domain"
 )
+
+// UpdateCommand updates an office that is below domain.MinLevel. The package refuses to replace such a version while it runs.
+const UpdateCommand = "apt-get update && systemctl stop posthouse && apt-get install posthouse; systemctl start posthouse"
 
 // Require returns an error with the given code that names the offices whose domain.Level is below
 // minimum, or nil if there are none.

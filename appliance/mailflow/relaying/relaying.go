@@ -28,8 +28,8 @@ type Deps struct {
 	Store delivery.Store
 	// IsRolledBack reports whether an office is running from an older copy of its disk.
 	IsRolledBack func(mesh.NodeID) bool
-	// IsDowngraded reports whether an office is running a version below domain.MinLevel.
-	IsDowngraded func(mesh.NodeID) bool
+	// IsTooOld reports whether an office is running a version below domain.MinLevel.
+	IsTooOld func(mesh.NodeID) bool
 	// IsDiskFull reports whether an office has announced that its disk is full.
 	IsDiskFull func(mesh.NodeID) bool
 	// Disk is documented in relay.Deps.
@@ -98,7 +98,7 @@ func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (rel
 	if s.d.IsRolledBack(to) {
 		return nil, errors.New("the office is running from an older copy of its disk; mail is queued until it has resynchronized")
 	}
-	if s.d.IsDowngraded(to) {
+	if s.d.IsTooOld(to) {
 		return nil, errors.New("the office runs a version older than 1.6 and must be updated; mail is queued until then")
 	}
 	if s.d.IsDiskFull(to) {
@@ -114,7 +114,7 @@ func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (rel
 func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 	// A node that has just joined knows no offices yet. A closed stream is retried at once, whereas deferred mail waits.
 	_, isKnown := s.h.Company.State().Node(s.h.Offices.Self())
-	if !isKnown || s.d.IsRolledBack(c.Peer()) || s.d.IsDowngraded(c.Peer()) {
+	if !isKnown || s.d.IsRolledBack(c.Peer()) || s.d.IsTooOld(c.Peer()) {
 		return c.Close()
 	}
 	return s.relay.Serve(ctx, c.Peer(), c)
