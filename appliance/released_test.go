@@ -59,7 +59,7 @@ import (
 //
 // To create the fixture of a new release, install MinIO and Dovecot with .ci/tools parts, and run the upgrade test as root:
 //
-//	go test ./simtest/processes -run 'TestUpgrade$/COMMIT/.*updated' -write-release ../../appliance/testdata/released
+//	go test ./simtest/processes -run 'TestUpgrade$/updated' -write-release ../../appliance/testdata/released
 type released struct {
 	*offline.Store
 	dir     string

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"posthouse/appliance/core/reftest"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/mailflow/filtering"
-	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 	"posthouse/transport/filter"
 )
@@ -82,23 +80,11 @@ func TestFilterOptionsAreDeclared(t *testing.T) {
 	}
 }
 
-// accounts.MakeRoom relies on this. The attributes up to level 5 have used up the room, so a later one must be optional.
-func TestKnownAttributesFitWithoutDevices(t *testing.T) {
-	known := Declared.Where(setting.KindAttribute, func(d setting.Declaration) bool {
-		return d.Level <= 5 && d.Name != accounts.PushDevices.Name && !strings.HasPrefix(d.Name, "room.")
-	})
-	// Offboarding removes the credentials, and a mailing list can neither sign in nor be offboarded.
-	for account, neverHas := range map[string][]string{
-		"an active user":     {"mailinglist*", "left", "delete.on"}, // the deletion date is set and removed together with "left"
-		"an offboarded user": {"mailinglist*", "signin.*"},
-		"a mailing list":     {"signin.*", "left*", "leave.*"},
-	} {
-		possible := known.Where(setting.KindAttribute, func(d setting.Declaration) bool {
-			return !slices.ContainsFunc(neverHas, func(pattern string) bool { ok, _ := path.Match(pattern, d.Name); return ok })
-		})
-		if len(possible) > domain.MaxAttributes {
-			t.Errorf("%s can have %d attributes; a new one needs a Level, as \"Settings\" in DESIGN.md explains", account, len(possible))
-		}
+// accounts.MakeRoom relies on this.
+func TestKnownAttributesFit(t *testing.T) {
+	count := len(Declared.Where(setting.KindAttribute, func(setting.Declaration) bool { return true }))
+	if limit := domain.FinalLimits().Attributes; count > limit {
+		t.Errorf("an account can have %d attributes, but only %d fit", count, limit)
 	}
 }
 

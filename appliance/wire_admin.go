@@ -107,7 +107,7 @@ func newSettings(n *Node) *companysettings.Service {
 	}, {
 		Read: func(s view) { s.GreetingDelaySeconds = listeners.GreetingDelay.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
-			return listeners.ChangeGreetingDelay(n.state, r.GreetingDelaySeconds, c.Values)
+			return listeners.ChangeGreetingDelay(r.GreetingDelaySeconds, c.Values)
 		},
 	}, {
 		Read: func(s view) { s.OutageAccess = !replicas.IsReadingOff.Get(n.state) },
@@ -128,7 +128,7 @@ func newSettings(n *Node) *companysettings.Service {
 	}, {
 		Read: func(s view) { s.LDAPAddressBook = listeners.LDAP.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
-			return listeners.PutSwitch(n.state, listeners.LDAP, r.LDAPAddressBook, c.Values)
+			return listeners.PutSwitch(listeners.LDAP, r.LDAPAddressBook, c.Values)
 		},
 	}, {
 		Read: func(s view) {
@@ -141,7 +141,7 @@ func newSettings(n *Node) *companysettings.Service {
 	}, {
 		Read: func(s view) { s.POP3 = listeners.POP3.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
-			return listeners.PutSwitch(n.state, listeners.POP3, r.POP3, c.Values)
+			return listeners.PutSwitch(listeners.POP3, r.POP3, c.Values)
 		},
 	}, {
 		Read: func(s view) {

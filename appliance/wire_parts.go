@@ -60,7 +60,6 @@ import (
 	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/monitor/internetmail"
 	"posthouse/appliance/monitor/machine"
-	"posthouse/appliance/monitor/olderoffices"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/monitor/timeline"
 	"posthouse/appliance/monitor/webhook"
@@ -152,7 +151,6 @@ func makeParts(n *Node) (parts, error) {
 		newActivity(n).Part(),
 		scenarioPart(n, health),
 		clocks.Part(n.host("clocks")),
-		olderoffices.Part(n.host("status")),
 		server.Part(),
 		n.logo.Part(),
 		manual.Part(n.logger("web")),

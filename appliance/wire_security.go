@@ -70,7 +70,6 @@ func newSecurity(n *Node) *security {
 		Rules:    func() forwarding.Rules { return n.mailSettings.Rules() },
 		IsPaused: func(u *domain.User, r rules.Rules) bool { return n.mailSettings.IsForwardingPaused(u, r) }})
 	s.policy = policy.New(n.host("two-factor"), policy.Deps{Accounts: n.accounts, Gate: s.gate, Edit: s.credentials.EditOnBehalf,
-		HasAccessRules: s.rules.HasEnabledRules, IsForwardingForbidden: n.forwardingPolicy().IsForbidden,
 		EnrollmentURL: func(u *domain.User) string {
 			servers, _ := n.autoconfig.Servers(u.Address) // a user's domain is always the company's
 			return servers.PageURL("/me/two-factor").String()

@@ -109,8 +109,8 @@ func TestJoinRequestsFromBeforeAndAfterFinalizingAreApproved(t *testing.T) {
 		}
 		w.works("after the joins")
 		for _, o := range w.Offices {
-			if !o.state().IsFinalized() || o.has(alerts.OfficeDowngraded) {
-				t.Errorf("%s is not finalized, or reports: %s", o.Name, o.condition(alerts.OfficeDowngraded))
+			if !o.state().IsFinalized() || o.has(alerts.OfficeTooOld) {
+				t.Errorf("%s is not finalized, or reports: %s", o.Name, o.condition(alerts.OfficeTooOld))
 			}
 		}
 	})

@@ -45,6 +45,7 @@ var allowedImporters = map[string][]string{
 	"github.com/ProtonMail/go-crypto":      {"appliance/cluster/updates", "appliance/cluster/updates/updatefile"},
 	"github.com/tdewolff/parse":            {"appliance/mailflow/content/sanitize"},
 	"github.com/diskfs/go-diskfs":          {"appliance/cluster/unattended"},
+	"pault.ag/go/debian":                   {"appliance/core/debversion"},
 	"rsc.io/qr":                            {"appliance/users/layout"},
 	"github.com/rivo/tview":                {"appliance/admin/screen/form"},
 	"github.com/gdamore/tcell":             {"appliance/admin/screen/form"},
@@ -236,7 +237,7 @@ func TestEveryPackageHasDocComment(t *testing.T) {
 
 // layers lists the topic folders of appliance from the lowest layer to the highest. "" is package appliance itself.
 var layers = [][]string{
-	{"core"}, {"users", "security"}, {"mailflow"}, {"webapp"}, {"certs"}, {"data", "cluster"}, {"monitor"}, {"demo"}, {"admin", ""},
+	{"core"}, {"users", "security"}, {"mailflow"}, {"webapp"}, {"certs", "upgrade"}, {"data", "cluster"}, {"monitor"}, {"demo"}, {"admin", ""},
 }
 
 // layerOf returns the index in layers of a package, or -1 if it is in no layer.

@@ -188,8 +188,6 @@ type Deps struct {
 	AwaitTakeover func(context.Context, mesh.MailboxID) error
 	// RemovedSince returns the replacements for a mailbox in older rows, such as a backup. It may be nil.
 	RemovedSince func(rows.Reader, mesh.MailboxID) (Replacements, error)
-	// HasOlderOffice reports whether an office would accept a sync token although its tombstones have expired. It may be nil.
-	HasOlderOffice func() bool
 
 	Now        func() time.Time
 	TrustedNow func() time.Time // the time by which deleted objects and old rows expire; the default is Now

@@ -26,9 +26,9 @@ func copyRound(t *testing.T, from, to Deps, m mesh.MailboxID, last bool) (sent i
 		_, err := Receive(t.Context(), to, NewConn(b), m, nil, func() error { return nil })
 		received <- err
 	}()
-	omitted, err := Send(t.Context(), from, NewConn(a), m, last, func(_ int, bytes, _ int64) { sent = bytes })
-	if receiveErr := <-received; err != nil || receiveErr != nil || omitted != 0 {
-		t.Fatalf("Send: %d omitted, %v; Receive: %v", omitted, err, receiveErr)
+	err := Send(t.Context(), from, NewConn(a), m, last, func(_ int, bytes, _ int64) { sent = bytes })
+	if receiveErr := <-received; err != nil || receiveErr != nil {
+		t.Fatalf("Send: %v; Receive: %v", err, receiveErr)
 	}
 	return sent
 }
@@ -126,7 +126,7 @@ func TestEachMessageIsWrittenAloneAndWhole(t *testing.T) {
 	defer a.Close()
 	go Receive(t.Context(), to, NewConn(b), m, nil, nil)
 	line := &writeRecorder{ReadWriter: a}
-	if _, err := Send(t.Context(), from, NewConn(line), m, false, ignoreProgress); err != nil {
+	if err := Send(t.Context(), from, NewConn(line), m, false, ignoreProgress); err != nil {
 		t.Fatal(err)
 	}
 	var messages []int

@@ -186,7 +186,7 @@ func firstHome(tb testing.TB) *home {
 func (h *home) copyTo(other *home) {
 	ctx := h.tb.Context()
 	h.must(exchange(noLimit, func(c *Conn) error {
-		_, err := Send(ctx, h.Deps, c, failedOver, true, noProgress)
+		err := Send(ctx, h.Deps, c, failedOver, true, noProgress)
 		return err
 	}, func(c *Conn) error {
 		_, err := Receive(ctx, other.Deps, c, failedOver, nil, func() error { return nil })

@@ -173,25 +173,24 @@ func (c *Conn) ReadBody(w io.Writer, sizeBytes int64) error {
 type Progress func(messages int, bytes, ofBytes int64)
 
 // Send performs one round at the source. In the last round the mailbox must not change, and the
-// destination verifies that its copy is complete. Send returns the number of recoverable deleted
-// messages that the destination cannot accept because it runs an older version.
-func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tell Progress) (omitted int, err error) {
+// destination verifies that its copy is complete.
+func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tell Progress) error {
 	mb, err := d.Store.Mailbox(m)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	st, err := mb.State()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	p := plan{Last: last, State: *st}
 	_, p.Bytes = mb.Usage()
 	if p.Rows, err = d.Rows.AppendNames(nil, d.RowPrefixes(m)...); err != nil {
-		return 0, err
+		return err
 	}
 	deleted, err := mb.Deleted()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	p.Deleted, p.DeletedBytes = deletedKeys(deleted), deletedBytes(deleted)
 
@@ -202,24 +201,21 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 		err = c.Write(&p)
 	}
 	if err != nil {
-		return 0, err
+		return err
 	}
 	var l lack
 	if err := c.Read(&l); err != nil {
-		return 0, err
+		return err
 	}
 	if l.Error != "" {
-		return 0, &Refusal{l.Error}
-	}
-	if !l.AcceptsDeleted {
-		omitted = len(deleted)
+		return &Refusal{l.Error}
 	}
 	if deleted, err = requestedDeleted(deleted, l.Deleted); err != nil {
-		return 0, err
+		return err
 	}
 	err = sendAll(ctx, d, c, mb, &p, &l, deleted, tell)
 	if log.IsDamage(err) { // the peer is waiting for the message, so it will not answer
-		return 0, err
+		return err
 	}
 	if err == nil {
 		err = c.Write(&item{})
@@ -229,11 +225,11 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	}
 	var a answer // the peer may have said why it stopped reading
 	if bad := c.Read(&a); bad == nil && a.Error != "" {
-		return 0, &Refusal{a.Error}
+		return &Refusal{a.Error}
 	} else if err == nil {
 		err = bad
 	}
-	return omitted, err
+	return err
 }
 
 func sendAll(

@@ -37,7 +37,7 @@ type test struct{ file, name string }
 var (
 	testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\((?:\w+ \*testing\.[TF])?\)`)
 	// These two describe what make test leaves out. They correspond to NOT_QUICK and STORIES in the Makefile.
-	slowName      = regexp.MustCompile(`^Test(Integration|Part[A-Z]|Upgrade$|UpgradeFromOld|ImageFormsAMesh$|ReleaseForBoth)`)
+	slowName      = regexp.MustCompile(`^Test(Integration|Part[A-Z]|Upgrade$|ImageFormsAMesh$|ReleaseForBoth)`)
 	storyPackages = []string{"simtest", "simtest/capacity", "simtest/command"}
 )
 

@@ -67,8 +67,8 @@ func TestCheckMention(t *testing.T) {
 // The manual, the pages and the messages must teach only commands that exist.
 func TestMentionedCommandsExist(t *testing.T) {
 	const top = "../../../"
-	// update all is in a sentence that is replicated. The settings disk's script runs a hidden command.
-	oldOnPurpose := regexp.MustCompile(`remaining offices: posthouse update all|! posthouse installer is-new`)
+	// The settings disk's script runs a hidden command.
+	oldOnPurpose := regexp.MustCompile(`! posthouse installer is-new`)
 	skipped := []string{"reworded.toml", "testdata", "node_modules"}
 	root, found := newRoot("v", Streams{}), 0
 	root.InitDefaultHelpCmd()

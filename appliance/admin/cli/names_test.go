@@ -84,7 +84,6 @@ func TestCommandsSendTheirRequests(t *testing.T) {
 		{"group member remove sales eva", `"remove":["eva@company.test"]`},
 		{"shared member add info eva petr", `"add":["eva@company.test","petr@company.test"]`},
 		{"shared member remove info eva", `"remove":["eva@company.test"]`},
-		{"update all", `"now":true`},
 		{"update now --all", `"now":true`},
 		{"update schedule 3", `"hour":3`},
 		{"token add", `"hours":24`},

@@ -126,9 +126,6 @@ func describeCopyLimit(l *apitypes.CopyLimit) string {
 	if !l.IsActive {
 		text += " (not in effect now)"
 	}
-	if len(l.IgnoredBy) > 0 {
-		text += "; not obeyed by " + apitypes.FormatList(l.IgnoredBy) + " until Posthouse is updated there"
-	}
 	return text
 }
 

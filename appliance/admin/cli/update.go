@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
 )
 
 func (a *app) update() *cobra.Command {
@@ -29,7 +30,7 @@ office is offline for a few seconds while it restarts, and the other offices que
 			if x := s.Stopped; x != nil {
 				fmt.Fprintf(a.Out, "Not all offices were updated. The update stopped at %s (%s). %s %s\n", x.Office,
 					apitypes.FormatTime(x.At, time.Now()),
-					printable(x.Text), printable(x.NextStep))
+					printable(x.Text), printable(i18n.CLIEnglish.Translate(x.NextStep))) // 1.6 has stored a former command name
 			}
 			if s.File != nil {
 				fmt.Fprintf(a.Out, "The uploaded update file has version %s.\n", printable(s.File.Version))
@@ -107,9 +108,6 @@ The process stops at the first failure and reports the office and the reason.`,
 			return a.updateOffice(c.Context(), n, append(args, s.Node)[0])
 		})}
 	now.Flags().BoolVar(&isAll, "all", false, "update every office, one at a time")
-	// The advice after a stopped update is stored with this name, which 1.6 prints.
-	all := &cobra.Command{Use: "all", Hidden: true, Short: "The old name of posthouse update now --all", Args: usage(cobra.NoArgs),
-		RunE: a.on(updateAll)}
 	schedule := &cobra.Command{Use: "schedule HOUR|off", Short: "Schedule or turn off nightly updates",
 		Args: usage(cobra.ExactArgs(1)),
 		Long: `Runs posthouse update now --all every night, starting at HOUR in the company's time zone.
@@ -127,7 +125,7 @@ Specify off to turn off nightly updates.`,
 			}
 			return a.said(api.ChangeUpdates.Do(c.Context(), n, apitypes.UpdatesChange{Hour: &hour}), said)
 		})}
-	c.AddCommand(status, check, a.updateUpload(), a.updateWithdraw(), now, all, schedule, a.updateFinalize(), a.updateKey(), a.updateSource())
+	c.AddCommand(status, check, a.updateUpload(), a.updateWithdraw(), now, schedule, a.updateFinalize(), a.updateKey(), a.updateSource())
 	return c
 }
 

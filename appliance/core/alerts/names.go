@@ -178,9 +178,8 @@ const (
 	// MeshUnreadable reports that this office cannot read the copy because a newer version of
 	// Posthouse wrote it.
 	MeshUnreadable = "mesh.unreadable"
-	// OfficeDowngraded reports that another office was rolled back to a version that cannot read its
-	// copy, because the update was finalized.
-	OfficeDowngraded = "node.downgraded"
+	// OfficeTooOld reports that another office runs a version that is too old to work with this one.
+	OfficeTooOld = "node.downgraded"
 )
 
 // Effects of a manual promotion, in which an administrator makes an office the master without an
@@ -403,12 +402,6 @@ const (
 	BucketUnlocked = "backup.unlocked"
 	// BackupDamaged reports that a backup that this office stores contains damaged files.
 	BackupDamaged = "backup.damaged"
-	// RestorePointsUnsupported reports that the office that stores this office's backups runs a
-	// version of Posthouse that keeps only the latest backup.
-	RestorePointsUnsupported = "backup.no-points"
-	// LargeBackupUnsupported reports that an office tried to make or read a backup that has too many files for its
-	// version of Posthouse.
-	LargeBackupUnsupported = "backup.older"
 	// BucketEmptied reports that backups were deleted from the S3 bucket by someone else than Posthouse.
 	BucketEmptied = "backup.deleted"
 	// StolenKeyTrusted reports the offices that do not know yet that an office has a new key after a theft.
@@ -427,8 +420,6 @@ const (
 	NoCopy = "copy.none"
 	// CopyLost reports that an office's mail has no copy because no other office is left to store one.
 	CopyLost = "copy.lost"
-	// ReplicationUnsupported reports that an office runs a version of Posthouse without replication.
-	ReplicationUnsupported = "replica.outdated"
 	// ReplicaUnplaced reports that no other office is available to store replicas of this office's
 	// mailboxes.
 	ReplicaUnplaced = "replica.unplaced"
@@ -554,11 +545,6 @@ const (
 	TwoFactorDeadline = "two-factor.deadline"
 	// APITokenExpiring reports that the API token whose ID is the subject expires soon.
 	APITokenExpiring = "api-token.expiring"
-	// SecurityNotEnforced reports that an office runs a version of Posthouse that is too old to
-	// enforce a security feature that the company uses.
-	SecurityNotEnforced = "security.older"
-	// SettingsIgnored reports that an office runs a version of Posthouse that is too old for settings that the company uses.
-	SettingsIgnored = "settings.older"
 	// SSOClientRejected reports that single sign-on fails because the identity provider rejects the
 	// configured client ID or secret.
 	SSOClientRejected = "sso.client"

@@ -55,7 +55,7 @@ func TestEveryArchivedMessageIsSeenOrAnErrorReturned(t *testing.T) {
 }
 
 func TestAnOfficeThatDoesNotKnowAnOperationIsAnOlderOne(t *testing.T) {
-	_, err := SearchOfficeArchivePage.Call(t.Context(), NewInProcessClient(http.NotFoundHandler()), apitypes.OfficeArchiveSearch{})
+	_, err := SearchOfficeArchiveExactly.Call(t.Context(), NewInProcessClient(http.NotFoundHandler()), apitypes.OfficeArchiveSearch{})
 	if !errors.Is(err, ErrUnknownPath) || !errors.Is(err, ErrNoResponse) {
 		t.Error(err)
 	}

@@ -11,15 +11,10 @@ var (
 	ChangeArchive = newOp[apitypes.ArchiveChange, apitypes.Archive]("archive/change", companyAdmin, partlyDestructive)
 	// SearchArchive searches the archives of all offices and returns one page of results. The audit log records it.
 	SearchArchive = newOp[apitypes.ArchiveSearch, apitypes.ArchiveSearchResult]("archive/search", auditor, readOnly)
-	// SearchOfficeArchive searches this office's archive without paging. Internal: used between
-	// offices, by versions that predate paging.
+	// SearchOfficeArchive searches this office's archive without paging. Internal: used by the demo and the simulator.
 	SearchOfficeArchive = newOp[apitypes.ArchiveSearch, []apitypes.ArchivedMessage]("archive/search/here", companyAdmin, readOnly)
-	// SearchOfficeArchivePage returns this office's contribution to one page of archive search
-	// results, from its own archive or its copies of other offices' archives. Internal: used
-	// between offices.
-	SearchOfficeArchivePage = newOp[apitypes.OfficeArchiveSearch, []apitypes.ArchivedMessage]("archive/look/here", companyAdmin, readOnly)
-	// SearchOfficeArchiveExactly is like SearchOfficeArchivePage, but exists only in versions in which a whole address
-	// matches no other. Internal: used between offices.
+	// SearchOfficeArchiveExactly returns this office's contribution to one page of archive search results.
+	// Internal: used between offices.
 	SearchOfficeArchiveExactly = newOp[apitypes.OfficeArchiveSearch, []apitypes.ArchivedMessage]("archive/match/here", companyAdmin, readOnly)
 	// ShowArchived returns the full source of an archived message. The audit log records it.
 	ShowArchived = newOp[apitypes.ArchivedRef, apitypes.ArchivedContent]("archive/text", auditor, readOnly)
@@ -33,9 +28,6 @@ var (
 	OfficeArchiveExpiry = newOp[int, apitypes.ArchiveExpiry]("archive/expiry/here", companyAdmin, readOnly)
 	// VerifyArchive verifies the integrity of the archives at all offices. It responds when they have finished, which can take days.
 	VerifyArchive = newRead[apitypes.ArchiveCheck]("archive/verify", auditor)
-	// VerifyOfficeArchive verifies the integrity of the archives stored at this office. Internal:
-	// used between offices.
-	VerifyOfficeArchive = newRead[[]apitypes.VerifiedArchive]("archive/verify/here", companyAdmin)
 	// ArchiveVerification returns the progress or the last result of each office's verification of the archives, and can start them.
 	ArchiveVerification = newOp[apitypes.ArchiveCheckRequest, apitypes.ArchiveCheck]("archive/verification", auditor, readOnly)
 	// OfficeArchiveVerification is like ArchiveVerification for this office. Internal: used between offices.

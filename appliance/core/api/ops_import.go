@@ -20,9 +20,6 @@ var (
 	// OfficeImports returns the progress of the mail imports at this office. Internal: used between
 	// offices.
 	OfficeImports = newRead[[]apitypes.ImportState]("oldserver/here", companyAdmin)
-	// StartOfficeImports starts mail imports for users hosted at this office. Internal: used
-	// between offices.
-	StartOfficeImports = newOp[[]apitypes.ImportRequest, apitypes.StartImportsResult]("oldserver/copy/here", companyAdmin, harmless)
 	// StopImports stops the mail imports of the specified users, including their nightly runs. If
 	// no users are specified, it stops all imports, as well as any dry run or cutover in progress.
 	// Mail that was already imported is kept.

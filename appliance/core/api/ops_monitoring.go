@@ -31,7 +31,7 @@ var (
 	// delivery history.
 	Trace = newOp[apitypes.TraceRequest, apitypes.Trace]("trace", domainAdmin|officeAdmin, readOnly)
 	// OfficeTrace searches this office's delivery history on behalf of a company-wide message
-	// trace. Older versions accept only "text" and "days". Internal: used between offices.
+	// trace. Internal: used between offices.
 	OfficeTrace = newOp[apitypes.TraceRequest, []apitypes.TracedMessage]("trace/here", companyAdmin, readOnly)
 	// OfficeTraceMatches returns the IDs of the newest messages in this office's delivery history that match, up to one
 	// more than a trace shows. Internal: used between offices.

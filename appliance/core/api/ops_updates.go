@@ -22,8 +22,7 @@ var (
 	UploadUpdate = newOp[apitypes.UpdateChunk, apitypes.UpdateFile]("updates/upload", companyAdmin, harmless)
 	// RemoveUpdateFile removes the uploaded update file from all offices. Installed versions stay.
 	RemoveUpdateFile = newOp[None, None]("updates/withdraw", companyAdmin, harmless)
-	// FinalizeUpdate raises the limits on the company's settings and on each account's attributes. It
-	// requires version 1.4 or later at every office, and permanently ends rollbacks to 1.3 or earlier.
-	// Repeating it changes nothing.
-	FinalizeUpdate = newOp[None, apitypes.Finalization]("updates/finalize", companyAdmin, destructive)
+	// FinalizeUpdate reports the limits on the company's settings and on each account's attributes. If the
+	// master has not raised them yet, it does that first.
+	FinalizeUpdate = newOp[None, apitypes.Finalization]("updates/finalize", companyAdmin, harmless)
 )

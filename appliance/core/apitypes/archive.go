@@ -208,7 +208,7 @@ type ArchiveCheck struct {
 	Unreachable []string `json:"silent,omitempty"`
 	// Running lists the offices that have not finished yet.
 	Running []ArchiveProgress `json:"running,omitempty"`
-	// Outdated lists the offices whose version reports neither progress nor earlier results.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated []string `json:"outdated,omitempty"`
 }
 

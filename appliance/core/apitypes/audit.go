@@ -39,7 +39,7 @@ type AuditEntry struct {
 	Office string `json:"office"`
 	// By is the administrator, user or component that acted.
 	By string `json:"by,omitempty"`
-	// From is the client's IP address. It is omitted for the command line, for automatic actions and for older offices.
+	// From is the client's IP address. It is omitted for the command line and for automatic actions.
 	From string `json:"from,omitempty"`
 	// Text describes the action in English, with one sentence per line.
 	Text string `json:"text"`

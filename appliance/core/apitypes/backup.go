@@ -174,7 +174,7 @@ type BackupChange struct {
 	Via string `json:"via,omitempty"`
 	// VerifyBudgetBytes sets how much the drills may read from the bucket in a calendar month. 0 turns that off.
 	VerifyBudgetBytes *int64 `json:"verify_budget_bytes,omitempty"`
-	// Compress turns the compression of backups to a bucket on or off. Versions before 1.5 cannot restore compressed backups.
+	// Compress turns the compression of backups to a bucket on or off.
 	Compress *bool `json:"compress,omitempty"`
 	// LockDays keeps every object that a backup in the bucket needs locked for at least this many days, up to 365, with
 	// S3 Object Lock. A lock cannot be shortened. 0 stops locking. If it is omitted, the period does not change.

@@ -63,16 +63,13 @@ type BucketStatus struct {
 // DescribeCompression returns which backups are compressed, as sentences for display.
 func (s BucketStatus) DescribeCompression() (lines []string) {
 	if s.IsCompressed {
-		return []string{"The backups are compressed. Restoring them requires Posthouse 1.5 or newer."}
+		return []string{"The backups are compressed."}
 	}
 	if len(s.CompressedLatest) > 0 {
 		lines = append(lines, fmt.Sprintf("Still compressed until the next backup: the latest backup of %s.", FormatList(s.CompressedLatest)))
 	}
 	if len(s.CompressedOlder) > 0 {
 		lines = append(lines, fmt.Sprintf("Still compressed until they expire: older backups of %s.", FormatList(s.CompressedOlder)))
-	}
-	if len(lines) > 0 {
-		lines = append(lines, "Restoring a compressed backup requires Posthouse 1.5 or newer.")
 	}
 	return lines
 }

@@ -96,7 +96,7 @@ type OfficeCertificate struct {
 	// certificates.
 	Certificate *Certificate `json:"certificate,omitempty"`
 	File        string       `json:"file,omitempty"` // path of the certificate file specified in the configuration
-	// Expires is the earliest expiry in the chains for the office's host name and the shared one. Older offices omit it.
+	// Expires is the earliest expiry in the chains for the office's host name and the shared one.
 	Expires time.Time `json:"expires,omitzero"`
 }
 
@@ -104,7 +104,7 @@ type OfficeCertificate struct {
 type Certificates struct {
 	// Offices holds the certificate of each office that responded.
 	Offices     []OfficeCertificate `json:"offices"`
-	Outdated    []string            `json:"older,omitempty"`  // offices whose version does not support uploaded certificates
+	Outdated    []string            `json:"older,omitempty"`  // never set; it remains for programs that read it
 	Unreachable []string            `json:"silent,omitempty"` // names of the offices that did not respond
 }
 
@@ -197,7 +197,7 @@ type CertificateAuthority struct {
 	IsDue bool `json:"due,omitempty"`
 	// ReinstallBy is when clients with the previous CA certificate need this one. It is omitted before the first renewal.
 	ReinstallBy time.Time `json:"reinstall_by,omitzero"`
-	// Name is the name under which devices list the CA. Older offices omit it.
+	// Name is the name under which devices list the CA.
 	Name string `json:"name,omitempty"`
 	// ReplacedAt is when this CA replaced another. It is omitted for the company's first CA.
 	ReplacedAt time.Time `json:"replaced_at,omitzero"`

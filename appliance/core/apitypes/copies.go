@@ -15,7 +15,7 @@ type CopyLimit struct {
 	Hours string `json:"hours,omitempty"`
 	// IsActive is true if the limit applies now.
 	IsActive bool `json:"active"`
-	// IgnoredBy lists the offices that run an older version, which does not obey the limit.
+	// IgnoredBy is never set. It remains for programs that read it.
 	IgnoredBy []string `json:"ignored_by,omitempty"`
 }
 

@@ -31,8 +31,8 @@ type DNSRecord struct {
 	// Purpose explains in English what the record is for.
 	Purpose string `json:"why"`
 	// Phase is when to publish the record: "now" (before the cutover, which routes incoming mail to
-	// Posthouse), "change" (at the cutover) or "later" (optional). Older versions omit it, which
-	// means "now". A check moves the records that would affect the current mail server to "change".
+	// Posthouse), "change" (at the cutover) or "later" (optional).
+	// A check moves the records that would affect the current mail server to "change".
 	// Unless State is "ok", "missing" or "wrong", the record may not be safe to publish before the cutover.
 	Phase string `json:"when,omitempty"`
 	// IsProposal is true for the alias of a branch whose users have worked without it so far. Its absence is not a failure.

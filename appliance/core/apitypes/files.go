@@ -25,7 +25,7 @@ type FileImportRequest struct {
 	// merged with the user's existing folders.
 	Folder string `json:"folder,omitempty"`
 	// IsPreview reports what the import would do, and changes nothing. The state then becomes
-	// "previewed", and the uploaded file is kept for an hour. An older office refuses the request.
+	// "previewed", and the uploaded file is kept for an hour.
 	IsPreview bool `json:"preview,omitempty"`
 	// PreviewID is the ID of a preview whose file is to be imported now, without another upload.
 	// The name, size and folder are those of the preview.

@@ -139,7 +139,7 @@ type QuarantinedMessage struct {
 	MessageID string `json:"message"` // ID that identifies the message at all offices, as shown in a trace
 	// From is the envelope sender.
 	From string `json:"from"`
-	// Author is the address in the From header. Offices that run an older version omit it.
+	// Author is the address in the From header.
 	Author string `json:"author,omitempty"`
 	// Recipients lists the envelope recipients.
 	Recipients []string `json:"recipients"`

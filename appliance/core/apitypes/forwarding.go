@@ -20,7 +20,7 @@ type ExternalForwarding struct {
 	// Exempt lists the aliases, groups and mailing lists that have external recipients. They are exempt from the ban on
 	// external forwarding: mail addressed to them is still delivered.
 	Exempt []string `json:"exempt,omitempty"`
-	// Unreachable names the offices that did not respond or run an older version. Their mailboxes
+	// Unreachable names the offices that did not respond. Their mailboxes
 	// are missing from Forwards.
 	Unreachable []string `json:"unreachable,omitempty"`
 }

@@ -79,7 +79,7 @@ type OutageCause string
 
 // The values of OutageCause.
 const (
-	CauseUnknown  OutageCause = "unknown"  // the office is not back yet, or runs an older version
+	CauseUnknown  OutageCause = "unknown"  // the office is not back yet
 	CausePower    OutageCause = "power"    // it stopped without a clean shutdown, as after a power failure or a crash
 	CauseShutdown OutageCause = "shutdown" // it was shut down or restarted
 	CauseLine     OutageCause = "line"     // it kept running, but could not reach the other offices
@@ -141,7 +141,7 @@ type Statistics struct {
 	StepSeconds int64 `json:"step_seconds"`
 	// Intervals cover the period without gaps, oldest first. The last one is not complete yet.
 	Intervals []Interval `json:"intervals"`
-	// Incomplete lists the offices whose latest figures are missing, because they are unreachable or run an older version.
+	// Incomplete lists the offices whose latest figures are missing, because they are unreachable.
 	Incomplete []IncompleteOffice `json:"incomplete,omitempty"`
 	// SampleUntil is set only in a demo. The figures before that time are invented.
 	SampleUntil time.Time `json:"sample_until,omitzero"`

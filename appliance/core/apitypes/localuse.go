@@ -27,7 +27,6 @@ const (
 	UseNoSignIns   LocalUseReason = "no-sign-ins" // none of them has signed in from its network
 	UseNoAddress   LocalUseReason = "no-address"  // its public address is unknown, so a detour cannot be recognized
 	UseUnreachable LocalUseReason = "unreachable" // the office did not respond
-	UseOutdated    LocalUseReason = "outdated"    // the office runs an older version
 )
 
 // LocalUseRequest selects the offices of a LocalUse.
@@ -51,7 +50,7 @@ type OfficeLocalUse struct {
 	Office string `json:"office"`
 	// State is "local", "not-local" or "unknown".
 	State LocalUseState `json:"state"`
-	// Reason is "no-users", "no-sign-ins", "no-address", "unreachable" or "outdated". It is omitted unless State is "unknown".
+	// Reason is "no-users", "no-sign-ins", "no-address" or "unreachable". It is omitted unless State is "unknown".
 	Reason LocalUseReason `json:"reason,omitempty"`
 
 	// LocalUsers is the number of users who connect directly from the office's network.

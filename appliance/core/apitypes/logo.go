@@ -25,6 +25,6 @@ type Logo struct {
 	Height int    `json:"height,omitempty"` // in pixels
 	// Bytes is the size of the PNG image that is served.
 	Bytes int `json:"bytes,omitempty"`
-	// MissingAt lists the offices that are not known to have the image, because they are unreachable or run an older version.
+	// MissingAt lists the offices that are not known to have the image, because they are unreachable.
 	MissingAt []string `json:"missing_at,omitempty"`
 }

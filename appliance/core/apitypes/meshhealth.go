@@ -21,7 +21,7 @@ type OfficeSummary struct {
 	IsGateway bool `json:"gateway,omitempty"`
 	// IsInternetDown is true if the office cannot reach any mail server on the Internet.
 	IsInternetDown bool `json:"internet_down,omitempty"`
-	// AsOf is when the office reported the fields below. It is absent if there is no report, as from an older version.
+	// AsOf is when the office reported the fields below. It is absent if there is no report.
 	AsOf time.Time `json:"as_of,omitzero"`
 	// FreeDiskBytes is the free space on the disk that holds the mail.
 	FreeDiskBytes int64 `json:"free_disk_bytes"`

@@ -140,7 +140,7 @@ type NodeChange struct {
 	// selects the host name that all offices share.
 	ClientName *string `json:"client_name,omitempty"`
 	// Metered marks the line of a branch-only office as billed by volume. The office then has less idle traffic, but its
-	// outages take up to two minutes to be noticed. It requires version 1.5 at all offices.
+	// outages take up to two minutes to be noticed.
 	Metered *bool `json:"metered,omitempty"`
 	// CopyLimit is the highest rate of the office's replicas, backups and other copies, such as "1Mbit",
 	// "500 kbit/s" or "200kB/s". It must be at least 100 kbit/s. "none" or an empty string removes the

@@ -98,7 +98,7 @@ type CompanyPhones struct {
 	Phones []UserPhone `json:"phones"`
 	// Unreachable names the offices whose devices are unknown because they did not respond.
 	Unreachable []string `json:"unreachable,omitempty"`
-	// Outdated names the offices whose devices are unknown because they run a version before 1.5.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated []string `json:"outdated,omitempty"`
 }
 

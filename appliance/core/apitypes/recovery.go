@@ -158,7 +158,7 @@ type DiscardedChange struct {
 	Actor string `json:"actor"`
 	// Description describes the change in English.
 	Description string `json:"what"`
-	// Lines describes the change in English without internal names. Older offices omit it.
+	// Lines describes the change in English without internal names.
 	Lines []string `json:"lines,omitempty"`
 	// ReportedBy names the branch-only office that claims the change. It is empty if the responding office has discarded it.
 	ReportedBy string `json:"reported_by,omitempty"`

@@ -128,7 +128,7 @@ type ReferenceList struct {
 	// References lists the matching settings, sorted by kind and then by the address that they
 	// belong to.
 	References []Reference `json:"references"`
-	// Unreachable names the offices that did not respond or run an older version. References in
+	// Unreachable names the offices that did not respond. References in
 	// their users' mailboxes are missing.
 	Unreachable []string `json:"unreachable,omitempty"`
 }

@@ -27,7 +27,7 @@ type RiskAcceptance struct {
 
 // ReplicaState summarizes the replicas of an office's mailboxes. Normally it is "off", "copying"
 // (an initial copy is not complete) or "replicating". The storing office can cause "interrupted"
-// (it is unreachable or outdated), "no-room" (it lacks disk space) or "unplaced" (there is none).
+// (it is unreachable), "no-room" (it lacks disk space) or "unplaced" (there is none).
 // The hosting office can cause "home-down" (it is unreachable or revoked) or "unknown" (it does not
 // report its replicas). "diverged" means that a replica has changes that its mailbox lacks, as
 // after a restore.
@@ -43,8 +43,7 @@ const (
 	ReplicasCopying ReplicaState = "copying"
 	// ReplicasReplicating means that the replicas are complete and receive new changes.
 	ReplicasReplicating ReplicaState = "replicating"
-	// ReplicasInterrupted means that the office that stores the replicas is unreachable or runs an
-	// older version.
+	// ReplicasInterrupted means that the office that stores the replicas is unreachable.
 	ReplicasInterrupted ReplicaState = "interrupted"
 	// ReplicasNoRoom means that the office that stores the replicas lacks disk space.
 	ReplicasNoRoom ReplicaState = "no-room"
@@ -95,7 +94,7 @@ type ReplicaStatus struct {
 	// TotalBytes is the total size of the mailboxes whose initial copy is in progress.
 	TotalBytes int64 `json:"total_bytes,omitempty"`
 	// FirstCopy is the progress toward complete replicas of all of the office's mailboxes. It is
-	// omitted unless State is "copying", and if the office runs an older version.
+	// omitted unless State is "copying".
 	FirstCopy *CopyProgress `json:"first_copy,omitempty"`
 	// StoredBytes is the size of the replicas at the offices that responded.
 	StoredBytes int64 `json:"stored_bytes"`
@@ -261,7 +260,7 @@ type OfficeReplicas struct {
 	// FirstCopy is the progress toward complete replicas of all of the office's mailboxes. It is
 	// omitted if no initial copy is in progress.
 	FirstCopy *CopyProgress `json:"first_copy,omitempty"`
-	// Waiting counts the office's mail that is in no replica. Versions up to 1.5 omit it.
+	// Waiting counts the office's mail that is in no replica.
 	Waiting *WaitingMail `json:"waiting,omitempty"`
 	// Behind names the offices with automatic failover whose replicas were not current when they last reported to this one.
 	Behind []string `json:"behind,omitempty"`

@@ -29,7 +29,7 @@ type DomainReports struct {
 	Unreadable      int `json:"unreadable"`
 	Unauthenticated int `json:"unauthenticated"` // reports whose mail passed neither DKIM nor SPF for its sender
 	OverLimit       int `json:"over_limit"`      // reports for which there was no room
-	// Unreachable and Outdated name the offices whose reports are missing.
+	// Unreachable names the offices whose reports are missing. Outdated is never set.
 	Unreachable []string    `json:"unreachable,omitempty"`
 	Outdated    []string    `json:"outdated,omitempty"`
 	Advice      DMARCAdvice `json:"advice"`
@@ -170,7 +170,6 @@ func (r DomainReports) Gaps() (out []*phrase.Message) {
 		}
 	}
 	add(len(r.Unreachable), phrase.New("Reports stored at %s are missing, because there was no response.", FormatList(r.Unreachable)))
-	add(len(r.Outdated), phrase.New("An older version, which does not read reports, runs at %s.", FormatList(r.Outdated)))
 	add(r.Unreadable, phrase.New("Unreadable or outdated reports, left in the postmaster's mailbox: %d.", r.Unreadable))
 	add(r.Unauthenticated, phrase.New("Reports ignored because their sender was not authenticated: %d.", r.Unauthenticated))
 	add(r.OverLimit, phrase.New("Reports ignored because the storage limit was reached: %d.", r.OverLimit))

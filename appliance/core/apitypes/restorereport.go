@@ -81,7 +81,7 @@ func (l ReviewedList) Describe() string {
 type RestoreReportList struct {
 	// Reports lists the reports, sorted by office name.
 	Reports []RestoreReport `json:"reports"`
-	// Unreachable names the offices that did not respond or run an older version.
+	// Unreachable names the offices that did not respond.
 	Unreachable []string `json:"unreachable,omitempty"`
 }
 

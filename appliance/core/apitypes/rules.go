@@ -49,8 +49,7 @@ func (r MailRules) RepliesTo(group string) bool {
 }
 
 // MailRulesChange updates a user's MailRules. Omitted (nil) fields are left unchanged, and an empty
-// string turns a setting off. Offices that run an older version reject the fields "from",
-// "vacation_colleagues", "vacation_to", "calendar_only" and "signature".
+// string turns a setting off.
 type MailRulesChange struct {
 	// Address is the user's email address.
 	Address string `json:"address"`
@@ -95,8 +94,7 @@ type RuleSummary struct {
 	CanPauseForwarding bool `json:"can_pause_forwarding,omitempty"`
 	// Office is the name of the user's home office.
 	Office string `json:"office,omitempty"`
-	// Outdated is true if the user's home office runs a version that is too old to report or pause
-	// mail rules. The user's rules are then unknown.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated bool `json:"outdated,omitempty"`
 	// Unreachable is true if the home office did not respond. The user's rules are then unknown.
 	Unreachable bool `json:"unreachable,omitempty"`
@@ -105,7 +103,6 @@ type RuleSummary struct {
 // DescribeDisabling is like DescribePause, but also covers the forwarding of all mail, which an offboarding would replace.
 func (s RuleSummary) DescribeDisabling() []string {
 	switch {
-	case s.Outdated:
 	case s.Unreachable:
 		return []string{"The office " + s.Office + " is unreachable. The user's rules and external forwarding " +
 			"will be paused when it reconnects, unless it runs an older version of Posthouse."}
@@ -122,9 +119,6 @@ func (s RuleSummary) DescribeDisabling() []string {
 // disabled. It returns nil if there are no rules.
 func (s RuleSummary) DescribePause() []string {
 	switch {
-	case s.Outdated:
-		return []string{"The office " + s.Office +
-			" runs an older version of Posthouse, so this user's rules, if any, keep forwarding mail until you update that office."}
 	case s.Unreachable:
 		return []string{"The office " + s.Office + " is unreachable, so the user's rules cannot be listed.",
 			"The rules will be paused when the office reconnects, unless it runs an older version of Posthouse."}

@@ -75,7 +75,7 @@ type AccountReview struct {
 	IsHomeMissing bool `json:"home_missing,omitempty"`
 	// Unconfirmed names the offices that did not respond, or have not finished securing the account. They do so by themselves.
 	Unconfirmed []string `json:"unconfirmed,omitempty"`
-	// Outdated names the offices whose version only blocks sign-in. They do the rest after their update.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated []string `json:"outdated,omitempty"`
 }
 

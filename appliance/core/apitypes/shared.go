@@ -23,7 +23,7 @@ type SharedFolder struct {
 	Writers []string `json:"writers"`
 	// Readers lists the addresses of the users and groups that have read-only access.
 	Readers []string `json:"readers"`
-	// Outdated lists the offices that must be updated before their users can see the folder.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated []string `json:"outdated,omitempty"`
 }
 

@@ -136,7 +136,7 @@ type SignInList struct {
 	NextPage string `json:"next_page,omitempty"`
 	// Unreachable names the offices that did not respond. Their entries are missing.
 	Unreachable []string `json:"unreachable,omitempty"`
-	// Outdated names the offices that run an older version, which keeps no history.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated []string `json:"outdated,omitempty"`
 }
 

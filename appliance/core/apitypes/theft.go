@@ -43,12 +43,12 @@ type TheftReport struct {
 	Bucket string `json:"bucket,omitempty"`
 	// Webhook is the host of the alert webhook whose URL was stored on the machine. It is omitted if there is none.
 	Webhook string `json:"webhook,omitempty"`
-	// Secrets lists the passwords and keys that an administrator must deal with, including those above. Older versions omit it.
+	// Secrets lists the passwords and keys that an administrator must deal with, including those above.
 	Secrets []ExposedSecret `json:"secrets,omitempty"`
 	// IsBackupKeyUnconfirmed is true until an administrator confirms or replaces the backup key, which the thief may have set.
 	IsBackupKeyUnconfirmed bool `json:"backup_key_unconfirmed,omitempty"`
 	// Changes lists what was done through the office before its revocation. It is omitted until the theft is reported, and by
-	// branch-only offices and older versions.
+	// branch-only offices.
 	Changes *RecentChanges `json:"changes,omitempty"`
 }
 
@@ -120,9 +120,7 @@ func (d DiskContents) Describe() (lines []string) {
 
 // Describe returns sentences that state which data was on the stolen machine and what must be done.
 func (t *TheftReport) Describe() (lines []string) {
-	disk := t.Disk
-	disk.Mailboxes = max(disk.Mailboxes, t.Mailboxes) // an older office reports no Disk
-	lines = disk.Describe()
+	lines = t.Disk.Describe()
 	if t.WasCandidate {
 		lines = append(lines, "The office was a master candidate, so the DKIM keys, the key for second factors and the shared certificate "+
 			"are replaced. You must publish the new DKIM records in DNS.")
@@ -147,9 +145,6 @@ func (t *TheftReport) Describe() (lines []string) {
 	}
 	if t.WasCandidate {
 		lines = append(lines, "Check the administrators, access rules and other security settings for changes that the thief made.")
-		if len(t.Secrets) == 0 { // an older office does not report whether it is used
-			lines = append(lines, "If you use single sign-on, replace its client secret.")
-		}
 	}
 	for _, name := range t.RetiredNames {
 		lines = append(lines, fmt.Sprintf("The thief has a key for %s, so that name is retired. Remove it from the public and the local DNS, "+
@@ -158,7 +153,7 @@ func (t *TheftReport) Describe() (lines []string) {
 	for _, d := range t.Directories {
 		lines = append(lines, fmt.Sprintf("Passwords of users from the directory %s can only be changed in that directory.", d))
 	}
-	for _, secret := range t.AllSecrets() {
+	for _, secret := range t.Secrets {
 		lines = append(lines, secret.Advice)
 	}
 	return lines

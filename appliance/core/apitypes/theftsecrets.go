@@ -36,7 +36,7 @@ const (
 	SecretCalendarURLs         = "calendar-urls"          // the URLs of users' calendar subscriptions
 )
 
-// Advice that several secrets share, or that AllSecrets needs for the report of an older office.
+// Advice that several secrets share.
 const (
 	BucketAdvice = "The thief can delete the backups in %s. " +
 		"Revoke the bucket's access key at the provider now, and enter a new one in Posthouse."
@@ -76,23 +76,4 @@ func secretAdvice(kind, name string) *phrase.Message {
 		return phrase.New("Ask the users whose mailboxes were on the disk to reset the private URLs of their subscribed calendars.")
 	}
 	panic("unknown kind of secret: " + kind)
-}
-
-// AllSecrets returns Secrets or, for a report from an older office, the secrets that its other fields name.
-func (t TheftReport) AllSecrets() (out []ExposedSecret) {
-	if len(t.Secrets) > 0 {
-		return t.Secrets
-	}
-	add := func(kind string, names ...string) {
-		for _, name := range names {
-			if name != "" {
-				out = append(out, NewExposedSecret(kind, name))
-			}
-		}
-	}
-	add(SecretBucket, t.Bucket)
-	add(SecretSmarthost, t.Smarthost)
-	add(SecretSmarthost, t.RouteHosts...)
-	add(SecretWebhook, t.Webhook)
-	return out
 }

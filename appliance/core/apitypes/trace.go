@@ -50,7 +50,7 @@ type Trace struct {
 	// Messages lists the matching messages, newest first.
 	Messages    []TracedMessage `json:"messages"`
 	Unreachable []string        `json:"silent,omitempty"` // names of the offices that did not respond
-	// Outdated names the offices whose version does not record the From header, and filters only its newest 100 matches.
+	// Outdated is never set. It remains for programs that read it.
 	Outdated []string  `json:"outdated,omitempty"`
 	Since    time.Time `json:"since,omitzero"` // start of the period that was searched
 	// IsLimited is true if an office has more than 100 matches and returned only the newest.

@@ -23,7 +23,7 @@ type Updates struct {
 	// Stopped explains why the last rollout, an update of all offices in turn, ended early. It is
 	// omitted if the rollout was not interrupted.
 	Stopped *RolloutFailure `json:"stopped,omitempty"`
-	// Finalization is omitted until an administrator has finalized the update.
+	// Finalization is omitted until the master has raised the limits.
 	Finalization *Finalization `json:"finalization,omitempty"`
 	// File is the uploaded update file. It is omitted if there is none.
 	File *UpdateFile `json:"file,omitempty"`
@@ -52,9 +52,9 @@ type UpdateChunk struct {
 	IsLast bool `json:"last,omitempty"`
 }
 
-// Finalization describes a finalized update, after which no office can run version 1.3 or earlier.
+// Finalization describes the raised limits of a company.
 type Finalization struct {
-	// At is when the update was finalized.
+	// At is when the limits were raised.
 	At time.Time `json:"at"`
 	// MaxValues is how many values the company's settings can now contain.
 	MaxValues int `json:"max_values"`
@@ -99,7 +99,7 @@ type OfficeUpdate struct {
 	// is omitted if the office is healthy.
 	Problem string `json:"trouble,omitempty"`
 	// File is "arriving" while the office copies or verifies the update file, "refused" if it cannot use
-	// the file, and otherwise "settled". Text has the details. Versions before 1.5 omit it.
+	// the file, and otherwise "settled". Text has the details.
 	File string `json:"file,omitempty"`
 }
 

@@ -4,7 +4,7 @@ package apitypes
 type UserDetails struct {
 	User
 	// MessageCount is the number of messages in the mailbox. It is omitted if the home office does
-	// not respond or runs an older version.
+	// not respond.
 	MessageCount *int64 `json:"messages,omitempty"`
 	// EffectiveQuota is the quota that applies, in bytes: the user's own or else the company's
 	// default. It is omitted if there is no limit.

@@ -9,7 +9,7 @@ import (
 
 func TestPausedRulesAreTranslated(t *testing.T) {
 	for _, s := range []apitypes.RuleSummary{{Count: 1}, {Count: 2, ForwardsTo: []string{"a@example.org", "b@example.org"}},
-		{Office: "praha", Outdated: true}, {Office: "praha", Unreachable: true}} {
+		{Office: "praha", Unreachable: true}} {
 		if len(s.DescribePause()) == 0 {
 			t.Errorf("%+v is not described", s)
 		}

@@ -25,7 +25,7 @@ type Updater struct {
 
 // Update proposes the command that build derives from the state, on the condition that the data that the command
 // overwrites (see domain.Machine.Fingerprint) is still what build saw. Otherwise it calls build again, so build must
-// have no other effects. An older master applies the command without the condition.
+// have no other effects.
 //
 // build returns a nil Body if there is nothing to change. That answer, or an error, is final only once this office has
 // caught up with the master. Check input that does not depend on the state before calling Update, which saves that wait.

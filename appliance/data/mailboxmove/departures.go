@@ -295,7 +295,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	round := func(c *move.Conn) (sentBytes int64, err error) {
 		setPhase(ctx, "send")
 		v.set(j, func(m *apitypes.Move) { before = *m })
-		_, err = move.Send(copying, v.deps(), c, j.box, false, tell)
+		err = move.Send(copying, v.deps(), c, j.box, false, tell)
 		v.set(j, func(m *apitypes.Move) { sentBytes = m.Bytes - before.Bytes })
 		return sentBytes, err
 	}
@@ -403,7 +403,7 @@ func (v *Mover) switchHome(
 	if err = v.hold(limited, j.box); err == nil {
 		if err = v.note(limited, j.box, &d); err == nil { // writes that began before the hold are in the log now
 			err = panics.Catch(v.Log, "mailbox move", func() error { // the mailbox must not stay held
-				_, err := move.Send(limited, v.deps(), c, j.box, true, tell)
+				err := move.Send(limited, v.deps(), c, j.box, true, tell)
 				return err
 			})
 		}

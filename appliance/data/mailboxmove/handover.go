@@ -204,7 +204,7 @@ func (v *Mover) copyDeleted(ctx context.Context, u *domain.User, to mesh.NodeID)
 		return err
 	}
 	for _, last := range []bool{false, true} {
-		if _, err := move.Send(ctx, v.deps(), c, u.Mailbox, last, func(int, int64, int64) {}); err != nil {
+		if err := move.Send(ctx, v.deps(), c, u.Mailbox, last, func(int, int64, int64) {}); err != nil {
 			return err
 		}
 	}

@@ -11,10 +11,6 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// RequiredLevel is the feature level (domain.Level) that every office's software must support before
-// replicas can be turned on.
-const RequiredLevel = 2
-
 var (
 	// EnabledKey is "on" while replicas are on.
 	EnabledKey = setting.Key[string]{Name: "replicas", Codec: setting.Text,

@@ -9,7 +9,7 @@ import (
 )
 
 // PutSwitch adds a change of the POP3 or LDAP setting to the values of a command, unless isOn is nil.
-func PutSwitch(_ *domain.Machine, key setting.Key[bool], isOn *bool, values map[string]string) error {
+func PutSwitch(key setting.Key[bool], isOn *bool, values map[string]string) error {
 	if isOn == nil {
 		return nil
 	}

@@ -18,7 +18,6 @@ import (
 	"posthouse/appliance/users/authproxy"
 	"posthouse/appliance/users/login"
 	"posthouse/appliance/users/passwords"
-	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/link"
 	"posthouse/transport/smtpd"
@@ -32,7 +31,7 @@ var GreetingDelay = setting.Key[int]{Name: "greeting-delay", Codec: setting.Int(
 	Label: setting.Label{Name: "SMTP greeting delay", Show: func(seconds string) string { return seconds + " s" }}}
 
 // ChangeGreetingDelay adds a new delay to changes, unless seconds is nil.
-func ChangeGreetingDelay(_ *domain.Machine, seconds *int, changes map[string]string) error {
+func ChangeGreetingDelay(seconds *int, changes map[string]string) error {
 	if seconds == nil {
 		return nil
 	}

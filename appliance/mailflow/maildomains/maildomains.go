@@ -185,7 +185,7 @@ func (ds *Domains) settingsFor(x *domain.Domain, r apitypes.DomainChange) (map[s
 	if r.OutgoingLimit != nil {
 		sizelimit.DomainKey(x.ID).MustPut(values, max(*r.OutgoingLimit, 0))
 	}
-	return values, sizelimit.Validate(ds.state, r.OutgoingLimit)
+	return values, sizelimit.Validate(r.OutgoingLimit)
 }
 
 func withoutAlias(x domain.Domain, name string) domain.Domain {

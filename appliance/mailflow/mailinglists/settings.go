@@ -39,8 +39,6 @@ const (
 )
 
 const (
-	// RequiredLevel is the domain.Level from which an office sends posts and adds unsubscribe links.
-	RequiredLevel = 4
 	// MaxPrefixRunes is the maximum length of List.SubjectPrefix.
 	MaxPrefixRunes = 40
 )

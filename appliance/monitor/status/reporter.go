@@ -25,7 +25,7 @@ var seenByAll = map[string]bool{
 	alerts.OfficeIsolated:       true,
 	alerts.DiskFull:             true,
 	alerts.DiskHung:             true,
-	alerts.OfficeDowngraded:     true,
+	alerts.OfficeTooOld:         true,
 	alerts.OfficeRevoked:        true,
 	alerts.OfficeUnverified:     true,
 	alerts.Twins:                true,

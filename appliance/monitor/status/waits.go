@@ -119,7 +119,7 @@ func (o *Monitor) lateFor(ctx context.Context, r queue.DestRow, full map[mesh.Ma
 func (o *Monitor) waitConditions(w *waits, now time.Time, add func(alerts.Condition)) {
 	for _, m := range o.h.Offices.View().Members {
 		l, ok := w.late[m.ID]
-		hasOwnCondition := o.d.IsDiskFull(m.ID) || o.d.Cluster.Peers.IsDiskHung(m.ID) || o.d.Cluster.Peers.IsDowngraded(m.ID)
+		hasOwnCondition := o.d.IsDiskFull(m.ID) || o.d.Cluster.Peers.IsDiskHung(m.ID) || o.d.Cluster.Peers.IsTooOld(m.ID)
 		if !ok || hasOwnCondition {
 			continue
 		}

@@ -16,7 +16,7 @@ import (
 const heartbeatInterval = time.Minute
 
 // heartbeatSecret holds the URL that the master candidates call while they can accept mail.
-var heartbeatSecret = setting.Secret{Name: "alerts.heartbeat", Level: 6, Label: setting.Label{Name: "heartbeat URL"},
+var heartbeatSecret = setting.Secret{Name: "alerts.heartbeat", Label: setting.Label{Name: "heartbeat URL"},
 	AfterTheft: setting.Advice{Text: "Replace the heartbeat URL at %s, and enter the new one in Posthouse.", Subject: receiver}}
 
 // heartbeat tells an outside monitor that the company still receives mail. It ignores the alerts: they have their own

@@ -29,7 +29,7 @@ var urlSecret = setting.Secret{Name: "alerts.webhook", Label: setting.Label{Name
 	AfterTheft: setting.Advice{Kind: apitypes.SecretWebhook, Text: apitypes.WebhookAdvice, Subject: receiver}}
 
 // formatSetting holds the format of the webhook's calls. If it is absent, the URL decides.
-var formatSetting = setting.Key[string]{Name: "alerts.webhook-format", Codec: setting.Text, Level: 6,
+var formatSetting = setting.Key[string]{Name: "alerts.webhook-format", Codec: setting.Text,
 	Label: setting.Label{Name: "webhook format"}}
 
 // Declared lists what the package stores in the domain state.

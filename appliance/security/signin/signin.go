@@ -6,10 +6,8 @@ import (
 	"errors"
 	"net/netip"
 
-	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
 
 // Method is how a client authenticates in the first step of a sign-in. Its values are written to
@@ -92,32 +90,3 @@ var (
 	// ErrWrongFactor means that the client presented an incorrect code or passkey.
 	ErrWrongFactor = errors.New("incorrect second factor")
 )
-
-// RequiredLevel is the software feature level (see domain.Level) that an office needs for the
-// sign-in security features. These are app passwords, two-factor authentication, single sign-on,
-// "Sign out everywhere", access rules and the ban on external forwarding.
-const RequiredLevel = 3
-
-// CheckLevel returns an error that names the offices whose software is too old for the sign-in
-// security features (see RequiredLevel), or nil if there are none.
-func CheckLevel(state *domain.Machine) error {
-	return officelevel.Require(state.Members(), RequiredLevel, "security.older")
-}
-
-// POP3AndLDAPLevel is the software feature level (see domain.Level) that an office needs to run the
-// POP3 and LDAP listeners.
-const POP3AndLDAPLevel = 4
-
-// CheckListenerLevel returns an error that names the offices whose software is too old for POP3 and
-// LDAP (see POP3AndLDAPLevel), or nil if there are none.
-func CheckListenerLevel(state *domain.Machine) error {
-	return officelevel.Require(state.Members(), POP3AndLDAPLevel, "security.older")
-}
-
-// ActiveSyncLevel is the software feature level (see domain.Level) from which an office knows ActiveSync.
-const ActiveSyncLevel = 6
-
-// CheckActiveSyncLevel returns an error that names the offices below ActiveSyncLevel, or nil if there are none.
-func CheckActiveSyncLevel(state *domain.Machine) error {
-	return officelevel.Require(state.Members(), ActiveSyncLevel, "security.older")
-}

@@ -153,8 +153,7 @@ var PushDevices = setting.Attribute{Name: "push.device.", Label: setting.Label{N
 const devicesRemoved = "To make room in the account's settings, notifications were turned off on some of the user's devices."
 
 // MakeRoom adds to changes the removal of as many notification devices as is needed for them to fit a user's
-// attributes. All other attributes together stay within the limit, so that is always enough, unless a newer
-// version has added more.
+// attributes. All other attributes together stay within the limit, so that is always enough.
 func MakeRoom(state *domain.Machine, u *domain.User, changes map[string]string) (removed int, fits bool) {
 	limit := state.Limits().Attributes
 	stored := maps.Collect(setting.EveryAttribute(u))

@@ -13,7 +13,7 @@ import (
 )
 
 // SecuredAttribute holds the SecuringOrder of a hijacked account as JSON, until an administrator closes the review.
-var SecuredAttribute = setting.Attribute{Name: "secured", Level: 8,
+var SecuredAttribute = setting.Attribute{Name: "secured",
 	Label: setting.Label{Name: "account review", IsPrivate: true, Sentences: map[string]string{
 		"set": "Secured the account of %s", "*": "Secured the account of %s", "none": "Closed the review of the account of %s"}}}
 

@@ -144,7 +144,7 @@ func (acc *Accounts) CreateUser(ctx context.Context, r apitypes.UserChange) (api
 		u.Home = a.Office
 	}
 	if err := cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), acc.mayTake(ctx, r.Address),
-		sizelimit.Validate(acc.state, r.OutgoingLimit)); err != nil {
+		sizelimit.Validate(r.OutgoingLimit)); err != nil {
 		return apitypes.User{}, err
 	}
 	if r.OutgoingLimit != nil && *r.OutgoingLimit != 0 {
@@ -236,7 +236,7 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 		err = acc.mayTake(ctx, *r.NewAddress)
 	}
 	if err == nil {
-		err = cmp.Or(ValidateQuota(r.Quota), sizelimit.Validate(acc.state, r.OutgoingLimit))
+		err = cmp.Or(ValidateQuota(r.Quota), sizelimit.Validate(r.OutgoingLimit))
 	}
 	if err == nil && r.Password != nil {
 		_, err = acc.DescribePasswordReset(ctx, u)

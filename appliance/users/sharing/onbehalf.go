@@ -14,7 +14,7 @@ import (
 
 var (
 	// OnBehalfAttribute lists the IDs of the users who may send on behalf of a user, separated by commas.
-	OnBehalfAttribute = setting.Attribute{Name: "shared.on-behalf", Level: 7,
+	OnBehalfAttribute = setting.Attribute{Name: "shared.on-behalf",
 		Label: setting.Label{Name: "permissions to send on behalf", Show: showMembers}}
 	// IsOnBehalfOff forbids sending on behalf of a colleague. The users' permissions stay stored.
 	IsOnBehalfOff = setting.Key[bool]{Name: "send-on-behalf", Codec: setting.Flag("off"),

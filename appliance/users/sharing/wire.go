@@ -30,21 +30,6 @@ func Dial(ctx context.Context, roundTripper http.RoundTripper, path string, mail
 	return api.Upgrade(ctx, roundTripper, path+mailbox.String(), protocol)
 }
 
-// SupportsFolders reports whether an office supports shared folders. An unreachable office is
-// assumed to support them.
-func SupportsFolders(ctx context.Context, roundTripper http.RoundTripper) bool {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+FoldersPath, nil)
-	if err != nil {
-		return true
-	}
-	a, err := roundTripper.RoundTrip(r)
-	if err != nil {
-		return true
-	}
-	a.Body.Close()
-	return a.StatusCode != http.StatusNotFound
-}
-
 // Handler returns the HTTP handler that accepts the IMAP sessions that other offices open at path
 // with Dial. For each request, it calls serve with the user in the context. To accept the session,
 // serve returns a function that takes over the connection; to reject it, serve returns an error.

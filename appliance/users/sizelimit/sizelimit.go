@@ -69,7 +69,7 @@ func Effective(state *domain.Machine, u *domain.User) int64 {
 }
 
 // Validate returns an error if a limit may not be set. It accepts nil.
-func Validate(_ *domain.Machine, limit *int64) error {
+func Validate(limit *int64) error {
 	switch {
 	case limit == nil || *limit == 0 || *limit == apitypes.NoOutgoingLimit:
 		return nil

@@ -96,17 +96,16 @@ func TestRefusalNamesBothSizesInEveryLanguage(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	o := parttest.NewOffice(t)
-	if err := Validate(o.State, new(int64(mb))); err != nil {
+	if err := Validate(new(int64(mb))); err != nil {
 		t.Error(err)
 	}
 	for limit, want := range map[int64]string{mb - 1: "at least 1 MB", -2: "at least 1 MB"} {
-		if err := Validate(o.State, &limit); err == nil || !strings.Contains(err.Error(), want) {
+		if err := Validate(&limit); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d: got %v, want %q", limit, err, want)
 		}
 	}
 	for _, limit := range []int64{0, apitypes.NoOutgoingLimit} {
-		if err := Validate(o.State, &limit); err != nil {
+		if err := Validate(&limit); err != nil {
 			t.Errorf("cannot remove a limit with %d: %v", limit, err)
 		}
 	}

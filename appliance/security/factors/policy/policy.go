@@ -24,8 +24,6 @@ type Deps struct {
 	Accounts *accounts.Accounts
 	// Gate applies the access rules to the administrator who lets an office join.
 	Gate *signin.Gate
-	// HasAccessRules and IsForwardingForbidden report features that an office below signin.RequiredLevel would not enforce.
-	HasAccessRules, IsForwardingForbidden func() bool
 	// Edit changes an account's credentials, such as its app passwords and second factors. The
 	// master office applies the change.
 	Edit func(context.Context, credentials.Account, credentials.Change) error

@@ -64,8 +64,7 @@ func newFixture(t *testing.T) *fixture {
 	f.do(&domain.CreateAdmin{Admin: domain.Admin{ID: f.karla.ID, Name: "karla", Verifier: verifier}})
 	f.do(&domain.DeleteAdmin{ID: hq.AdminID})
 	f.Accounts = accounts.New(hq.Host(), accounts.Deps{})
-	no := func() bool { return false }
-	f.s = New(hq.Host(), Deps{Accounts: f.Accounts, Edit: f.edit, HasAccessRules: no, IsForwardingForbidden: no,
+	f.s = New(hq.Host(), Deps{Accounts: f.Accounts, Edit: f.edit,
 		EnrollmentURL: func(*domain.User) string { return "https://hq/me/two-factor" },
 		SendMail: func(_ context.Context, _ transport.MessageID, to *domain.User, subject, text string) error {
 			f.checkTranslated(append(strings.Split(text, "\n"), subject)...)
@@ -171,16 +170,6 @@ func TestRequiredAfterExternalAdmitsNoPasswordFromOutside(t *testing.T) {
 			inside != signin.ShouldEnroll {
 			t.Errorf("step %d: outside %v, inside %v", step, outside, inside)
 		}
-	}
-}
-
-func TestOlderOffice(t *testing.T) {
-	f := newFixture(t)
-	if err := errors.Join(f.s.CheckOffice("plzen", 2), f.set("external", nil), f.s.CheckOffice("plzen", 3)); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.s.CheckOffice("plzen", 2); err == nil {
-		t.Error("an older office may join")
 	}
 }
 
