@@ -82,11 +82,18 @@ func isTemporary(err error) bool {
 }
 
 // forgetDeparted drops what is known about mailboxes that have left. In the first round after a start, it also skips the settled
-// orders, unless the office has lost data since.
+// orders that this office still confirms, unless it has lost data since. A rollback to 1.6 withdraws the confirmation.
 func (s *Service) forgetDeparted(hosted []*domain.User, all orders) error {
 	lastLoss, err := s.h.Store.Rows().Epoch()
 	if err != nil {
 		return err
+	}
+	isSkipped := map[string]bool{}
+	for _, o := range all {
+		if !s.hasRun && o.IsSettled && int64(lastLoss) < o.At {
+			p, _ := s.progressAt(s.h.Offices.Self(), &o)
+			isSkipped[o.ID] = p.IsDone
+		}
 	}
 
 	s.mu.Lock()
@@ -96,8 +103,7 @@ func (s *Service) forgetDeparted(hosted []*domain.User, all orders) error {
 		known := map[string]bool{}
 		for _, o := range all {
 			isApplied, isKnown := s.applied[u.Mailbox][o.key()]
-			isSkipped := !isKnown && !s.hasRun && o.IsSettled && int64(lastLoss) < o.At
-			known[o.key()] = isApplied || isSkipped
+			known[o.key()] = isApplied || !isKnown && isSkipped[o.ID]
 		}
 		applied[u.Mailbox] = known
 	}

@@ -72,7 +72,7 @@ func (s *Service) findHidden(m mesh.MailboxID) (none hiddenInReplica, err error)
 	s.mu.Lock()
 	known := s.replicas[m]
 	s.mu.Unlock()
-	result := hiddenInReplica{orders: current.text, additions: additions(box)}
+	result := hiddenInReplica{orders: current.version, additions: additions(box)}
 	if known.orders == result.orders && known.additions == result.additions {
 		return known, nil
 	}

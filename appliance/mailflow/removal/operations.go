@@ -2,14 +2,13 @@ package removal
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mailstore/mime"
 )
 
@@ -103,13 +102,20 @@ func (s *Service) remove(ctx context.Context, r apitypes.MessageRemovalRequest) 
 	if err != nil {
 		return none, err
 	}
-	var id [4]byte
-	if _, err := io.ReadFull(s.h.Env.Random, id[:]); err != nil {
+	o, isNew, err := s.placeOrder(ctx, &found)
+	if err != nil {
 		return none, err
 	}
 
+	if isNew {
+		s.audit(ctx, fmt.Sprintf("Removed “%s” from %s from all mailboxes (removal %s)", o.Subject, mime.QuoteName(o.Sender), o.ID))
+	}
+	return s.awaitOffices(ctx, &o), nil
+}
+
+// placeOrder stores an order for the messages that none covers yet. If there are none, it returns the first message's order.
+func (s *Service) placeOrder(ctx context.Context, found *apitypes.RemovalPreview) (o order, isNew bool, err error) {
 	blank := order{
-		ID:        hex.EncodeToString(id[:]),
 		At:        s.h.Now().Unix(),
 		By:        s.h.Company.ActorName(ctx),
 		Sender:    found.Search.Sender,
@@ -118,28 +124,23 @@ func (s *Service) remove(ctx context.Context, r apitypes.MessageRemovalRequest) 
 		FirstDate: found.Search.Since.Unix(),
 		LastDate:  found.Search.Until.Unix() - 1,
 	}
-	var o order
-	err = ordersKey.Update(ctx, s.h.Company, func(all *orders) error {
+	err = setting.Edit(ctx, s.h.Company, func(changes map[string]string) error {
 		o = blank
+		obeyed := s.obeyedEverywhere()
 		for _, m := range found.Messages {
-			if all.covering(m) == nil {
+			if obeyed.covering(m) == nil {
 				o.include(m)
 			}
 		}
-		if len(o.Contents) == 0 {
-			o = *all.covering(found.Messages[0])
+
+		isNew = len(o.Contents) > 0
+		if !isNew {
+			o = *obeyed.covering(found.Messages[0])
 			return nil
 		}
-		return all.add(o)
+		return s.add(changes, &o)
 	})
-	if err != nil {
-		return none, err
-	}
-
-	if o.ID == blank.ID {
-		s.audit(ctx, fmt.Sprintf("Removed “%s” from %s from all mailboxes (removal %s)", o.Subject, mime.QuoteName(o.Sender), o.ID))
-	}
-	return s.awaitOffices(ctx, &o), nil
+	return o, isNew, err
 }
 
 // audit records an order that is already stored. If that fails, the log shows the change of the setting instead.
@@ -171,9 +172,10 @@ func (s *Service) awaitOffices(ctx context.Context, o *order) apitypes.MessageRe
 	}
 }
 
-// findUndoable returns the element of all that can be undone under an ID.
-func (s *Service) findUndoable(all orders, id string) (*order, error) {
-	i := slices.IndexFunc(all, func(o order) bool { return o.ID == id })
+// findUndoable returns a copy of the order that can be undone under an ID.
+func (s *Service) findUndoable(id string) (*order, error) {
+	all := s.orders().all
+	i := all.index(id)
 	switch {
 	case i < 0:
 		return nil, apitypes.Errorf(apitypes.NotFound, "removal.unknown", "There is no removal %s.", id)
@@ -183,14 +185,14 @@ func (s *Service) findUndoable(all orders, id string) (*order, error) {
 		return nil, apitypes.Errorf(apitypes.Conflict, "removal.expired", "A removal can be undone for only 14 days.").
 			WithNext("If the archive is on, it still has the message.")
 	}
-	return &all[i], nil
+	return new(all[i]), nil
 }
 
 func (s *Service) confirmUndo(_ context.Context, ref apitypes.MessageRemovalRef) (apitypes.Confirmation, error) {
 	if err := s.checkCanOrder(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	o, err := s.findUndoable(s.orders().all, ref.ID)
+	o, err := s.findUndoable(ref.ID)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
@@ -212,12 +214,13 @@ func (s *Service) undo(ctx context.Context, ref apitypes.MessageRemovalRef) (non
 		return none, err
 	}
 	var o *order
-	err = ordersKey.Update(ctx, s.h.Company, func(all *orders) (err error) {
-		o, err = s.findUndoable(*all, ref.ID)
-		if err == nil {
-			o.IsUndone = true
+	err = setting.Edit(ctx, s.h.Company, func(changes map[string]string) (err error) {
+		o, err = s.findUndoable(ref.ID)
+		if err != nil {
+			return err
 		}
-		return err
+		o.IsUndone = true
+		return s.put(changes, o)
 	})
 	if err != nil {
 		return none, err

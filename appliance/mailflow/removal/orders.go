@@ -3,7 +3,6 @@ package removal
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -14,19 +13,12 @@ import (
 )
 
 const (
-	// level is the domain.Level from which an office carries out orders.
-	level = 8
-
 	undoPeriod = apitypes.RemovalUndoDays * day
 	// settleAge is the age from which an order that all offices have confirmed is settled.
 	settleAge = 30 * day
 	// lifetime exceeds the 12 months for which restore points are kept by default.
 	lifetime = 400 * day
 )
-
-// ordersKey holds the orders to remove messages, oldest first, as JSON.
-var ordersKey = setting.Key[orders]{Name: "message-removals.", Codec: setting.JSON[orders](), Pieces: setting.Numbered(8), Level: level,
-	Label: setting.Label{Name: "removed messages", IsSecondary: true, IsPrivate: true}}
 
 // order names the messages to remove. Times are Unix seconds.
 type order struct {
@@ -44,7 +36,11 @@ type order struct {
 	IsUndone  bool  `json:"undone,omitempty"`
 	// IsSettled means that only newly stored messages are still compared with the order.
 	IsSettled bool `json:"settled,omitempty"`
+	// Number sorts the orders of one second. It is 0 for those in sharedKey.
+	Number int `json:"number,omitempty"`
 }
+
+func (o *order) isShared() bool { return o.Number == 0 }
 
 // key changes when the offices have to act again.
 func (o *order) key() string {
@@ -91,15 +87,21 @@ func (all orders) where(keep func(order) bool) orders {
 	return slices.DeleteFunc(slices.Clone(all), func(o order) bool { return !keep(o) })
 }
 
+// index returns the position of the order with an ID, or -1.
+func (all orders) index(id string) int {
+	return slices.IndexFunc(all, func(o order) bool { return o.ID == id })
+}
+
 // open returns the orders that are not settled.
 func (all orders) open() orders { return all.where(func(o order) bool { return !o.IsSettled }) }
 
 // covering returns an order that is not undone and covers all copies of a previewed message, or nil.
 func (all orders) covering(m apitypes.FoundMessage) *order {
-	for _, o := range all {
+	for i := range all {
+		o := &all[i]
 		isMissed := func(c apitypes.FoundCopy) bool { return !o.coversTime(c.Received, c.Date) }
 		if !o.IsUndone && slices.Contains(o.Contents, m.Content) && !slices.ContainsFunc(m.Copies, isMissed) {
-			return &o
+			return o
 		}
 	}
 	return nil
@@ -127,63 +129,35 @@ func (all orders) matching(structure *mime.Structure, body transport.Body, recei
 	return all.where(func(o order) bool { return o.matches(m, received) }), m, nil
 }
 
-// decodedOrders saves every delivery the decoding of the setting.
-type decodedOrders struct {
-	text        string
-	all, active orders
+// aged returns an order as it should be stored now, and whether it has expired. Only one that every office has confirmed ages.
+func (s *Service) aged(o order) (_ order, isExpired bool) {
+	age := s.h.TrustedNow().Sub(time.Unix(o.At, 0))
+	o.IsSettled = o.IsSettled || age > settleAge && s.describe(&o).IsComplete()
+	return o, o.IsSettled && (o.IsUndone || age > lifetime)
 }
 
-func (s *Service) orders() *decodedOrders {
-	state := setting.Snapshot(s.h.Company.State())
-	text := ordersKey.Text(state)
-	if known := s.decoded.Load(); known != nil && known.text == text {
-		return known
-	}
-
-	current := &decodedOrders{text: text, all: ordersKey.Get(state)}
-	current.active = current.all.where(func(o order) bool { return !o.IsUndone })
-	s.decoded.Store(current)
-	return current
-}
-
-// add appends an order. The oldest settled ones make room for it.
-func (all *orders) add(o order) error {
-	*all = append(*all, o)
-	for {
-		// The flags that the orders can still get must fit too.
-		grown := slices.Clone(*all)
-		for i := range grown {
-			grown[i].IsSettled = true
+// expireOrders settles and drops the old orders. Each has its own command, because together they may exceed domain.MaxCommand.
+func (s *Service) expireOrders(ctx context.Context) error {
+	for _, o := range s.orders().all {
+		if next, isExpired := s.aged(o); !isExpired && next.IsSettled == o.IsSettled {
+			continue
 		}
-		if err := ordersKey.Put(map[string]string{}, grown); !errors.Is(err, setting.ErrTooLarge) {
+
+		err := setting.Edit(ctx, s.h.Company, func(changes map[string]string) error {
+			all := s.orders().all
+			i := all.index(o.ID)
+			if i < 0 {
+				return nil
+			}
+			next, isExpired := s.aged(all[i])
+			if isExpired {
+				return s.drop(changes, &next)
+			}
+			return s.put(changes, &next)
+		})
+		if err != nil {
 			return err
 		}
-
-		oldest := slices.IndexFunc(*all, func(o order) bool { return o.IsSettled })
-		if oldest < 0 {
-			return apitypes.Errorf(apitypes.Conflict, "removal.full", "The list of removed messages is full.").
-				WithNext("Select fewer messages. A removal makes room after 30 days, if all offices have confirmed it.")
-		}
-		*all = slices.Delete(*all, oldest, oldest+1)
 	}
-}
-
-// expireOrders settles and drops the old orders that every office has confirmed.
-func (s *Service) expireOrders(ctx context.Context) error {
-	if len(s.orders().all) == 0 {
-		return nil
-	}
-	return ordersKey.Update(ctx, s.h.Company, func(all *orders) error {
-		var kept orders
-		for _, o := range *all {
-			age := s.h.TrustedNow().Sub(time.Unix(o.At, 0))
-			o.IsSettled = o.IsSettled || age > settleAge && s.describe(&o).IsComplete()
-			isExpired := o.IsSettled && (o.IsUndone || age > lifetime)
-			if !isExpired {
-				kept = append(kept, o)
-			}
-		}
-		*all = kept
-		return nil
-	})
+	return nil
 }

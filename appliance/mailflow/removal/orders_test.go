@@ -2,20 +2,18 @@ package removal
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"posthouse/appliance/cluster/publication"
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/setting"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
 	"posthouse/transport"
 )
@@ -28,8 +26,9 @@ func must(t *testing.T, err error) {
 }
 
 // startExpiry runs only the master's task, so the test decides what the office has confirmed.
-func startExpiry(t *testing.T) *Service {
+func startExpiry(t *testing.T) (*Service, *parttest.Office) {
 	o := parttest.NewOffice(t)
+	o.Apply(&domain.Finalize{})
 	s := New(o.Host(), Deps{})
 	tasks := s.Part().Tasks
 	o.Start(part.Part{Name: "removal", Tasks: tasks[len(tasks)-1:]})
@@ -38,55 +37,48 @@ func startExpiry(t *testing.T) *Service {
 	o.Publisher, err = publish.New(publish.Deps{Self: o.ID, Rows: publication.Rows{Store: o.Rows}, Now: time.Now, Changed: func() {},
 		Kinds: map[string]publish.Audience{progressPieces.Name: publish.Candidates}, Name: mesh.NodeID.String, Logger: o.Env.Logger})
 	must(t, err)
-	return s
+	return s, o
 }
 
 func TestOrdersAreSettledAndDroppedOnlyOnceConfirmed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, began := startExpiry(t), time.Now()
-		confirm := func(o order) {
-			must(t, s.publish(t.Context(), o.pieceName(), progress{IsDone: true, IsUndone: o.IsUndone}))
-		}
-		confirmed := order{ID: "confirmed", At: began.Unix()}
-		undone := order{ID: "undone", At: began.Unix(), IsUndone: true}
-		pending := order{ID: "pending", At: began.Unix()}
-		must(t, ordersKey.Set(t.Context(), s.h.Company, orders{confirmed, undone, pending}))
-		confirm(confirmed)
-		confirm(undone)
-
-		wantOnDay := func(days time.Duration, want ...string) {
-			t.Helper()
-			time.Sleep(time.Until(began.Add(days * day)))
-			var got []string
-			for _, o := range s.orders().all {
-				got = append(got, o.ID+map[bool]string{true: " settled"}[o.IsSettled])
-			}
-			if !slices.Equal(got, want) {
-				t.Errorf("on day %d, the orders are %q, want %q", int(days), got, want)
-			}
-		}
-		wantOnDay(30, "confirmed", "undone", "pending")
-		wantOnDay(32, "confirmed settled", "pending")
-		wantOnDay(400, "confirmed settled", "pending")
-		wantOnDay(402, "pending")
-		confirm(pending)
-		wantOnDay(404)
-	})
+	t.Run("shared", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testExpiry(t, 0) }) })
+	t.Run("own keys", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testExpiry(t, 1) }) })
 }
 
-func TestOnlySettledOrdersMakeRoom(t *testing.T) {
-	all := orders{{ID: "open"}, {ID: "settled", IsSettled: true, Subject: strings.Repeat("a", 1000)}}
-	for i := 0; ; i++ {
-		grown := slices.Clone(all)
-		err := grown.add(order{ID: fmt.Sprint(i)})
-		if refusal, ok := errors.AsType[*apitypes.Error](err); ok && refusal.Code == "removal.full" {
-			break
-		}
-		must(t, err)
-		all = grown
+func testExpiry(t *testing.T, firstNumber int) {
+	s, office := startExpiry(t)
+	began := time.Now()
+	confirm := func(o order) {
+		must(t, s.publish(t.Context(), o.pieceName(), progress{IsDone: true, IsUndone: o.IsUndone}))
 	}
-	if all[0].ID != "open" || all[1].ID != "0" {
-		t.Errorf("the full list starts with %+v", all[:2])
+	confirmed := order{ID: "confirmed", At: began.Unix(), Number: firstNumber}
+	undone := order{ID: "undone", At: began.Unix(), Number: 2 * firstNumber, IsUndone: true}
+	pending := order{ID: "pending", At: began.Unix(), Number: 3 * firstNumber}
+	for _, o := range []order{confirmed, undone, pending} {
+		must(t, setting.Edit(t.Context(), s.h.Company, func(changes map[string]string) error { return s.put(changes, &o) }))
+	}
+	confirm(confirmed)
+	confirm(undone)
+
+	wantOnDay := func(days time.Duration, want ...string) {
+		t.Helper()
+		time.Sleep(time.Until(began.Add(days * day)))
+		var got []string
+		for _, o := range s.orders().all {
+			got = append(got, o.ID+map[bool]string{true: " settled"}[o.IsSettled])
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("on day %d, the orders are %q, want %q", int(days), got, want)
+		}
+	}
+	wantOnDay(30, "confirmed", "undone", "pending")
+	wantOnDay(32, "confirmed settled", "pending")
+	wantOnDay(400, "confirmed settled", "pending")
+	wantOnDay(402, "pending")
+	confirm(pending)
+	wantOnDay(404)
+	if countOwnValues(office.State) > 0 || sharedKey.IsStored(office.State) {
+		t.Errorf("the values are %v", Declared.Values(office.State))
 	}
 }
 

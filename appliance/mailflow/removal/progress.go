@@ -35,6 +35,9 @@ func (o *order) pieceName() string { return progressPieces.Name + "/" + o.ID }
 
 // progressAt returns what an office has last published, and false if it does not know the order.
 func (s *Service) progressAt(office mesh.NodeID, o *order) (p progress, isKnown bool) {
+	if x, ok := s.h.Company.State().Node(office); ok && x.Level < ownKeyLevel && !o.isShared() {
+		return progress{}, false // what it published before its rollback no longer holds
+	}
 	piece, ok := s.h.Store.Publisher().Get(office, o.pieceName())
 	if !ok || json.Unmarshal(piece.Data, &p) != nil {
 		return progress{}, false

@@ -23,7 +23,7 @@ import (
 const day = 24 * time.Hour
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(ordersKey, receiptRows, progressPieces, reportPieces)
+var Declared = setting.Declare(orderKey, revisionKey, sharedKey, receiptRows, progressPieces, reportPieces)
 
 // Deps holds what a Service needs from other features.
 type Deps struct {

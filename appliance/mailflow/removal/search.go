@@ -111,8 +111,9 @@ func (s *Service) search(ctx context.Context, q apitypes.MessageSearch) (apitype
 	slices.SortFunc(all.Messages, func(a, b apitypes.FoundMessage) int {
 		return cmp.Or(cmp.Compare(len(b.Copies), len(a.Copies)), cmp.Compare(a.Content, b.Content))
 	})
+	obeyed := s.obeyedEverywhere()
 	for i, m := range all.Messages {
-		all.Messages[i].IsRemoved = s.orders().active.covering(m) != nil
+		all.Messages[i].IsRemoved = obeyed.covering(m) != nil
 		slices.SortStableFunc(m.Copies, func(a, b apitypes.FoundCopy) int { return cmp.Compare(a.Address, b.Address) })
 	}
 	return all, ctx.Err()

@@ -125,7 +125,7 @@ func (s *Service) eachQueued(ctx context.Context, wants func(*mime.Envelope, tim
 // the orders have changed, or Guard has stopped a message.
 func (s *Service) holdExternalMail(ctx context.Context, current *decodedOrders) error {
 	wasChecked := s.queueCheckedFor.Swap(current)
-	if wasChecked != nil && wasChecked.text == current.text {
+	if wasChecked != nil && wasChecked.version == current.version {
 		return nil
 	}
 
