@@ -60,6 +60,7 @@ import (
 	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/monitor/internetmail"
 	"posthouse/appliance/monitor/machine"
+	"posthouse/appliance/monitor/olderoffices"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/monitor/timeline"
 	"posthouse/appliance/monitor/webhook"
@@ -151,6 +152,7 @@ func makeParts(n *Node) (parts, error) {
 		newActivity(n).Part(),
 		scenarioPart(n, health),
 		clocks.Part(n.host("clocks")),
+		olderoffices.Part(n.host("status")),
 		server.Part(),
 		n.logo.Part(),
 		manual.Part(n.logger("web")),

@@ -128,7 +128,7 @@ func serverRemedies() []remedy {
 		newRemedy(i18n.Text("A restart has not finished"), updatesPath, alerts.RestartsStopped),
 		newRemedy(i18n.Text("The update has stopped"), updatesPath, alerts.UpdatesStopped),
 		newRemedy(i18n.Text("An office gets no updates"), "/help/updates#install-or-replace-the-signing-key", alerts.UpdatesUnavailable),
-		newRemedy(i18n.Text("An office needs an update"), updatesPath, alerts.MeshUnreadable, alerts.OfficeTooOld),
+		newRemedy(i18n.Text("An office needs an update"), updatesPath, alerts.MeshUnreadable, alerts.OfficeTooOld, alerts.SettingsIgnored),
 		newRemedy(i18n.Text("The webhook is failing"), alertSettingsPath, alerts.WebhookFailing),
 		newRemedy(i18n.Text("The heartbeat is failing"), alertSettingsPath, alerts.HeartbeatFailing),
 		newRemedy(i18n.Text("The company settings are nearly full"), "/help/limits#company-settings", alerts.SettingsNearlyFull),

@@ -178,6 +178,8 @@ const (
 	// MeshUnreadable reports that this office cannot read the copy because a newer version of
 	// Posthouse wrote it.
 	MeshUnreadable = "mesh.unreadable"
+	// SettingsIgnored reports that an office runs the previous release, which ignores settings that the company uses.
+	SettingsIgnored = "settings.older"
 	// OfficeTooOld reports that another office runs a version that is too old to work with this one.
 	OfficeTooOld = "node.downgraded"
 )
