@@ -1,7 +1,7 @@
 // Package mesh defines the basic types shared across the mesh: node identities, what a node knows
 // about its peers, and the identifiers that other packages refer to.
 //
-// It contains no logic beyond parsing and formatting. It imports no other package of this project,
+// It contains no logic beyond parsing, formatting and Sleep. It imports no other package of this project,
 // so any package may import it.
 package mesh
 

@@ -13,6 +13,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime/display"
 	"posthouse/mailstore/words"
+	"posthouse/mesh"
 )
 
 const (
@@ -155,7 +156,7 @@ func (x *DocumentIndexer) pause(ctx context.Context) {
 		if due <= rested {
 			break
 		}
-		wait(ctx, due-rested)
+		mesh.Sleep(ctx, due-rested)
 		rested = due
 	}
 	x.workStart = time.Now()

@@ -80,7 +80,7 @@ func (o *documentOffice) extract(ctx context.Context, file io.ReadSeeker) (strin
 		text, _ = charmap.Windows1250.NewDecoder().Bytes(text)
 	}
 	if strings.HasPrefix(string(text), "slow") {
-		wait(ctx, 30*time.Second)
+		mesh.Sleep(ctx, 30*time.Second)
 	}
 	return string(text), ctx.Err()
 }

@@ -11,6 +11,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/words"
+	"posthouse/mesh"
 	"posthouse/mesh/panics"
 )
 
@@ -118,7 +119,7 @@ func (x *Indexer) Run(ctx context.Context) error {
 		}
 		if err != nil {
 			x.log.Warn("failed to update the search index; searches will be slow", "err", err)
-			wait(ctx, retryAfter)
+			mesh.Sleep(ctx, retryAfter)
 		}
 	}
 }
@@ -132,15 +133,6 @@ func (x *Indexer) awaitBatch(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	return nil
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // CatchUp indexes all messages that are not yet in the index.
@@ -287,7 +279,7 @@ func (x *Indexer) pause(ctx context.Context) {
 	if x.backlog >= maxWaiting && runtime.GOMAXPROCS(0) > 1 {
 		rest = 0 // searching that many messages without the index costs users more than one busy core
 	}
-	wait(ctx, min(max(extraRest, rest), maxRest))
+	mesh.Sleep(ctx, min(max(extraRest, rest), maxRest))
 	x.workStart = time.Now()
 }
 

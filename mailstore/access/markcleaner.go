@@ -73,7 +73,7 @@ func (s *Store) RunMarkCleanup(ctx context.Context) error {
 	for {
 		select {
 		case <-s.markCleaner.wake:
-			wait(ctx, convertDelay)
+			mesh.Sleep(ctx, convertDelay)
 			s.cleanMarks(ctx, s.markCleaner.takePending(), (*Mailbox).convertMarkKeywords)
 		case <-daily.C:
 			var all []mesh.MailboxID

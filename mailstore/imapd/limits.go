@@ -1,11 +1,9 @@
 package imapd
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"sync"
-	"time"
 )
 
 // limits counts connections.
@@ -73,15 +71,5 @@ func (l *limits) logout(user string) {
 	defer l.mu.Unlock()
 	if l.users[user]--; l.users[user] <= 0 {
 		delete(l.users, user)
-	}
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
+	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -165,7 +166,7 @@ func (s *session) openAccount(acc Account) error {
 // command, so that the response time reveals nothing about the check.
 func (s *session) refuseLogin(user string, began time.Time) error {
 	s.srv.log.Info("login refused", "user", user[:min(len(user), maxUserName)], "addr", s.addr)
-	pause(s.srv.up, time.Until(began.Add(s.srv.deps.Failures.Failed(s.addr, user, began))))
+	mesh.Sleep(s.srv.up, time.Until(began.Add(s.srv.deps.Failures.Failed(s.addr, user, began))))
 	if s.srv.up.Err() != nil { // a shutdown does not wait for the delay
 		return no(imap.ResponseCodeUnavailable, goingDown)
 	}

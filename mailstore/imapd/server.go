@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+
+	"posthouse/mesh"
 )
 
 const (
@@ -99,7 +101,7 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, implicitTLS bool) 
 			return fmt.Errorf("accept: %w", err)
 		default:
 			s.log.Warn("accept", "err", err) // out of file descriptors, or the client is already gone
-			pause(ctx, acceptPause)
+			mesh.Sleep(ctx, acceptPause)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -100,7 +101,7 @@ func (x *session) signIn(name, password string) (Account, bool) {
 		return account, true
 	case errors.Is(err, ErrCredentials):
 		// The delay counts from the start, so that the response time reveals nothing about the check.
-		pause(x.ctx, time.Until(began.Add(deps.Failures.Failed(x.from, name, began))))
+		mesh.Sleep(x.ctx, time.Until(began.Add(deps.Failures.Failed(x.from, name, began))))
 		x.fail("[AUTH] Incorrect user name or password")
 		x.wrongPasswords++
 		x.isOver = x.wrongPasswords >= maxWrongPasswords

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/mesh"
 	"posthouse/mesh/panics"
 )
 
@@ -51,7 +52,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			return fmt.Errorf("accept: %w", err)
 		default:
 			s.deps.Log.Warn("cannot accept a connection", "err", err) // out of file descriptors, or the client is gone
-			pause(ctx, acceptPause)
+			mesh.Sleep(ctx, acceptPause)
 		}
 	}
 }
@@ -160,11 +161,4 @@ func (s *Server) remove(x *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.signedIn, x)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

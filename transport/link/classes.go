@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"posthouse/mesh"
 )
 
 // This file dials the connections other than Control, when a stream needs one.
@@ -85,7 +87,7 @@ func (s *session) dial(class Class, mayCallBack bool) *classDial {
 	isStarted := e.spawnLocked(func(ctx context.Context) {
 		defer close(d.done)
 		defer cancel()
-		sleep(attempt, wait)
+		mesh.Sleep(attempt, wait)
 		if d.err = attempt.Err(); d.err == nil {
 			if mayCallBack {
 				e.spawn(func(context.Context) { s.askIfSlow(attempt, class) })
@@ -116,7 +118,7 @@ func (s *session) dial(class Class, mayCallBack bool) *classDial {
 // unsolicited packets, or may have assigned an address that the control connection s has not seen yet.
 func (s *session) askIfSlow(attempt context.Context, class Class) {
 	half := s.dialTime() / 2
-	if !sleep(attempt, half) {
+	if !mesh.Sleep(attempt, half) {
 		return
 	}
 	check := time.AfterFunc(half, func() {

@@ -153,7 +153,7 @@ func staggered(attempts context.Context, n int, dial func(attempt context.Contex
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
-			if i > 0 && !sleep(attempts, time.Duration(i)*dialStagger) {
+			if i > 0 && !mesh.Sleep(attempts, time.Duration(i)*dialStagger) {
 				errs[i] = attempts.Err()
 			} else if errs[i] = dial(attempts, i); errs[i] == nil {
 				cancel()

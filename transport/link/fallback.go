@@ -12,6 +12,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"posthouse/mesh"
 	"posthouse/transport/link/tunnel"
 )
 
@@ -117,7 +118,7 @@ func (e *Endpoint) tryTunnel(ctx context.Context, p *peer) {
 		return
 	}
 	var err error
-	if sleep(ctx, delay) && e.needsTunnel(p) {
+	if mesh.Sleep(ctx, delay) && e.needsTunnel(p) {
 		err = e.tunnelRound(ctx, p, targets)
 	}
 	e.mu.Lock()
@@ -287,7 +288,7 @@ func (s *session) losesFullPackets() bool {
 	for failures := 0; failures < maxFailedEchoes || failures < maxFailedEchoesCongested && s.isCongested(); {
 		before := s.conn.ConnectionStats()
 		err := s.echo(max(s.e.cfg.HandshakeTimeout, 4*before.SmoothedRTT))
-		if err == nil || errors.Is(err, ErrBusy) || !sleep(s.conn.Context(), dialStagger) {
+		if err == nil || errors.Is(err, ErrBusy) || !mesh.Sleep(s.conn.Context(), dialStagger) {
 			return false
 		}
 		if s.conn.ConnectionStats().PacketsReceived != before.PacketsReceived {

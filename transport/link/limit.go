@@ -104,6 +104,6 @@ func (t *throttle) wait(ctx context.Context, n int) {
 	}
 	t.mu.Unlock()
 	if d > 0 {
-		sleep(ctx, d)
+		mesh.Sleep(ctx, d)
 	}
 }

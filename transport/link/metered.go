@@ -71,7 +71,7 @@ func (e *Endpoint) setMetered(p *peer, isMetered bool) {
 
 	currentFrom := time.Now().Add(e.cfg.HandshakeTimeout)
 	e.spawnLocked(func(ctx context.Context) {
-		if !sleep(ctx, 2*e.cfg.HandshakeTimeout) {
+		if !mesh.Sleep(ctx, 2*e.cfg.HandshakeTimeout) {
 			return
 		}
 		e.mu.Lock()

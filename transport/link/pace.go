@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"posthouse/mesh"
 )
 
 // priority determines how a pacer shares a line with other traffic.
@@ -143,7 +145,7 @@ func (p *pacer) wait(ctx context.Context, n int) int {
 		return n
 	}
 	for {
-		if admitted, d := p.admit(time.Now(), n); admitted > 0 || !sleep(ctx, d) {
+		if admitted, d := p.admit(time.Now(), n); admitted > 0 || !mesh.Sleep(ctx, d) {
 			return cmp.Or(admitted, n)
 		}
 	}
@@ -340,16 +342,4 @@ func (p *pacer) renewBaseline(now time.Time, st quic.ConnectionStats) (hasDraine
 		p.lowest, p.hasQueued = 0, false
 	}
 	return hasDrained
-}
-
-// sleep waits for d and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 func (a *app) archive() *cobra.Command {
@@ -204,7 +205,7 @@ func (a *app) awaitArchiveCheck(ctx context.Context, n *api.Client) (apitypes.Ar
 
 	watcher.Go(func() {
 		shown := map[apitypes.ArchiveProgress]bool{}
-		for wait := 2 * time.Second; sleep(watching, wait); wait = min(2*wait, 30*time.Second) {
+		for wait := 2 * time.Second; mesh.Sleep(watching, wait); wait = min(2*wait, 30*time.Second) {
 			v, _ := api.ArchiveVerification.Call(watching, n, apitypes.ArchiveCheckRequest{}) // the verification reports failures
 			for _, p := range v.Running {
 				if !shown[p] {

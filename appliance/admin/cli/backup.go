@@ -464,7 +464,7 @@ func (a *app) restoredOffice(ctx context.Context, n *api.Client, request apitype
 	var s apitypes.Status
 	var serving time.Time
 	for s.Master == "" && (serving.IsZero() || time.Since(serving) < masterLimit) {
-		if !sleep(ctx, 300*time.Millisecond) {
+		if !mesh.Sleep(ctx, 300*time.Millisecond) {
 			return errors.New("the restore continues in the background")
 		}
 		r, unknown := api.RestoreStatus.Call(ctx, n, apitypes.RestoreRequest{})

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 // bucketFlags adds the flags that locate a bucket. The credentials have none, because other users can read a command line.
@@ -118,7 +119,7 @@ func (a *app) awaitBucket(ctx context.Context, n *api.Client) error {
 			return apitypes.Errorf(apitypes.Unavailable, "backup.failed", "The latest backup of %s is not in %s. %s",
 				apitypes.FormatList(s.Pending), s.URL, s.Error)
 		}
-		if !sleep(ctx, 500*time.Millisecond) {
+		if !mesh.Sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 func (a *app) backupNow() *cobra.Command {
@@ -63,7 +64,7 @@ func (a *app) backUpHere(ctx context.Context, n *api.Client) error {
 		return err
 	}
 	for {
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !mesh.Sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 		s, err := api.OfficeBackup.Call(ctx, n)
@@ -100,7 +101,7 @@ func (a *app) backUpAll(ctx context.Context, n *api.Client, offices []string) er
 	var failed []string
 	total := len(offices)
 	for started := time.Now(); len(offices) > 0; {
-		if !sleep(ctx, 300*time.Millisecond) {
+		if !mesh.Sleep(ctx, 300*time.Millisecond) {
 			return ctx.Err()
 		}
 		now, err := api.Backup.Call(ctx, n)

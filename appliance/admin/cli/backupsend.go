@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 // listingBytes is more than the lists of backups take, which the machine reads before it has the backup key.
@@ -75,7 +76,7 @@ func (a *app) awaitSender(ctx context.Context, n *api.Client) error {
 			fmt.Fprintf(a.Err, "Run this command as root at the office that stores the backup:\n\n  %s\n\n", state.Command)
 			fmt.Fprintln(a.Err, "That office must be able to reach this machine's UDP port 44337. Waiting for it to connect.")
 		}
-		if !sleep(ctx, 300*time.Millisecond) {
+		if !mesh.Sleep(ctx, 300*time.Millisecond) {
 			return errors.New("this machine keeps waiting; run the command again to continue")
 		}
 	}

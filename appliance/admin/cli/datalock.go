@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/dataowner"
+	"posthouse/mesh"
 )
 
 // lockData keeps other servers out of a data directory until unlock is called. A node writes node.json before it locks
@@ -26,7 +27,7 @@ func lockData(ctx context.Context, dataDir string) (unlock func() error, err err
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
 			return dir.Close, nil // where directories cannot be locked, the store's lock remains
 		}
-		if time.Now().After(end) || !sleep(ctx, 20*time.Millisecond) {
+		if time.Now().After(end) || !mesh.Sleep(ctx, 20*time.Millisecond) {
 			dir.Close()
 			return nil, &ExitError{exConflict,
 				fmt.Errorf("another instance of Posthouse is already running with the data directory %s; stop it first", dataDir)}

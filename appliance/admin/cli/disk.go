@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 // reclaimPoll is how often disk reclaim asks for the progress.
@@ -214,7 +215,7 @@ func (a *app) awaitReclaim(ctx context.Context, n *api.Client, office string) (*
 		if !u.Reclaim.IsRunning() {
 			return u.Reclaim, nil
 		}
-		if !sleep(ctx, reclaimPoll) {
+		if !mesh.Sleep(ctx, reclaimPoll) {
 			return nil, context.Cause(ctx)
 		}
 	}

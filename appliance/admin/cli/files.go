@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/appliance/data/filetransfer/handoff"
 	"posthouse/appliance/data/filetransfer/pst"
+	"posthouse/mesh"
 )
 
 // withFileImport adds the modes --file and --pst-folder to the import command.
@@ -124,7 +125,7 @@ func (a *app) awaitFileImport(ctx context.Context, n *api.Client, r apitypes.Fil
 	progress := a.progressPrinter()
 	state = started
 	for pause := 20 * time.Millisecond; state.IsActive(); pause = min(2*pause, time.Second) {
-		if !sleep(ctx, pause) {
+		if !mesh.Sleep(ctx, pause) {
 			if r.IsPreview {
 				return state, errors.New("the dry run was interrupted; nothing was imported")
 			}

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/listimport"
+	"posthouse/mesh"
 )
 
 // restartLimit is how long a command waits for an office that restarts during an import.
@@ -392,7 +393,7 @@ func watch[S any](ctx context.Context, a *app, get func() (S, error), progress f
 			printed, at = p.Step, time.Now()
 			fmt.Fprintln(a.Err, printable(printed))
 		}
-		if !sleep(ctx, 300*time.Millisecond) {
+		if !mesh.Sleep(ctx, 300*time.Millisecond) {
 			return s, errors.New("the operation continues in the background")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/admin/importreport"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 // maxPollInterval limits how rarely a waiting command requests the state of all users.
@@ -40,7 +41,7 @@ func (r *importRun) poll(ctx context.Context, check func() (apitypes.Progress, e
 			printed = p.Step
 			fmt.Fprintln(r.Err, printable(printed))
 		}
-		sleep(ctx, interval)
+		mesh.Sleep(ctx, interval)
 	}
 }
 

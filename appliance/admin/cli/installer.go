@@ -206,7 +206,7 @@ func awaitOutcome(ctx context.Context, status func(context.Context) (apitypes.St
 		case hasResponded && errors.Is(err, api.ErrNoResponse):
 			lostErr = err
 		}
-		if time.Now().After(end) || !sleep(ctx, 200*time.Millisecond) {
+		if time.Now().After(end) || !mesh.Sleep(ctx, 200*time.Millisecond) {
 			if err == nil && !isStarted(s) {
 				err = lostErr
 			}

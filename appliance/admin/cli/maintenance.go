@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 func (a *app) drain() *cobra.Command {
@@ -49,7 +50,7 @@ func (a *app) followHandover(ctx context.Context, n *api.Client, m apitypes.Main
 			}
 		}
 		shown = m.Pending
-		if !sleep(ctx, 500*time.Millisecond) {
+		if !mesh.Sleep(ctx, 500*time.Millisecond) {
 			return m, context.Cause(ctx)
 		}
 		m, err = api.MaintenanceStatus.Call(ctx, n, m.Office)

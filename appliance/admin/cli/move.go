@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 func (a *app) move() *cobra.Command {
@@ -76,7 +77,7 @@ func (a *app) moveAll(ctx context.Context, n *api.Client, people []string, to st
 		}
 	}
 	for said := ""; len(mine) > 0; {
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !mesh.Sleep(ctx, 200*time.Millisecond) {
 			return errors.New("the move continues in the background; to see its progress: posthouse move")
 		}
 		all, err := api.Moves.Call(ctx, n)

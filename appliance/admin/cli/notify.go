@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"posthouse/mesh"
 )
 
 // probeEvery is the interval at which a starting node is probed.
@@ -28,7 +30,7 @@ func notify(ctx context.Context, socket string) {
 	defer node.CloseIdleConnections()
 	state, pause := daemon.SdNotifyReady+"\nSTATUS=Running; see posthouse status for details", probeEvery
 	for {
-		if !sleep(ctx, pause) {
+		if !mesh.Sleep(ctx, pause) {
 			daemon.SdNotify(false, daemon.SdNotifyStopping+"\nSTATUS=Posthouse is stopping")
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 func (a *app) replica() *cobra.Command {
@@ -162,7 +163,7 @@ if it found a problem or an office could not be verified.`,
 func (a *app) awaitDrills(ctx context.Context, n *api.Client) (apitypes.Replicas, error) {
 	shown := map[string]apitypes.DrillProgress{}
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
-		if !sleep(ctx, wait) {
+		if !mesh.Sleep(ctx, wait) {
 			return apitypes.Replicas{}, ctx.Err()
 		}
 		list, err := api.Replicas.Call(ctx, n)

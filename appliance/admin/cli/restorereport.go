@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 func (a *app) restoreReport() *cobra.Command {
@@ -180,7 +181,7 @@ func (a *app) completeOfficeRestore(ctx context.Context, n *api.Client, r apityp
 		if !report.IsPending || s.Master == "" || time.Since(started) > pendingLimit {
 			break
 		}
-		if !sleep(ctx, 300*time.Millisecond) {
+		if !mesh.Sleep(ctx, 300*time.Millisecond) {
 			return report, nil, errors.New("interrupted; to see what is still missing, run: posthouse backup report")
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/offline"
 	"posthouse/appliance/monitor/logs"
+	"posthouse/mesh"
 )
 
 func (a *app) serve() *cobra.Command {
@@ -135,7 +136,7 @@ func answers(ctx context.Context, socket string) bool {
 		if time.Now().After(end) {
 			return true
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !mesh.Sleep(ctx, 20*time.Millisecond) {
 			return true
 		}
 	}

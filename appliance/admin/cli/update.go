@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/mesh"
 )
 
 func (a *app) update() *cobra.Command {
@@ -171,7 +172,7 @@ func (a *app) startUpdate(ctx context.Context, n *api.Client, office string) err
 			return err
 		}
 		progress("%s", printable(refusal.Text))
-		if !sleep(ctx, 2*time.Second) {
+		if !mesh.Sleep(ctx, 2*time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -183,7 +184,7 @@ func (a *app) updateOffice(ctx context.Context, n *api.Client, office string) er
 		return err
 	}
 	for last, end := "", time.Now().Add(2*time.Hour); time.Now().Before(end); {
-		if !sleep(ctx, time.Second) {
+		if !mesh.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 		s, err := api.Updates.Call(ctx, n)

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
+	"posthouse/mesh"
 )
 
 func (a *app) updateUpload() *cobra.Command {
@@ -72,7 +73,7 @@ func awaitReleaseNotes(ctx context.Context, n *api.Client, version string) []str
 		if err != nil || office.Newest != version {
 			return nil
 		}
-		if office.File != apitypes.UpdateFileArriving || !sleep(ctx, time.Second) {
+		if office.File != apitypes.UpdateFileArriving || !mesh.Sleep(ctx, time.Second) {
 			return office.ReleaseNotes
 		}
 	}

@@ -8,20 +8,11 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 // restartTime is how long a node that restarts in order to join may be unreachable.
 const restartTime = time.Minute
-
-// sleep waits for d between two polls. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // watchJoin prints each step of a join once, until isJoining returns false, and returns the last status.
 // It reconnects when the node restarts.
@@ -52,7 +43,7 @@ func watchThroughRestarts(ctx context.Context, n *api.Client, isWaiting func(api
 		if !errors.Is(err, api.ErrNoResponse) || time.Since(lostAt) > restartTime {
 			return last, err
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !mesh.Sleep(ctx, 200*time.Millisecond) {
 			return last, context.Cause(ctx)
 		}
 	}

@@ -54,7 +54,7 @@ func (cl *Cluster) awaitPosition(ctx context.Context, office mesh.NodeID, wanted
 				return true
 			}
 		}
-		if !sleep(ctx, behindInterval) {
+		if !mesh.Sleep(ctx, behindInterval) {
 			break
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
@@ -112,7 +113,7 @@ func (c *CatchUp) waitForState(ctx context.Context) error {
 	defer cancel()
 	for {
 		err := c.cl.Elections.WaitUntilCaughtUp(ctx) // gives up sooner than catchUpLimit
-		if err == nil || c.cl.Elections.DataError() != nil || !sleep(ctx, time.Second) {
+		if err == nil || c.cl.Elections.DataError() != nil || !mesh.Sleep(ctx, time.Second) {
 			return err
 		}
 	}

@@ -243,7 +243,7 @@ func (el *Elections) reportVersion(ctx context.Context) error {
 		if err == nil {
 			err = el.updateOwnRecord(ctx)
 		}
-		if err == nil || !sleep(ctx, 5*time.Second) {
+		if err == nil || !mesh.Sleep(ctx, 5*time.Second) {
 			return nil
 		}
 	}

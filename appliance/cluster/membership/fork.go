@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/appliance/core/alerts"
 	"posthouse/mailstore"
+	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -125,7 +126,7 @@ func (r *Recovery) whileDiskIsFull(ctx context.Context, step func(context.Contex
 	if errors.Is(err, transport.ErrNoSpace) {
 		r.cl.logger("mesh").Error("the recovery from the rollback waits for free disk space", "err", err)
 	}
-	for errors.Is(err, transport.ErrNoSpace) && sleep(ctx, recheckInterval) {
+	for errors.Is(err, transport.ErrNoSpace) && mesh.Sleep(ctx, recheckInterval) {
 		err = step(ctx)
 	}
 	return err

@@ -118,7 +118,7 @@ func (f *hostFollower) step(ctx context.Context) (time.Duration, error) {
 	if !f.runsAs(next) {
 		cl.Log.Info("restarting under the names that the company has for this office", "name", next.Names.Name, "host", next.Host)
 		cl.d.AnnounceRestart(ctx)
-		if sleep(ctx, renameDelay) {
+		if mesh.Sleep(ctx, renameDelay) {
 			cl.d.Restart(join.Intent{})
 		}
 	}

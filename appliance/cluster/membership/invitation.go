@@ -36,7 +36,7 @@ func (ms *Members) invite(at string, token mesh.ID) {
 				last = err.Error()
 				log.Info("the invited server has not joined yet", "at", at, "err", err)
 			}
-			if !sleep(ctx, invitePause) {
+			if !mesh.Sleep(ctx, invitePause) {
 				break
 			}
 		}

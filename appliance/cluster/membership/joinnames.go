@@ -89,7 +89,7 @@ func (ms *Members) restartToRename() {
 	ms.clearJoinAlerts("")
 	ms.ReportProgress("this office restarts as " + cl.Record.Get().Apply(cl.Config).Host)
 	cl.Lifecycle.Running.Go("rename", func(ctx context.Context) error {
-		if sleep(ctx, renameDelay) {
+		if mesh.Sleep(ctx, renameDelay) {
 			cl.d.Restart(ms.lastIntent())
 		}
 		return nil

@@ -47,7 +47,7 @@ func (r *Recovery) publishChangedTags() {
 func (r *Recovery) announceMarks(ctx context.Context) error {
 	type announcement struct{ seq, round uint64 }
 	told := map[mesh.NodeID]announcement{}
-	for round := uint64(1); sleep(ctx, markInterval); round++ {
+	for round := uint64(1); mesh.Sleep(ctx, markInterval); round++ {
 		if !r.cl.Link.Connected() {
 			continue
 		}

@@ -102,7 +102,7 @@ func (el *Elections) compareStates(ctx context.Context) error {
 		return cl.Offices.Master() == 0 || cl.Recovery.AnyRolledBack() && slices.ContainsFunc(cl.OtherCandidates(), isForked)
 	}
 	for waitFor(ctx, &cl.Lifecycle.Changes, isNeeded) {
-		for sleep(ctx, compareInterval) && isNeeded() {
+		for mesh.Sleep(ctx, compareInterval) && isNeeded() {
 			reports := el.fetchReports(ctx)
 			el.acceptPromotions(reports)
 			el.setReports(reports)

@@ -90,7 +90,7 @@ func (ms *Members) watchKey(ctx context.Context) error {
 			ms.unchosen.Store(nil)
 			await(ctx, changed.C())
 		} else {
-			sleep(ctx, ms.checkKey(ctx))
+			mesh.Sleep(ctx, ms.checkKey(ctx))
 		}
 	}
 	return nil
@@ -184,7 +184,7 @@ func (ms *Members) askAboutTwin(ctx context.Context, addresses string) (*join.Tw
 
 func (ms *Members) handOverMail(ctx context.Context, addresses string) error {
 	err := ms.cl.d.Moves.HandOverAsTwin(ctx, func() (io.ReadWriteCloser, error) {
-		if !sleep(ctx, 300*time.Millisecond) { // the join endpoint admits four sessions per second
+		if !mesh.Sleep(ctx, 300*time.Millisecond) { // the join endpoint admits four sessions per second
 			return nil, context.Cause(ctx)
 		}
 		s, err := ms.askAboutTwin(ctx, addresses)

@@ -98,7 +98,7 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 	current := make(chan struct{})
 	cl.Lifecycle.Running.Go("join", func(ctx context.Context) error {
 		for cl.Elections.WaitUntilCaughtUp(ctx) != nil {
-			if !sleep(ctx, time.Second) {
+			if !mesh.Sleep(ctx, time.Second) {
 				return nil
 			}
 		}

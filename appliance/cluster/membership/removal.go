@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
@@ -92,7 +93,7 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 		} else if still == "" {
 			still = "it did not report whether it has any remaining data"
 		}
-		if !sleep(limited, 200*time.Millisecond) {
+		if !mesh.Sleep(limited, 200*time.Millisecond) {
 			if _, err := cl.Ask(ctx, x.ID, Call{Method: callLeave}); err != nil {
 				cl.Log.Warn("could not cancel the removal of an office; it rejects mail for one minute", "peer", x.Name, "err", err)
 			}

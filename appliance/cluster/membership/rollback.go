@@ -176,7 +176,7 @@ func (r *Recovery) checkWithPeers(ctx context.Context) error {
 					r.recoverFromRollback(ctx, id, a)
 					return nil
 				}
-				if !sleep(ctx, recheckInterval) {
+				if !mesh.Sleep(ctx, recheckInterval) {
 					return nil
 				}
 			}
@@ -263,7 +263,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		if err == nil && !fetched {
 			fetched = r.refetchState(ctx) == nil
 		}
-		if !sleep(ctx, 3*time.Second) {
+		if !mesh.Sleep(ctx, 3*time.Second) {
 			return
 		}
 	}

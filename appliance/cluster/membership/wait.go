@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/mesh"
 )
 
 // await waits for a value from c, or for c to be closed. It returns false if ctx ends first.
@@ -16,9 +17,6 @@ func await[T any](ctx context.Context, c <-chan T) bool {
 		return false
 	}
 }
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool { return await(ctx, time.After(d)) }
 
 // waitFor checks condition now and after each of changes, until it is true. It returns false if ctx ends first.
 func waitFor(ctx context.Context, changes *lifecycle.Broadcast, condition func() bool) bool {
@@ -35,7 +33,7 @@ func pollUntil(ctx context.Context, limit time.Duration, condition func() bool) 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !condition() {
-		if !sleep(ctx, 50*time.Millisecond) {
+		if !mesh.Sleep(ctx, 50*time.Millisecond) {
 			return false
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // isRequired reports whether an office is unready without the port.
 func (p Port) isRequired() bool {
-	return slices.Contains([]string{SMTP, Submission, Submissions, IMAP, IMAPS, HTTPS, mesh}, p.Protocol)
+	return slices.Contains([]string{SMTP, Submission, Submissions, IMAP, IMAPS, HTTPS, meshLink}, p.Protocol)
 }
 
 // CheckOpen returns an error that names a closed port among a node's own alerts, unless the office is ready without it.
@@ -67,7 +67,7 @@ func (p Port) alert(err error) alerts.Condition {
 // describeTaken returns c with a text that says what does not work while another program uses the port.
 func (p Port) describeTaken(c alerts.Condition, port string) alerts.Condition {
 	switch p.Protocol {
-	case mesh:
+	case meshLink:
 		return c.WithText("Posthouse cannot start at this office, because another program is using UDP port %s.", port)
 	case SMTP:
 		return c.WithText("Other mail servers cannot deliver mail to this office, because another program is using port %s.", port)

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
+	"posthouse/mesh"
 )
 
 // retryInterval is the time between attempts to open a port.
@@ -27,7 +28,7 @@ const (
 	IMAPS       = "IMAPS"
 	HTTPS       = "HTTPS"
 	HTTP        = "HTTP"
-	mesh        = "mesh"
+	meshLink    = "mesh"
 )
 
 // Port is a TCP port of the configuration file.
@@ -54,7 +55,7 @@ func (p Port) Start(h part.Host, g *lifecycle.Group) error {
 	}
 	g.Go(p.Protocol+" port", func(ctx context.Context) error {
 		for err != nil {
-			if !pause(ctx) {
+			if !mesh.Sleep(ctx, retryInterval) {
 				return nil
 			}
 			l, err = p.open(ctx, h)
@@ -67,7 +68,7 @@ func (p Port) Start(h part.Host, g *lifecycle.Group) error {
 // OpenMesh opens the UDP port for traffic between offices. It waits while the port is taken, because the queue and the
 // domain state cannot run without the link.
 func OpenMesh(ctx context.Context, h part.Host) (net.PacketConn, error) {
-	p := Port{Protocol: mesh, Address: h.Config.Listen.Mesh, ConfigKey: "listen.mesh"}
+	p := Port{Protocol: meshLink, Address: h.Config.Listen.Mesh, ConfigKey: "listen.mesh"}
 	stage := h.Lifecycle.Stage()
 	for {
 		socket, err := h.Env.ListenPacket(p.Address)
@@ -78,7 +79,7 @@ func OpenMesh(ctx context.Context, h part.Host) (net.PacketConn, error) {
 		}
 		p.report(h, err)
 		h.Lifecycle.SetStage(p.alert(err).Text)
-		if !pause(ctx) {
+		if !mesh.Sleep(ctx, retryInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -94,13 +95,3 @@ func (p Port) open(ctx context.Context, h part.Host) (net.Listener, error) {
 }
 
 func isTaken(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
-
-// pause waits for the next attempt. It returns false if ctx is done first.
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(retryInterval):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -173,7 +173,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 		})
 		noteError(ctx, err)
 		setPhase(ctx, "wait to retry")
-		sleep(copying, wait)
+		mesh.Sleep(copying, wait)
 	}
 	v.set(j, func(m *apitypes.Move) {
 		isUndecided := !moved && ctx.Err() != nil && m.State == apitypes.MoveSwitching // settleAll may yet complete it
@@ -208,7 +208,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 		if _, err := v.request(limited, j.to.ID, moveQuestion{Kind: askDrop, Mailbox: j.box}); err == nil {
 			break
 		}
-		sleep(limited, 200*time.Millisecond)
+		mesh.Sleep(limited, 200*time.Millisecond)
 	}
 }
 
@@ -487,7 +487,7 @@ func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known
 				v.Log.Warn("mailbox is waiting for the master to confirm its home office", "user", u.Address, "err", err)
 			}
 		}
-		if !sleep(ctx, wait) {
+		if !mesh.Sleep(ctx, wait) {
 			return false, context.Cause(ctx)
 		}
 	}

@@ -80,7 +80,7 @@ func (v *Mover) CollectDeleted(ctx context.Context, office *domain.Node) error {
 				r.Handover.Pending).
 				WithNext("Try again in a few minutes.")
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !mesh.Sleep(ctx, 200*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}
@@ -171,7 +171,7 @@ func (v *Mover) copyAllDeleted(ctx context.Context, h *handover) error {
 	for _, u := range h.users {
 		err := v.copyDeleted(ctx, u, h.to)
 		for attempt := 1; err != nil && attempt < handoverAttempts; attempt++ {
-			if !sleep(ctx, time.Second) {
+			if !mesh.Sleep(ctx, time.Second) {
 				return context.Cause(ctx)
 			}
 			err = v.copyDeleted(ctx, u, h.to)

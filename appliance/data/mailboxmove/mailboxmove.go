@@ -10,7 +10,6 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -161,13 +160,3 @@ func (v *Mover) deps() move.Deps {
 
 // MailboxRows returns the key prefixes of the rows that this package stores for a mailbox.
 func MailboxRows(m mesh.MailboxID) []string { return []string{handoverRows(m)} }
-
-// sleep reports false if ctx was done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/mesh"
 	"posthouse/transport/link"
 )
 
@@ -33,7 +34,7 @@ func (v *Mover) watchStalls(ctx context.Context, attrs ...any) (_ context.Contex
 	wg.Go(func() {
 		var seenBytes int64
 		progressAt := time.Now()
-		for wait := stallCheck; sleep(watching, wait); {
+		for wait := stallCheck; mesh.Sleep(watching, wait); {
 			phase, bytes, err := a.read()
 			if bytes != seenBytes {
 				seenBytes = bytes

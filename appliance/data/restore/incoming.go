@@ -54,7 +54,7 @@ func (rs *Restorer) fetchThroughInterruptions(ctx context.Context, dir string, s
 
 		rs.job.step(func(s *apitypes.RestoreState) { s.Step = "waiting for the other office to reconnect" })
 		for isAway := true; isAway; {
-			if !sleep(ctx, time.Second) {
+			if !mesh.Sleep(ctx, time.Second) {
 				return nil, ctx.Err()
 			}
 			state := rs.Incoming.State()

@@ -144,13 +144,3 @@ func (rs *Restorer) Part() part.Part {
 		},
 	}
 }
-
-// sleep reports false if ctx was done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

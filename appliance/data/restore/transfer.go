@@ -296,7 +296,7 @@ func (rs *Restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 		rs.job.step(func(s *apitypes.RestoreState) {
 			s.Step = fmt.Sprintf("mail for %s is waiting for the office %s", u.Address, home)
 		})
-		if !sleep(ctx, wait) {
+		if !mesh.Sleep(ctx, wait) {
 			return context.Cause(ctx)
 		}
 	}

@@ -193,7 +193,7 @@ func (rs *Restorer) watchWaiting(ctx context.Context) (time.Duration, error) {
 	}
 	w.shown.Store(&all)
 	if (len(all) == 0 || time.Since(w.retriedAt) >= retryGap) && w.isRetryDue.Swap(false) {
-		sleep(ctx, retryDelay)
+		mesh.Sleep(ctx, retryDelay)
 		w.retriedAt = time.Now()
 		rs.RetryDeferred()
 	}

@@ -79,7 +79,7 @@ func (a *Archives) runVerification(ctx context.Context) (time.Duration, error) {
 	pause := func() error {
 		v.Percent = int(min(99, 100*(v.DoneBytes+v.Current.Bytes)/max(totalBytes, 1)))
 		verificationKey.Set(a.LastStatus, v)
-		sleep(ctx, min(time.Since(restedAt), maxRest))
+		mesh.Sleep(ctx, min(time.Since(restedAt), maxRest))
 		restedAt = time.Now()
 		return ctx.Err()
 	}
@@ -129,16 +129,6 @@ func (a *Archives) describeResult(of *domain.Node, v archive.Verification, failu
 	return result
 }
 
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // checkHere implements api.OfficeArchiveVerification.
 func (a *Archives) checkHere(ctx context.Context, r apitypes.ArchiveCheckRequest) (apitypes.OfficeArchiveCheck, error) {
 	if err := a.Lifecycle.CheckStarted(); err != nil {
@@ -156,7 +146,7 @@ func (a *Archives) checkHere(ctx context.Context, r apitypes.ArchiveCheckRequest
 	}
 	a.starting.Unlock()
 
-	for pause := time.Millisecond; current().IsRunning && 2*pause < quickResult && sleep(ctx, pause); {
+	for pause := time.Millisecond; current().IsRunning && 2*pause < quickResult && mesh.Sleep(ctx, pause); {
 		pause *= 2
 	}
 	return current(), nil
@@ -195,7 +185,7 @@ type checkFunc func(context.Context, apitypes.ArchiveCheckRequest) (apitypes.Off
 func (call checkFunc) await(ctx context.Context, check apitypes.OfficeArchiveCheck) ([]apitypes.VerifiedArchive, error) {
 	heardAt := time.Now()
 	for pause := quickResult; check.IsRunning; pause = min(2*pause, maxPollPause) {
-		if !sleep(ctx, pause) {
+		if !mesh.Sleep(ctx, pause) {
 			return nil, context.Cause(ctx)
 		}
 

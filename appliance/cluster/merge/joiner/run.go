@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 )
 
 const alertSubject = "switchover"
@@ -125,12 +126,7 @@ func (s *Switchover) pause(ctx context.Context, cause error) bool {
 	if errors.Is(cause, errBackup) {
 		wait = backupPause
 	}
-	select {
-	case <-time.After(wait):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return mesh.Sleep(ctx, wait)
 }
 
 // describe returns an error's problem and next step as sentences.

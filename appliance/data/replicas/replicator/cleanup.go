@@ -75,7 +75,7 @@ func (r *Replicator) runCleanup(ctx context.Context) error {
 		select {
 		case <-wake:
 		case <-r.review.C():
-			sleep(ctx, time.Second) // changes come in bursts
+			mesh.Sleep(ctx, time.Second) // changes come in bursts
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil || !time.Now().Before(nextSave) {
@@ -231,7 +231,7 @@ func (r *Replicator) Discard(ctx context.Context, m mesh.MailboxID) (err error) 
 		if !ok {
 			return nil
 		}
-		if err = r.Moves.DropReplica(ctx, m, a); err != nil && !sleep(ctx, 100*time.Millisecond) {
+		if err = r.Moves.DropReplica(ctx, m, a); err != nil && !mesh.Sleep(ctx, 100*time.Millisecond) {
 			break
 		}
 	}

@@ -125,7 +125,7 @@ func (s *sender) runSmall(ctx context.Context) error {
 		} else if hasMore {
 			continue
 		}
-		if !sleep(ctx, roundInterval) {
+		if !mesh.Sleep(ctx, roundInterval) {
 			return nil
 		}
 		select {

@@ -135,16 +135,6 @@ func (r *Replicator) Part() part.Part {
 	}
 }
 
-// sleep reports false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // silence is how long a stream may make no progress. It covers reading a large round from a slow disk;
 // the link itself notices a lost peer within seconds.
 const silence = 10 * time.Minute

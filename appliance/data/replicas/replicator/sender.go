@@ -145,7 +145,7 @@ func (s *sender) runTracker(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if office != 0 && !sleep(ctx, 100*time.Millisecond) { // an import changes the state once for each user
+		if office != 0 && !mesh.Sleep(ctx, 100*time.Millisecond) { // an import changes the state once for each user
 			return nil
 		}
 	}

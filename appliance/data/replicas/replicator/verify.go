@@ -117,7 +117,7 @@ func (s *sender) verify(l *lane, t *target, src *source, v *replicas.Verificatio
 			// A busy mailbox is never current for long, so a comparison follows each finished round at once.
 			isCurrent, pause = r.HasDelta() && !r.IsPartial(), 0
 		}
-		if !sleep(t.ctx, pause) {
+		if !mesh.Sleep(t.ctx, pause) {
 			return context.Cause(t.ctx)
 		}
 	}
