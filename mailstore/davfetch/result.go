@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"posthouse/mailstore/calendars"
+	"posthouse/mesh/textfit"
 )
 
 // Deletions says what Sync does if the source has lost more than 10% of the imported items.
@@ -106,11 +107,7 @@ func (l LeftOut) appendTo(list *[]LeftOut, more *int) {
 // shorten makes one bounded line of a text that may come from the old server.
 func shorten(s string) string {
 	const maxRunes = 250
-	runes := []rune(strings.Join(strings.Fields(s), " "))
-	if len(runes) > maxRunes {
-		return string(runes[:maxRunes]) + "…"
-	}
-	return string(runes)
+	return textfit.Shorten(strings.Join(strings.Fields(s), " "), maxRunes)
 }
 
 // Reasons in LeftOut.

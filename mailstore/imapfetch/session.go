@@ -7,6 +7,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"posthouse/mesh/textfit"
 )
 
 // Limits on the other server.
@@ -218,10 +220,7 @@ func printableUpTo(s string, maxRunes int) string {
 		}
 		return r
 	}, strings.ToValidUTF8(s, "?"))
-	if r := []rune(s); len(r) > maxRunes {
-		s = string(r[:maxRunes]) + "…"
-	}
-	return s
+	return textfit.Shorten(s, maxRunes)
 }
 
 // close signs out and closes the connection.

@@ -2,6 +2,8 @@ package mime
 
 import (
 	"strings"
+
+	"posthouse/mesh/textfit"
 )
 
 // ParseAddresses leniently parses an address list, including the groups, comments, routes and obsolete forms of RFC
@@ -94,9 +96,9 @@ func (p *addressParser) add(a Address) {
 		p.cut = true
 		return
 	}
-	a.Name = clean(truncate(a.Name, MaxValue))
-	a.Mailbox = clean(truncate(a.Mailbox, MaxValue))
-	a.Host = clean(truncate(a.Host, MaxValue))
+	a.Name = clean(textfit.Cut(a.Name, MaxValue))
+	a.Mailbox = clean(textfit.Cut(a.Mailbox, MaxValue))
+	a.Host = clean(textfit.Cut(a.Host, MaxValue))
 	p.list = append(p.list, a)
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"posthouse/mesh/textfit"
 )
 
 // parseParams parses a value with parameters, as in Content-Type and Content-Disposition. It returns the value in lower
@@ -162,7 +164,7 @@ func joinValue(ps []piece) string {
 	} else {
 		s = decodeWords(s) // not allowed, but common
 	}
-	return clean(truncate(s, MaxValue))
+	return clean(textfit.Cut(s, MaxValue))
 }
 
 func percent(s string) []byte {

@@ -9,6 +9,8 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/unicode"
+
+	"posthouse/mesh/textfit"
 )
 
 // rawFactor is how many raw bytes are read for each byte of a decoded value.
@@ -17,7 +19,7 @@ const rawFactor = 4
 // DecodeText returns the readable text of an unstructured field value: unfolded, with encoded words (RFC 2047) decoded,
 // as valid UTF-8 without control characters, and at most MaxValue bytes long.
 func DecodeText(value []byte) string {
-	return clean(truncate(decodeWords(unfold(value, rawFactor*MaxValue)), MaxValue))
+	return clean(textfit.Cut(decodeWords(unfold(value, rawFactor*MaxValue)), MaxValue))
 }
 
 // AppendText appends DecodeText(value) to dst. It does not allocate for a value in plain ASCII.
@@ -71,17 +73,6 @@ func unfold(v []byte, limit int) string {
 		}
 	}
 	return strings.Trim(string(b), " \t")
-}
-
-// truncate cuts s to at most n bytes, at a character boundary.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
 }
 
 // clean converts s to valid UTF-8 and replaces control characters with spaces. It decodes invalid bytes as

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -71,19 +73,15 @@ func (m Message) Bytes() []byte {
 // `<address>` if the name is empty. The result may be folded.
 func NameAddr(name, address string) string {
 	// net/mail encodes a name only together with an address, and would quote a quoted local part again.
-	phrase := strings.TrimSuffix((&mail.Address{Name: oneLine(name), Address: "a@b"}).String(), "<a@b>")
+	phrase := strings.TrimSuffix((&mail.Address{Name: textfit.Line(name), Address: "a@b"}).String(), "<a@b>")
 	return fold(phrase) + "<" + dropControls(address) + ">"
 }
 
 // fold breaks a line between encoded words.
 func fold(value string) string { return strings.ReplaceAll(value, "?= =?", "?=\r\n =?") }
 
-func oneLine(text string) string {
-	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
-}
-
 func shorten(text string) string {
-	runes := []rune(oneLine(text))
+	runes := []rune(textfit.Line(text))
 	if len(runes) > maxTextRunes {
 		return string(runes[:maxTextRunes-1]) + "…"
 	}

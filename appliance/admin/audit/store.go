@@ -18,6 +18,7 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
+	"posthouse/mesh/textfit"
 )
 
 // The rows of the audit log. All of them are written under the lock entryPrefix.
@@ -78,6 +79,16 @@ const confidentialIndex = math.MaxUint64
 // isChange reports whether the entry is a change to the company configuration, rather than an action.
 func (e *entry) isChange() bool { return e.Index != 0 && e.Index != confidentialIndex }
 
+// archiveAccesses are the beginnings of the sentences with which package archiving records an access. They are stored: only add to them.
+var archiveAccesses = []string{"Searched the archive for ", "Opened message ", "Exported the results of an archive search for "}
+
+// isArchiveAccess reports whether the entry records that somebody was given archived mail. Other actions may begin with a name
+// that a user has chosen, but no confidential one does.
+func (e *entry) isArchiveAccess() bool {
+	begins := func(words string) bool { return strings.HasPrefix(e.Text, words) }
+	return e.Index == confidentialIndex && slices.ContainsFunc(archiveAccesses, begins)
+}
+
 // key is the same at every office, and sorts the newest entry first. Within a millisecond, actions count as later than changes.
 func (e *entry) key() string {
 	return fmt.Sprintf("%s-%016x-%s-%s", timeKey(e.Time), -e.Index, e.Office, e.ID)
@@ -101,10 +112,7 @@ func (e *entry) clip() {
 
 // shorten also repairs invalid UTF-8, which CBOR refuses to decode.
 func shorten(s string, limit int) string {
-	if s = strings.ToValidUTF8(s, "?"); len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:max(0, limit-len("…"))], "") + "…"
+	return textfit.ShortenBytes(strings.ToValidUTF8(s, "?"), limit)
 }
 
 // complete fills in what the stored entry e lacks, and reports whether it has changed. Only the proposing office knows a

@@ -25,7 +25,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode"
 
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3/acme"
@@ -35,6 +34,7 @@ import (
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/certs/renewal"
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/mesh/textfit"
 )
 
 // LetsEncryptURL is the URL of the production ACME directory of Let's Encrypt.
@@ -341,9 +341,7 @@ func rateLimitStep(detail string) string {
 }
 
 // printable returns a CA's text on one line. The length limit leaves room for a link with a token.
-func printable(text string) string {
-	return fmt.Sprintf("%.1500s", strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "))
-}
+func printable(text string) string { return fmt.Sprintf("%.1500s", textfit.PrintableLine(text)) }
 
 // logWriter receives the ACME library's warnings, one JSON object per write.
 type logWriter struct{ log *slog.Logger }

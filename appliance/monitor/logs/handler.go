@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"posthouse/mesh/textfit"
 )
 
 // Limits on the texts of an entry, in bytes. Longer ones are cut and end with an ellipsis.
@@ -112,9 +114,5 @@ func sanitize(text string, limit int) string {
 			b.WriteRune(r)
 		}
 	}
-	if b.Len() <= limit {
-		return b.String()
-	}
-	const ellipsis = "…"
-	return strings.ToValidUTF8(b.String()[:limit-len(ellipsis)], "") + ellipsis
+	return textfit.ShortenBytes(b.String(), limit)
 }

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -100,9 +101,7 @@ func (m *Monitor) describe(ctx context.Context, office string) (apitypes.Machine
 // shorten bounds the texts of another office, which may have been stolen.
 func shorten(facts apitypes.Machine) apitypes.Machine {
 	for _, text := range []*string{&facts.WhyUnknown, &facts.System, &facts.Kernel, &facts.BootID, &facts.Clock, &facts.Restart} {
-		if runes := []rune(*text); len(runes) > maxTextRunes {
-			*text = string(runes[:maxTextRunes]) + "…"
-		}
+		*text = textfit.Shorten(*text, maxTextRunes)
 	}
 	return facts
 }

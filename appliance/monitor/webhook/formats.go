@@ -118,13 +118,6 @@ func encode(format string, u *url.URL, p payload) ([]byte, http.Header, error) {
 
 var markdownCharacter = regexp.MustCompile("[\\\\*_~`|<\\[]")
 
-func shorten(text string, length int) string {
-	if characters := []rune(text); len(characters) > length {
-		return string(characters[:length]) + "…"
-	}
-	return text
-}
-
 // adaptiveCard uses text runs, because a text block would interpret Markdown in the replies that alerts quote.
 func adaptiveCard(p payload) object {
 	var blocks []object

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/monitor/alertmail"
+	"posthouse/mesh/textfit"
 )
 
 // postTimeout is short, because the other candidates wait for their turn meanwhile.
@@ -55,10 +56,10 @@ func (s *Service) payloadOf(a alertmail.Alert) payload {
 
 // shortened returns p with Text set, and with texts of at most length characters.
 func (p payload) shortened(format string, length int) payload {
-	p.plain = shorten(p.plain, length)
+	p.plain = textfit.Shorten(p.plain, length)
 	if format != formatJSON { // programs read these fields
-		p.Summary = shorten(p.Summary, length)
-		p.Next = shorten(p.Next, length)
+		p.Summary = textfit.Shorten(p.Summary, length)
+		p.Next = textfit.Shorten(p.Next, length)
 	}
 
 	// In Slack, angle brackets make links and mentions, and alerts can quote other servers.

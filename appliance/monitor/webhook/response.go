@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -52,7 +54,7 @@ func checkResponseOf(u *url.URL, response *http.Response, now time.Time) error {
 	}
 
 	words := strings.FieldsFunc(redact(reasonIn(body), u), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	reason := shorten(strings.ToValidUTF8(strings.Join(words, " "), "?"), maxReasonLength)
+	reason := textfit.Shorten(strings.ToValidUTF8(strings.Join(words, " "), "?"), maxReasonLength)
 	return &statusError{
 		status:     response.StatusCode,
 		reason:     strings.TrimSuffix(reason, "."),

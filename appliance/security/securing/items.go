@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/textfit"
 )
 
 // item is a setting of an account, in the form in which it is kept.
@@ -35,11 +36,7 @@ func doneKey(m mesh.MailboxID) string            { return mailboxRows.Key(m) + "
 // excerpt shortens a user's text to one line.
 func excerpt(text string) string {
 	const maxRunes = 300
-	runes := []rune(strings.Join(strings.Fields(text), " "))
-	if len(runes) > maxRunes {
-		return string(runes[:maxRunes]) + "…"
-	}
-	return string(runes)
+	return textfit.Shorten(strings.Join(strings.Fields(text), " "), maxRunes)
 }
 
 func newItem(partName string, position int, x part.AccountItem) (it item, err error) {

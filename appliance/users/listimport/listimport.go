@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/table"
+	"posthouse/mesh/textfit"
 )
 
 // Limits on a list.
@@ -82,11 +83,7 @@ func (s *sheet) add(source table.Row) {
 // tidy returns a cell on one line, in Unicode form NFC and without invisible characters. An ellipsis replaces what exceeds maxCell.
 func tidy(cell string) string {
 	if len(cell) > maxCell {
-		end := maxCell
-		for !utf8.RuneStart(cell[end]) {
-			end--
-		}
-		cell = cell[:end] + "…"
+		cell = textfit.Cut(cell, maxCell) + "…"
 	}
 	cell = strings.Map(func(r rune) rune {
 		switch {

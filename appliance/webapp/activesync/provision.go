@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
 
 	"posthouse/appliance/webapp/activesync/devices"
 	"posthouse/appliance/webapp/activesync/items"
 	"posthouse/appliance/webapp/activesync/wbxml"
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -102,10 +102,7 @@ func (r *request) updateDevice(edit func(*devices.Device)) error {
 	return err
 }
 
-func oneLine(text string) string {
-	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
-	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, " "), isSeparator), " ")
-}
+func oneLine(text string) string { return textfit.Line(strings.ToValidUTF8(text, " ")) }
 
 func (r *request) provision() (*wbxml.Node, error) {
 	policy := r.body.Find("Policies", "Policy")

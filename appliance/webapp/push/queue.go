@@ -11,6 +11,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -192,12 +193,7 @@ func (p *Push) notify(ctx context.Context, u *domain.User, d *device, topic stri
 }
 
 // truncate truncates a text to the length that a phone shows.
-func truncate(s string) string {
-	if r := []rune(s); len(r) > maxShown {
-		return string(r[:maxShown]) + "…"
-	}
-	return s
-}
+func truncate(s string) string { return textfit.Shorten(s, maxShown) }
 
 // maxShown is the length of a title and of a text, in characters.
 const maxShown = 150

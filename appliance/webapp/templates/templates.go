@@ -13,13 +13,13 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mesh/panics"
+	"posthouse/mesh/textfit"
 )
 
 // Folder is the name of the folder that holds a mailbox's templates.
@@ -288,10 +288,7 @@ func (s Summary) hasRef(ref access.Ref) bool {
 }
 
 // cleanName returns a name as one line of valid UTF-8.
-func cleanName(name string) string {
-	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
-	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(name, "\uFFFD"), isSeparator), " ")
-}
+func cleanName(name string) string { return textfit.Line(strings.ToValidUTF8(name, "\uFFFD")) }
 
 // encodeName returns the header field for a name. Package mime would not encode ASCII, and so a
 // name that looks like an encoded word would come back changed.

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"posthouse/mailstore/access"
+	"posthouse/mesh/textfit"
 )
 
 // highlighter holds the folded terms of a search.
@@ -97,8 +98,5 @@ func (h highlighter) excerpt(text string, maxChars int) string {
 			}
 		}
 	}
-	if len(chars) > maxChars {
-		return prefix + string(chars[:maxChars]) + "…"
-	}
-	return prefix + string(chars)
+	return prefix + textfit.Shorten(string(chars), maxChars)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"posthouse/mesh/textfit"
 )
 
 // Error is a failed token request.
@@ -62,8 +64,5 @@ func firstLine(s string) string {
 		s = s[:i]
 	}
 	s, _, _ = strings.Cut(s, " Trace ID:")
-	if r := []rune(s); len(r) > 300 {
-		return string(r[:300]) + "…"
-	}
-	return s
+	return textfit.Shorten(s, 300)
 }

@@ -19,13 +19,13 @@ import (
 	"regexp"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/webproxy"
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -210,6 +210,6 @@ func (b *Bucket) quote(err error) string {
 	if reply, ok := errors.AsType[minio.ErrorResponse](err); ok && reply.Code != text {
 		text = reply.Code + ": " + text
 	}
-	words := strings.FieldsFunc(b.redactor.Replace(text), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	return strings.TrimSuffix(fmt.Sprintf("%.*s", maxQuoteLength, strings.Join(words, " ")), ".")
+	text = textfit.PrintableLine(b.redactor.Replace(text))
+	return strings.TrimSuffix(fmt.Sprintf("%.*s", maxQuoteLength, text), ".")
 }

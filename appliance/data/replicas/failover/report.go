@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"net/netip"
-	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
+	"posthouse/mesh/textfit"
 )
 
 // PublicationKind is the label under which each office publishes its replica report to the other
@@ -62,12 +62,7 @@ func bounded(d *apitypes.Drill) *apitypes.Drill {
 	return d
 }
 
-func shorten(text string) string {
-	if len(text) <= maxTextBytes {
-		return text
-	}
-	return strings.ToValidUTF8(text[:maxTextBytes-len("…")], "") + "…"
-}
+func shorten(text string) string { return textfit.ShortenBytes(text, maxTextBytes) }
 
 func (s *Service) reportOf(office mesh.NodeID) report {
 	piece, _ := s.Publisher().Get(office, PublicationKind)

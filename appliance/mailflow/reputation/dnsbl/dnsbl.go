@@ -12,10 +12,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/mesh/textfit"
 )
 
 const (
@@ -56,7 +56,7 @@ func IsSpamhaus(zone string) bool { return strings.Contains(zone, ".spamhaus.") 
 
 // Excerpt returns the start of another party's text as one printable line.
 func Excerpt(text string) string {
-	text = strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
+	text = textfit.PrintableLine(strings.ToValidUTF8(text, "?"))
 	if len(text) > maxDetailBytes {
 		text = strings.ToValidUTF8(text[:maxDetailBytes], "") + "…"
 	}

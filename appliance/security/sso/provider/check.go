@@ -15,6 +15,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/textfit"
 )
 
 // algorithms are the signature algorithms that package oidc verifies.
@@ -43,11 +44,8 @@ func (n checkName) failed(format string, args ...any) apitypes.SingleSignOnCheck
 // excerpt shortens text from the provider to one line for a message.
 func excerpt(text any) string {
 	const maxRunes = 200
-	line := []rune(strings.Join(strings.Fields(fmt.Sprint(text)), " "))
-	if len(line) > maxRunes {
-		return string(line[:maxRunes]) + "…"
-	}
-	return string(line)
+	words := strings.Fields(fmt.Sprint(text))
+	return textfit.Shorten(strings.Join(words, " "), maxRunes)
 }
 
 // Check runs every test of a provider's configuration that is possible without a user signing in,

@@ -5,11 +5,11 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/freebusy/ical"
+	"posthouse/mesh/textfit"
 )
 
 // The types of a body (MS-ASAIRS section 2.2.2.41).
@@ -63,16 +63,7 @@ func ChooseBody(preferences []BodyPreference, types ...int) BodyPreference {
 }
 
 // Truncate returns at most MaxBytes of data, without splitting a character.
-func (p BodyPreference) Truncate(data string) string {
-	if len(data) <= p.MaxBytes {
-		return data
-	}
-	length := p.MaxBytes
-	for length > 0 && !utf8.RuneStart(data[length]) {
-		length--
-	}
-	return data[:length]
-}
+func (p BodyPreference) Truncate(data string) string { return textfit.Cut(data, p.MaxBytes) }
 
 // Render returns a Body element for data of the preferred type. sizeBytes is the size of the whole body.
 func (p BodyPreference) Render(data string, sizeBytes int) *wbxml.Node {
