@@ -158,7 +158,7 @@ func newReconciler(n *Node) *reconcile.Reconciler {
 		Discarded:       cl.Elections.Discarded,
 		IsAdministrator: func(u *domain.User) bool { return accounts.AdministratorAttribute.Of(u) != "" },
 		Propose: func(ctx context.Context, c *domain.Command) error {
-			c.Actor = "posthouse on " + n.cfg.Name
+			c.Actor = domain.SystemActor(n.cfg.Name)
 			if b, ok := c.Body.(*domain.CreateUser); ok {
 				ldapsync.UnlinkDuplicate(&b.User, n.state.Users())
 			}

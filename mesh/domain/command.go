@@ -302,7 +302,7 @@ func (m *Machine) allow(c *Command, from mesh.NodeID) Result {
 	}
 	r := m.s.allows(c.Body, from)
 	if n := m.s.nodes[from]; r.Code == OK && !n.Candidate() {
-		c.Actor = "posthouse on " + n.Name
+		c.Actor = SystemActor(n.Name)
 	}
 	return r
 }

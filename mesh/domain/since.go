@@ -20,9 +20,6 @@ var userKinds = map[Kind]bool{
 	KindCreateUser: true, KindUpdateUser: true, KindDeleteUser: true, KindRestoreUser: true, KindSetPassword: true, KindSetHome: true,
 }
 
-// disabledText is how the journal names the change of a user who has been disabled.
-const disabledText = "log-in (now off)"
-
 // UsersSince returns the users created, deleted or disabled after index, as far back as the journal reaches, sorted by address.
 func (m *Machine) UsersSince(index uint64) (out []UserSince) {
 	entries, _ := m.CommandsSince(index)
@@ -38,10 +35,12 @@ func (m *Machine) UsersSince(index uint64) (out []UserSince) {
 		case KindDeleteUser:
 			deleted[max(e.At, 1)] = true
 		}
+		if address := e.DisabledUser(); address != "" {
+			disabled[address] = true
+		}
 		for _, word := range strings.Fields(e.Text) {
 			if strings.Contains(word, "@") {
 				about[word] = append(about[word], e.ID)
-				disabled[word] = disabled[word] || strings.Contains(e.Text, disabledText)
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func (s *Service) RenewIfConfirmed(ctx context.Context) error {
 		return nil
 	}
 
-	return s.renew(apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + s.h.Config.Name}), now)
+	return s.renew(apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(s.h.Config.Name)}), now)
 }
 
 func (s *Service) renew(ctx context.Context, now time.Time) error {

@@ -347,6 +347,6 @@ func (c *Manager) share(ctx context.Context, secret setting.Secret, r record) er
 	if box.Key != r.KeyVersion {
 		return errors.New("the master candidates changed during renewal")
 	}
-	_, err = c.h.Company.ProposeAs(ctx, "posthouse on "+c.h.Config.Name, secret.Command(box))
+	_, err = c.h.Company.ProposeAs(ctx, domain.SystemActor(c.h.Config.Name), secret.Command(box))
 	return err
 }

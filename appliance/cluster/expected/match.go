@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/cluster/join"
@@ -76,7 +75,7 @@ func (s *Service) Match(ctx context.Context, c join.Caller) (token mesh.ID, acto
 func (s *Service) obstacle(e entry, key mesh.KeyHash, node mesh.NodeID) *phrase.Message {
 	_, isFormerNode := s.state.Node(node)
 	wasRejected := slices.ContainsFunc(s.state.JoinRequests(), func(p *domain.Pending) bool {
-		isReplaced := strings.HasPrefix(p.By, "posthouse on ") // by the node's own request under other names
+		isReplaced := domain.IsSystemActor(p.By) // by the node's own request under other names
 		return p.Key == key && p.State == domain.PendingRefused && !isReplaced
 	})
 	switch state := s.describe(e).State; {

@@ -71,7 +71,7 @@ func (cl *Cluster) Connect(d Deps) { cl.d = d }
 func (cl *Cluster) id() mesh.NodeID { return cl.Record.NodeID }
 
 // actor is the name of this office in the audit log, for changes that no administrator has requested.
-func (cl *Cluster) actor() string { return "posthouse on " + cl.Config.Name }
+func (cl *Cluster) actor() string { return domain.SystemActor(cl.Config.Name) }
 
 func (cl *Cluster) logger(name string) *slog.Logger { return cl.Log.With("part", name) }
 

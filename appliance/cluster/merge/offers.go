@@ -196,7 +196,7 @@ func (t *Target) applicationOf(key string) (*domain.Pending, error) {
 		case !isMadeBy(p, key):
 		case t.isOpen(p):
 			return p, nil
-		case p.State == domain.PendingRefused && !strings.HasPrefix(p.By, systemActorPrefix) &&
+		case p.State == domain.PendingRefused && !domain.IsSystemActor(p.By) &&
 			t.h.Company.Now().Sub(p.Decided.Std()) < retryAfterRejection:
 			return nil, refusal("An administrator rejected this office's join request. The office can send a new request after one hour.")
 		}

@@ -88,9 +88,7 @@ func (t *Target) beginWork(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-const systemActorPrefix = "posthouse on "
-
-func (t *Target) systemActor() string { return systemActorPrefix + t.h.Offices.Name() }
+func (t *Target) systemActor() string { return domain.SystemActor(t.h.Offices.Name()) }
 
 // Admission returns the configuration command that admits a server at the end of an approved merge.
 // The command is nil unless key belongs to a merge in the Committed stage. actor is the administrator

@@ -27,7 +27,7 @@ func (u *Manager) finalizeWhenDue(ctx context.Context) (time.Duration, error) {
 	if state.IsFinalized() || state.MayPropose(domain.KindFinalize) != nil {
 		return task.UntilWoken, nil
 	}
-	_, err := u.h.Company.ProposeAs(ctx, "posthouse on "+u.h.Offices.Name(), &domain.Finalize{})
+	_, err := u.h.Company.ProposeAs(ctx, domain.SystemActor(u.h.Offices.Name()), &domain.Finalize{})
 	return task.UntilWoken, err
 }
 

@@ -153,7 +153,7 @@ func (s *Service) followRenames(ctx context.Context) error {
 		return nil
 	}
 
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + s.h.Offices.Name(), Role: apitypes.CompanyAdmin})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(s.h.Offices.Name()), Role: apitypes.CompanyAdmin})
 	return holdsKey.Update(ctx, s.h.Company, func(holds *[]hold) error {
 		for i, h := range *holds {
 			(*holds)[i].Address = s.addressOf(h)

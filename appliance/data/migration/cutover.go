@@ -181,7 +181,7 @@ func (o *Importer) tally(ctx context.Context, s settings, q apitypes.FinalRunReq
 		ctx, cancel = context.WithTimeout(ctx, api.OfficeTimeout)
 		defer cancel()
 	}
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + o.d.Offices.Name(), Role: apitypes.CompanyAdmin})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(o.d.Offices.Name()), Role: apitypes.CompanyAdmin})
 	state := o.d.Company.State()
 	homes := homesOf(s.nightlyUsers(state, 0))
 	results, errs := make([]apitypes.FinalRun, len(homes)), make([]error, len(homes))

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport/archive"
 )
 
@@ -62,7 +63,7 @@ func (a *Archives) enforcePause(ctx context.Context) error {
 		return nil
 	}
 
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + a.Offices.Name(), Role: apitypes.CompanyAdmin})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(a.Offices.Name()), Role: apitypes.CompanyAdmin})
 	return setting.Edit(ctx, a.Company, func(changes map[string]string) error {
 		if !a.isPaused() {
 			return nil

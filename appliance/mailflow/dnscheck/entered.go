@@ -68,7 +68,7 @@ func (c *Checker) withEntered(office mesh.NodeID, addrs []netip.Addr) []netip.Ad
 
 // dropPublished removes the entered addresses that the DNS has. They would otherwise outlive a change of provider.
 func (c *Checker) dropPublished(ctx context.Context) error {
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + c.h.Config.Name})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(c.h.Config.Name)})
 	ctx, cancel := context.WithTimeout(ctx, dnsrecords.Timeout)
 	defer cancel()
 	for _, x := range c.state.Members() {

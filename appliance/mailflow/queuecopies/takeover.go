@@ -214,7 +214,7 @@ func (s *holder) record(ctx context.Context, origin mesh.NodeID, done *tally) {
 	if done.queued > 0 {
 		s.h.Log.Info("took over waiting mail", "peer", name, "messages", done.queued)
 		text := fmt.Sprintf("Took over %s from the queue of %s", apitypes.Pluralize(done.queued, "message", "messages"), name)
-		err = s.h.Company.RecordAuditAs(ctx, "posthouse on "+s.h.Offices.Name(), text)
+		err = s.h.Company.RecordAuditAs(ctx, domain.SystemActor(s.h.Offices.Name()), text)
 	}
 	if done.damaged > 0 {
 		text := fmt.Sprintf("The copies of %s from the queue of %s were damaged on disk. The log names them.",

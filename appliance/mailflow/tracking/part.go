@@ -133,7 +133,7 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 func DescribeCommand(state *domain.Machine, e domain.Entry) string {
 	if e.Res.Code != domain.OK || e.Text == "" || strings.HasPrefix(e.Text, "changed nothing ") ||
 		strings.HasPrefix(e.Text, "changed firststeps") || slices.Contains(quiet, e.Kind) ||
-		strings.HasPrefix(e.Actor, "posthouse on ") && e.Kind != domain.KindSetHome {
+		domain.IsSystemActor(e.Actor) && e.Kind != domain.KindSetHome {
 		return ""
 	}
 	return sentenceCase(strings.TrimSuffix(DescribeChange(e.Text, state.NodeName(e.Via)), " by "+e.Actor)) // the actor is shown separately

@@ -130,7 +130,7 @@ func (s *Service) storeKey(ctx context.Context, isReplacement bool) error {
 		return err
 	}
 	// The proposal outlives a canceled request, so that the lock is held until its outcome is known.
-	ctx = apitypes.WithActor(context.WithoutCancel(ctx), apitypes.Actor{Name: "posthouse on " + s.h.Offices.Name()})
+	ctx = apitypes.WithActor(context.WithoutCancel(ctx), apitypes.Actor{Name: domain.SystemActor(s.h.Offices.Name())})
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	_, err = s.h.Company.Update(ctx, func() (domain.Body, error) {

@@ -37,7 +37,7 @@ func Part(h part.Host, witnesses Witnesses) part.Part {
 }
 
 func (c *corrector) correct(ctx context.Context) error {
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + c.h.Config.Name})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(c.h.Config.Name)})
 	now := c.h.Now()
 	if err := c.redateAPITokens(ctx, now); err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -50,25 +49,14 @@ func FollowsWithdrawal(state *domain.Machine, env *transport.Envelope) bool {
 	}
 
 	// The journal has the address at the time of each change, so after a rename or a deletion anyone's withdrawal counts.
-	suffix := ""
+	address := ""
 	if exists && u.Address == env.Login {
-		suffix = " " + u.Address
+		address = u.Address
 	}
 	missed, isComplete := state.CommandsSince(env.StateIndex)
 	return !isComplete || slices.ContainsFunc(missed, func(e domain.Entry) bool {
-		return isWithdrawal(e) && strings.HasSuffix(e.Text, suffix) && e.At.Std().Before(env.EntryTime)
+		return e.WithdrawsAccess(address) && e.At.Std().Before(env.EntryTime)
 	})
-}
-
-// isWithdrawal reports whether a change took a user's access away. The journal's texts are part of the stored format.
-func isWithdrawal(e domain.Entry) bool {
-	switch e.Kind {
-	case domain.KindDeleteUser, domain.KindSetPassword:
-		return e.Res.Code == domain.OK
-	case domain.KindUpdateUser:
-		return strings.Contains(e.Text, "log-in (now off)")
-	}
-	return false
 }
 
 // CheckRelayed returns the reply to a message from an office that has applied the changes up to senderIndex, or nil.

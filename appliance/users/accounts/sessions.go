@@ -47,7 +47,7 @@ func (acc *Accounts) withSessionsEnded(propose proposeFunc) proposeFunc {
 // endSessions permanently ends the sessions of a user, and those of the administrator account that is locked with the user.
 func (acc *Accounts) endSessions(ctx context.Context, u *domain.User) error {
 	signOut := func(account credentials.Account) error {
-		office := apitypes.Actor{Name: "posthouse on " + acc.state.NodeName(acc.h.Offices.Self())} // not listed in the audit log
+		office := apitypes.Actor{Name: domain.SystemActor(acc.state.NodeName(acc.h.Offices.Self()))} // not listed in the audit log
 		return acc.d.EditCredentials(apitypes.WithActor(ctx, office), account, credentials.Change{SignOutEverywhere: true})
 	}
 	// A new password version would void a welcome link. It fails while the stored password waits to be sealed again.

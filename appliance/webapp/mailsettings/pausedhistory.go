@@ -15,8 +15,6 @@ import (
 
 // These are parts of stored texts, which never change.
 const (
-	// disabledText is in the journal entry of a command that has disabled a user.
-	disabledText = "log-in (now off)"
 	// forwardingPrefix and forwardingInfix surround the user's address in the audit entry of recordForwarding.
 	forwardingPrefix = "Mail for "
 	forwardingInfix  = " is now forwarded to "
@@ -73,10 +71,8 @@ func (p *Service) inferPurpose(ctx context.Context, u *domain.User, r rules.Rule
 // the user has been disabled, and false.
 func (p *Service) closedAt(u *domain.User) (at time.Time, isExact bool) {
 	journal, isComplete := p.state.CommandsSince(0)
-	isUser := func(word string) bool { return hasAddress(u, word) }
 	for _, e := range slices.Backward(journal) {
-		isClosing := e.Kind == domain.KindUpdateUser && strings.Contains(e.Text, disabledText)
-		if isClosing && slices.ContainsFunc(strings.Fields(e.Text), isUser) {
+		if hasAddress(u, e.DisabledUser()) {
 			return max(e.At, u.Created).Std(), true
 		}
 	}

@@ -87,7 +87,7 @@ func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
 	got := outcomeOf(w, string(reason))
 	if got.verdict == gone {
 		removal := map[string]string{accounts.PushDevices.For(m.Device).Name: ""}
-		if err := p.apply(ctx, "posthouse on "+p.h.Offices.Name(), u, removal); err != nil {
+		if err := p.apply(ctx, domain.SystemActor(p.h.Offices.Name()), u, removal); err != nil {
 			p.h.Log.Info("cannot remove unsubscribed device", "user", u.Address, "device", d.Name, "err", err)
 		}
 	}

@@ -71,7 +71,7 @@ func (o outage) isRelapsing(delay time.Duration) bool {
 
 // watch is the task that runs at every office while any has automatic failover.
 func (s *Service) watch(ctx context.Context) (time.Duration, error) {
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + s.Offices.Name(), Role: apitypes.CompanyAdmin})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(s.Offices.Name()), Role: apitypes.CompanyAdmin})
 	state := s.Company.State()
 	chosen := slices.DeleteFunc(state.Members(), func(x *domain.Node) bool { return AutomaticDelay(state, x.ID) == 0 })
 	err := s.reportCurrency(ctx)

@@ -109,7 +109,7 @@ func (s *Service) neededBytes(v *survey, home, at mesh.NodeID) int64 {
 // runPlacement keeps this office's report current and, at the master, the placement, until ctx is done.
 func (s *Service) runPlacement(ctx context.Context) error {
 	// Other offices accept requests only with an actor.
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "posthouse on " + s.Offices.Name(), Role: apitypes.CompanyAdmin})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(s.Offices.Name()), Role: apitypes.CompanyAdmin})
 	var nextSurvey time.Time
 	wait := minRetryInterval
 	for {

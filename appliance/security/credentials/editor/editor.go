@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -18,13 +17,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-const (
-	// timeout covers an election and the commit, and is shorter than a browser's patience.
-	timeout = 20 * time.Second
-	// automaticActor starts the name of an office that acts by itself. The audit log omits such changes: after a
-	// theft, they would displace everything else.
-	automaticActor = "posthouse on "
-)
+// timeout covers an election and the commit, and is shorter than a browser's patience.
+const timeout = 20 * time.Second
 
 // Deps holds the dependencies of an Editor.
 type Deps struct {
@@ -92,7 +86,7 @@ func (e *Editor) Edit(ctx context.Context, account credentials.Account, change c
 // EditOnBehalf is like Edit, but the audit log names this office if ctx has no actor.
 func (e *Editor) EditOnBehalf(ctx context.Context, account credentials.Account, change credentials.Change) error {
 	if e.h.Company.ActorName(ctx) == "" {
-		ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: automaticActor + e.h.Config.Name})
+		ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(e.h.Config.Name)})
 	}
 	return e.Edit(ctx, account, change)
 }
@@ -172,7 +166,8 @@ func (e *Editor) apply(ctx context.Context, q request) error {
 		command, err = q.Change.Command(state, q.Account, e.h.Company.Now())
 		return command, err
 	})
-	if err != nil || command == nil || strings.HasPrefix(q.Actor, automaticActor) {
+	// The audit log omits what an office does by itself: after a theft, such changes would displace everything else.
+	if err != nil || command == nil || domain.IsSystemActor(q.Actor) {
 		return err
 	}
 	for _, line := range describe(name, q.Change, before, snapshotOf(state, q.Account)) {
