@@ -106,6 +106,34 @@ func (o *testOffice) floodAlert() (text string) {
 	return text
 }
 
+func TestOnlyAccessesToTheArchiveAreListedAsSuch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hq, _, plzen := threeOffices(t)
+		want := []string{`Exported the results of an archive search for "offer"`, "Opened message 7 in the archive of hq",
+			`Searched the archive for "offer"`}
+		for _, text := range slices.Backward(want) {
+			must(t, plzen.RecordConfidential(t.Context(), text))
+			time.Sleep(time.Second)
+		}
+
+		for i := range 20 {
+			hq.record("archive", fmt.Sprintf("Added the rule %d, which moves mail to Archive", i))
+		}
+		hq.rename("archive", "Searched the archive for x")
+		hq.record("archive", "Searched the archive for x is the name of a new rule")
+		must(t, hq.RecordConfidential(t.Context(), "Put archive@company.test on legal hold"))
+		settle()
+
+		var got []string
+		for _, e := range hq.find(apitypes.AuditSearch{ArchiveAccess: true, Limit: 10}).Entries {
+			got = append(got, e.Text)
+		}
+		if d := cmp.Diff(want, got); d != "" {
+			t.Error(d)
+		}
+	})
+}
+
 func TestEntrySurvivesAFloodAndTheLossOfItsOffice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := parttest.NewOffice(t)

@@ -60,7 +60,8 @@ func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.Audi
 	}
 	state := l.h.Company.State()
 	by := l.storedActor(q.By)
-	err := l.fill(ctx, &list, from, q, func(e *entry) bool { return isActor(e.Actor, by) })
+	isWanted := func(e *entry) bool { return isActor(e.Actor, by) && (!q.ArchiveAccess || e.isArchiveAccess()) }
+	err := l.fill(ctx, &list, from, q, isWanted)
 	for _, office := range state.Members() {
 		if l.isCandidate() && !l.h.Offices.IsReachable(office.ID) {
 			list.Unreachable = append(list.Unreachable, office.Name)

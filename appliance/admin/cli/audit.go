@@ -28,6 +28,7 @@ days. All WORDS must occur in an entry's text, values, actor, client address or 
   posthouse audit --since 2026-01-01 --until 2026-12-31 --csv > audit-2026.csv`})
 	f := c.Flags()
 	f.StringVar(&search.By, "by", "", "administrator or user who acted")
+	f.BoolVar(&search.ArchiveAccess, "archive-access", false, "list only who searched, opened and exported archived mail")
 	addSince(c, &search.Since, "")
 	addUntil(c, &search.Until)
 	f.IntVar(&limit, "limit", 100, "maximum number of entries, or 0 for all; with --csv, the default is all")

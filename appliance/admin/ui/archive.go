@@ -24,7 +24,7 @@ type archiveBody struct {
 	OlderURL              string                        // URL of the next page, or ""
 	Found                 *apitypes.ArchiveSearchResult // nil if no search was run
 	Check                 *apitypes.ArchiveCheck        // nil if no verification was run
-	Access                *auditBody                    // the latest entries about the archive
+	Access                *auditBody                    // the latest accesses to the archive
 	zone                  *time.Location
 }
 
@@ -92,7 +92,7 @@ func (s *Server) archivePage(ctx context.Context, x *frame, r *http.Request) (er
 	}
 
 	b.Access = &auditBody{zone: s.timeZone()}
-	b.Access.AuditList, err = api.SearchAudit.Call(ctx, s.node, apitypes.AuditSearch{Words: "archive", Limit: archiveAccesses})
+	b.Access.AuditList, err = api.SearchAudit.Call(ctx, s.node, apitypes.AuditSearch{ArchiveAccess: true, Limit: archiveAccesses})
 	return err
 }
 

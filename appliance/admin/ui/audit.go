@@ -40,8 +40,9 @@ func (*auditBody) Lines(text string) []string { return strings.Split(text, "\n")
 
 // auditSearch reads the search form. It also returns the fields that are filled in.
 func (s *Server) auditSearch(r *http.Request) (search apitypes.AuditSearch, form url.Values, err error) {
-	form = filledFields(r, "words", "by", "since", "until")
-	search = apitypes.AuditSearch{Words: form.Get("words"), By: form.Get("by"), Page: r.FormValue("page")}
+	form = filledFields(r, "words", "by", "since", "until", "archive-access")
+	search = apitypes.AuditSearch{Words: form.Get("words"), By: form.Get("by"), ArchiveAccess: form.Has("archive-access"),
+		Page: r.FormValue("page")}
 	search.Since, search.Until, err = apitypes.ParseDays(form.Get("since"), form.Get("until"), s.timeZone())
 	return search, form, err
 }

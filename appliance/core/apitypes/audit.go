@@ -19,6 +19,8 @@ type AuditSearch struct {
 	Words string `json:"words,omitempty"`
 	// By is the actor's name. Its first word, or the part before "@", is enough. Case is ignored.
 	By string `json:"by,omitempty"`
+	// ArchiveAccess selects only the searches of the archive, the views of archived messages and the exports.
+	ArchiveAccess bool `json:"archive_access,omitempty"`
 	// Since is the earliest time of an entry.
 	Since time.Time `json:"since,omitzero"`
 	// Until is the time before which the entries were made.
