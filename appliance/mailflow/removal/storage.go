@@ -148,7 +148,7 @@ func (s *Service) addShared(changes map[string]string, o *order, older []string)
 		grown[i].IsSettled = true
 	}
 	if err := sharedKey.Put(map[string]string{}, grown); errors.Is(err, setting.ErrTooLarge) {
-		return fullError().WithNext("While an office runs an older version, all removals share %d KiB. Update %s, or select fewer messages.",
+		return fullError().WithNext("While an office runs an older version, all removals share %d KB. Update %s, or select fewer messages.",
 			sharedKiB, strings.Join(older, ", "))
 	}
 	return s.put(changes, o)
