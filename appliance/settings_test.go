@@ -186,7 +186,7 @@ func limitsTable() [][]string {
 		count := len(d.Keys(""))
 		counts[d.Owner] += count
 		if count > 1 {
-			uses[d.Owner] = append(uses[d.Owner], fmt.Sprintf("%s (up to %d)", d.Label.Name, count))
+			uses[d.Owner] = append(uses[d.Owner], fmt.Sprintf("%s (up to %d values)", d.Label.Name, count))
 		} else if d.Owner != "" && !slices.Contains(uses[d.Owner], d.Label.Name) {
 			uses[d.Owner] = append(uses[d.Owner], d.Label.Name)
 		}

@@ -30,7 +30,7 @@ const prefix = "/help/"
 //go:embed pages static
 var files embed.FS
 
-// movedSections lists the former and the current place of each section that has moved.
+// movedSections lists the former and the current place of each page and section that has moved.
 //
 //go:embed moved.txt
 var movedSections string
@@ -72,6 +72,18 @@ func forwardsOf(name string) (forwards []forward) {
 		}
 	}
 	return forwards
+}
+
+// movedPages maps the name of each former page to the URL of the page that replaces it.
+func movedPages() map[string]string {
+	urls := map[string]string{}
+	for line := range strings.Lines(movedSections) {
+		name, place, ok := strings.Cut(strings.TrimSpace(line), " ")
+		if ok && !strings.Contains(name, "#") { // neither a section nor a comment
+			urls[name] = prefix + place
+		}
+	}
+	return urls
 }
 
 // Pages lists the manual's pages in reading order.
@@ -121,6 +133,7 @@ type response struct {
 // handler renders each page once, on its first request, so that anonymous requests stay cheap.
 type handler struct {
 	pages          map[string]func() (response, error)
+	moved          map[string]string
 	missing        func() (response, error)
 	static, images http.Handler
 	log            *slog.Logger
@@ -134,7 +147,8 @@ func newHandler(log *slog.Logger) http.Handler {
 			return sync.OnceValues(func() (response, error) { return render(v) })
 		}
 		h := &handler{pages: map[string]func() (response, error){"": once(view{})}, missing: once(view{IsMissing: true}),
-			static: layout.FileServer(files, "static", prefix), images: layout.FileServer(docs.Files, ".", prefix), log: log}
+			static: layout.FileServer(files, "static", prefix), images: layout.FileServer(docs.Files, ".", prefix),
+			moved: movedPages(), log: log}
 		for _, page := range append(Pages(), unlistedPages()...) {
 			h.pages[page.Name] = once(view{ManualPage: page, Forwards: forwardsOf(page.Name)})
 		}
@@ -154,6 +168,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.images.ServeHTTP(w, r)
 	case h.pages[name] != nil:
 		h.send(w, r, http.StatusOK, h.pages[name])
+	case h.moved[name] != "":
+		http.Redirect(w, r, h.moved[name], http.StatusFound)
 	default:
 		h.send(w, r, http.StatusNotFound, h.missing)
 	}

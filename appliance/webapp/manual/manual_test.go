@@ -95,7 +95,7 @@ func TestEveryLinkResolves(t *testing.T) {
 	}
 }
 
-// Bookmarks and other sites lead to the URLs of released manuals. RECORD_RELEASE=1 adds the current ones to the list.
+// Bookmarks and other sites lead to the URLs of the manuals from 1.6 on. RECORD_RELEASE=1 adds the current ones to the list.
 func TestReleasedURLsKeepWorking(t *testing.T) {
 	const list = "testdata/released.txt"
 	text, err := os.ReadFile(list)
@@ -107,6 +107,9 @@ func TestReleasedURLsKeepWorking(t *testing.T) {
 	for _, u := range released {
 		path, id, hasID := strings.Cut(u, "#")
 		w := get(h, path)
+		if w.Code == http.StatusFound {
+			w = get(h, w.Header().Get("Location"))
+		}
 		if w.Code != http.StatusOK {
 			t.Errorf("%s: got status %d", u, w.Code)
 		}
@@ -133,18 +136,19 @@ func TestPartOldAnchorsLeadToMovedSections(t *testing.T) {
 	t.Cleanup(server.Close)
 	b := browsertest.Start(t)
 	for old, heading := range map[string]string{
-		"domains#add-a-footer":           "Add a footer",  // on another page
-		"replicas#replicas-and-failover": "Replicas",      // renamed
-		"security#app-passwords":         "App passwords", // not moved
+		"version-reference#after-finalizing":             "Company settings",    // on another page
+		"version-reference#version-numbers":              "Version numbers",     // moved with its page
+		"version-reference#mixed-versions-and-rollbacks": "Roll back an office", // also renamed
+		"security#app-passwords":                         "App passwords",       // not moved
 	} {
 		b.Open(server.URL + prefix + old)
 		b.WaitText(":is(h1, h2):target", heading)
 	}
 
 	b.DisableScripts()
-	b.Open(server.URL + prefix + "backup#archive-all-mail")
+	b.Open(server.URL + prefix + "version-reference#after-finalizing")
 	b.Click(".moved:target")
-	b.WaitText("h1:target", "Archive all mail")
+	b.WaitText("h2:target", "Company settings")
 }
 
 func TestContentsHaveThePagesTitles(t *testing.T) {
