@@ -117,7 +117,7 @@ func (ms *Members) openRequests() []*domain.Pending {
 
 // findRequest returns an open join request, given a prefix of its ID, the node's name or the comparison code.
 func (ms *Members) findRequest(word string) (*domain.Pending, error) {
-	return findByID(word, "join request", "node pending", ms.openRequests(), func(p *domain.Pending) string { return p.ID.String() },
+	return findByID(word, "join request", "office pending", ms.openRequests(), func(p *domain.Pending) string { return p.ID.String() },
 		func(p *domain.Pending) bool {
 			return strings.EqualFold(p.Name, word) || identity.SameCode(word, p.Code)
 		})

@@ -49,12 +49,6 @@ func LoadIndex(ctx context.Context, mail access.Mail, m *access.Message) (*Conte
 
 func load(ctx context.Context, mail access.Mail, m *access.Message, references func(string) []string) (*Content, error) {
 	s := newSource(ctx, mail, m)
-	if s.structure == nil {
-		if err := s.reparse(); err != nil {
-			s.close()
-			return nil, err
-		}
-	}
 	if err := s.repairLineEnds(); err != nil {
 		s.close()
 		return nil, err

@@ -60,8 +60,13 @@ func (s *source) reparse() error {
 }
 
 // repairLineEnds parses the message again if its lines end in CR alone, as on the classic Mac OS. It
-// was stored as one header line without a body.
+// was stored as one header line without a body. It also parses a message that came without its structure.
 func (s *source) repairLineEnds() error {
+	if s.structure == nil {
+		if err := s.reparse(); err != nil {
+			return err
+		}
+	}
 	if root := s.structure.Root; len(root.Children) > 0 || root.End > root.Body {
 		return nil
 	}

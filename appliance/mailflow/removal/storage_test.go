@@ -177,7 +177,7 @@ func TestRemovalsBesideAnOlderOfficeShareTheListThatItReads(t *testing.T) {
 
 		third := campaign(2, apitypes.MaxRemovalContents)
 		_, _, err := s.placeOrder(t.Context(), third)
-		wantFull(t, err, "32 KiB", "Update hq")
+		wantFull(t, err, "32 KB", "Update hq")
 		if shared := sharedKey.Get(hq.State); len(shared) != 2 || shared[0].ID != settled.ID || !shared[0].IsSettled {
 			t.Fatalf("the shared list has %d orders, or has lost the settled one", len(shared))
 		}
