@@ -3,7 +3,6 @@ package simtest
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -86,7 +85,7 @@ func TestConcurrentEditsOfAListAreAllKept(t *testing.T) {
 
 func TestFullSettingsLeaveRoomForEmergencies(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
-		hq, catchAll := w.Office("hq").API(), "hq@"+Domain
+		hq := w.Office("hq").API()
 		succeeds(t, api.ChangeReplicas.Do(Ctx(), hq, apitypes.ReplicasChange{On: true}),
 			api.PlaceReplicas.Do(Ctx(), hq, apitypes.ReplicaPlacement{Office: "praha", At: "hq"}),
 			api.PlaceReplicas.Do(Ctx(), hq, apitypes.ReplicaPlacement{Office: "plzen", At: "hq"}))
@@ -94,15 +93,7 @@ func TestFullSettingsLeaveRoomForEmergencies(t *testing.T) {
 			here, err := api.OfficeReplicas.Call(Ctx(), hq)
 			return err == nil && len(here.Stored) == 2 && here.Stored[0].IsComplete && here.Stored[1].IsComplete
 		})
-		var err error
-		for i := 0; err == nil && i < 300; i++ {
-			name := fmt.Sprintf("d%d.test", i)
-			succeeds(t, api.CreateDomain.Do(Ctx(), hq, apitypes.DomainChange{Name: name}))
-			err = api.ChangeDomain.Do(Ctx(), hq, apitypes.DomainChange{Name: name, CatchAll: &catchAll})
-		}
-		if err == nil || !strings.Contains(err.Error(), "at most 224 values. Remove settings") {
-			t.Fatalf("filling the settings ended with %v", err)
-		}
+		w.Office("hq").fillSettings(t)
 
 		succeeds(t, api.RotateDKIMKeys.Do(Ctx(), hq, api.None{}))
 		w.Kill("praha")

@@ -1,7 +1,6 @@
 package simtest
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,14 +15,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-const finalizeAdvice = "posthouse update finalize"
-
 func (o *Office) state() *domain.Machine { return o.process().node.Company().State() }
-
-func (o *Office) finalize(t *testing.T) {
-	t.Helper()
-	succeeds(t, api.FinalizeUpdate.Do(Ctx(), o.API(), api.None{}))
-}
 
 // addValues adds values to the settings until they have the given number.
 func (o *Office) addValues(total int) error {
@@ -35,43 +27,37 @@ func (o *Office) addValues(total int) error {
 	return err
 }
 
-func (w *World) awaitJoinRequests(count int) {
-	w.tb.Helper()
-	w.Until("the join requests are listed", time.Minute, func() bool {
-		requests, _ := api.PendingNodes.Call(Ctx(), w.Office("hq").API())
-		return len(requests) == count
+func TestNewCompanyIsFinalizedQuietly(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		hq := w.Office("hq")
+		limits := domain.FinalLimits()
+		w.Until("both offices have the final limits", time.Minute, func() bool {
+			return hq.state().Limits() == limits && w.Office("plzen").state().Limits() == limits
+		})
+		if list, err := api.SearchAudit.Call(Ctx(), hq.API(), apitypes.AuditSearch{Words: "finalized"}); err != nil || len(list.Entries) > 0 {
+			t.Errorf("the audit log has %+v, %v", list.Entries, err)
+		}
+
+		stored, _ := hq.state().Finalization()
+		for _, office := range []string{"plzen", "hq", "hq"} {
+			got, err := api.FinalizeUpdate.Call(Ctx(), w.Office(office).API(), api.None{})
+			if err != nil || !got.At.Equal(stored.At.Std()) || got.MaxValues != limits.Values || got.MaxAttributes != limits.Attributes {
+				t.Errorf("%s reports %+v, %v", office, got, err)
+			}
+		}
 	})
 }
 
-func TestFinalizingMakesRoomAndIsAudited(t *testing.T) {
+func TestAlertAndRefusalNameTheLimitOnValues(t *testing.T) {
 	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		succeeds(t, hq.addValues(domain.MaxOrdinaryValues))
-		catchAll := apitypes.DomainChange{Name: Domain, CatchAll: new("hq@" + Domain)}
-		if err := api.ChangeDomain.Do(Ctx(), hq.API(), catchAll); !strings.Contains(fmt.Sprint(err), finalizeAdvice) {
-			t.Errorf("the refusal: %v", err)
-		}
-		if next := hq.says(alerts.SettingsNearlyFull).NextStep; !strings.Contains(next, finalizeAdvice) {
-			t.Errorf("the alert advises %q", next)
-		}
-
-		w.Office("plzen").finalize(t)
-		hq.finalize(t)
-		succeeds(t, api.ChangeDomain.Do(Ctx(), hq.API(), catchAll))
-		if hq.has(alerts.SettingsNearlyFull) {
-			t.Error("the alert remains")
-		}
-		w.Until("the audit log has one entry", time.Minute, func() bool {
-			list, err := api.SearchAudit.Call(Ctx(), hq.API(), apitypes.AuditSearch{Words: "finalized"})
-			return err == nil && len(list.Entries) == 1 && list.Entries[0].Text == "Finalized the update" && list.Entries[0].By != ""
-		})
-
-		succeeds(t, hq.addValues(domain.FinalLimits().OrdinaryValues))
-		refusal := fmt.Sprint(hq.addValues(domain.FinalLimits().OrdinaryValues + 1))
+		limits := domain.FinalLimits()
+		succeeds(t, hq.addValues(limits.OrdinaryValues))
+		refusal := fmt.Sprint(hq.addValues(limits.OrdinaryValues + 1))
 		alert := hq.says(alerts.SettingsNearlyFull)
 		for _, text := range []string{refusal, alert.Text + alert.NextStep} {
-			if !strings.Contains(text, "3584") || strings.Contains(text, finalizeAdvice) {
-				t.Errorf("at the finalized limit: %s", text)
+			if !strings.Contains(text, "3584") || strings.Contains(text, "finalize") {
+				t.Errorf("at the limit: %s", text)
 			}
 		}
 		w.Kill(two...)
@@ -80,103 +66,53 @@ func TestFinalizingMakesRoomAndIsAudited(t *testing.T) {
 	})
 }
 
-func TestJoinRequestsFromBeforeAndAfterFinalizingAreApproved(t *testing.T) {
-	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 1, func(t *testing.T, w *World) {
+func TestPromotionKeepsTheFinalLimits(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		request := apitypes.JoinRequest{Target: w.joinAddress("hq")}
-		approve := func(name string) error { return api.ApproveJoin.Do(Ctx(), hq.API(), apitypes.JoinApproval{ID: name}) }
-		w.join(t, "plzen", request)
-		w.join(t, "praha", request)
-		w.awaitJoinRequests(2)
-		w.Kill("praha")
-		hq.finalize(t)
+		plzen := w.Office("plzen")
+		succeeds(t, hq.addValues(1000))
+		w.Until("plzen has the changes", time.Minute, w.Equal)
+		w.Cut("hq").From("plzen")
+		w.Until("plzen has no master", time.Minute, func() bool { return plzen.Status().Master == "" })
+		w.promote(t, "plzen")
+		w.HealAll()
+		w.Until("hq follows plzen", time.Minute, func() bool { return w.Equal() && hq.Status().Generation == 2 })
 
-		began := time.Now()
-		succeeds(t, approve("plzen"))
-		t.Logf("the approval of an earlier request took %v", time.Since(began))
-		if e, ok := errors.AsType[*apitypes.Error](approve("praha")); !ok || e.Code != "pending.version" || !strings.HasPrefix(e.Text, "praha ") {
-			t.Errorf("the approval of a machine whose version is unknown: %v", e)
+		discarded, err := api.DiscardedChanges.Call(Ctx(), hq.API())
+		succeeds(t, err)
+		if count := hq.state().ValueCount(); count < 1000 || strings.Contains(fmt.Sprint(discarded), "finalized") {
+			t.Errorf("%d values; discarded: %v", count, discarded)
 		}
-		w.Start("praha")
-		succeeds(t, approve("praha"))
+		succeeds(t, hq.addValues(1100))
+		w.works("after the promotion")
+	})
+}
 
-		w.join(t, "brno", request)
-		w.awaitJoinRequests(1)
-		succeeds(t, api.ApproveJoin.Do(Ctx(), hq.API(), apitypes.JoinApproval{ID: "brno", Candidate: true}))
-		w.Until("all offices serve", time.Minute, w.isHealthy)
-		for _, o := range w.Offices[1:] {
-			w.userAt(t, o.Name)
+func TestCompaniesWithManyValuesMerge(t *testing.T) {
+	withTwoCompanies(t, func(c *twoCompanies) {
+		eva := c.addUser("eva")
+		for _, o := range c.w.Offices {
+			c.w.Until(o.Name+" is finalized", time.Minute, o.state().IsFinalized)
+			c.must(o.addValues(1000))
 		}
-		w.works("after the joins")
-		for _, o := range w.Offices {
-			if !o.state().IsFinalized() || o.has(alerts.OfficeTooOld) {
-				t.Errorf("%s is not finalized, or reports: %s", o.Name, o.condition(alerts.OfficeTooOld))
-			}
+		c.must(api.BringUsers.Do(Ctx(), c.plzen.API(), c.request))
+		c.approve(2)
+		c.w.Until("plzen has joined", 5*time.Minute, func() bool {
+			s := c.plzen.Status()
+			return s.Code != "" && s.JoiningCompany == "" && len(s.Members) == 2 && s.State == serving
+		})
+		if !c.plzen.state().IsFinalized() {
+			t.Error("plzen is not finalized")
+		}
+		c.must(c.w.Submit("hq", "somebody@"+outsideDomain, eva, "welcome"))
+		time.Sleep(30 * time.Second)
+		if _, subjects := c.inbox(c.plzen, eva, testPassword); !strings.Contains(fmt.Sprint(subjects), "welcome") {
+			t.Errorf("Eva has %v", subjects)
 		}
 	})
 }
 
-func TestPromotionAfterFinalizing(t *testing.T) {
-	for name, hasMissedIt := range map[string]bool{"of a finalized office": false, "of an office that missed it": true} {
-		t.Run(name, func(t *testing.T) {
-			runMesh(t, two, func(t *testing.T, w *World) {
-				hq := w.Office("hq")
-				plzen := w.Office("plzen")
-				if hasMissedIt {
-					w.Cut("hq").From("plzen")
-				}
-				hq.finalize(t)
-				succeeds(t, hq.addValues(1000), w.addUser("hq", "eva", "hq"))
-				if !hasMissedIt {
-					w.Until("plzen has the changes", time.Minute, w.Equal)
-					w.Cut("hq").From("plzen")
-				}
-				w.Until("plzen has no master", time.Minute, func() bool { return plzen.Status().Master == "" })
-				w.promote(t, "plzen")
-				w.HealAll()
-				w.Until("hq follows plzen", time.Minute, func() bool { return w.Equal() && hq.Status().Generation == 2 && w.has("plzen", "eva") })
-
-				discarded, err := api.DiscardedChanges.Call(Ctx(), hq.API())
-				succeeds(t, err)
-				isListed := strings.Contains(fmt.Sprint(discarded), "finalized the update")
-				if hq.state().IsFinalized() == hasMissedIt || isListed != hasMissedIt {
-					t.Errorf("finalized: %v; discarded: %v", hq.state().IsFinalized(), discarded)
-				}
-				hq.finalize(t)
-				succeeds(t, hq.addValues(1001))
-				w.works("after the promotion")
-			})
-		})
-	}
-}
-
-func TestMergeKeepsTheAcceptingCompanysLimits(t *testing.T) {
-	for _, finalized := range two {
-		t.Run(finalized+" is finalized", func(t *testing.T) {
-			withTwoCompanies(t, func(c *twoCompanies) {
-				eva := c.addUser("eva")
-				c.w.Office(finalized).finalize(t)
-				c.must(c.w.Office(finalized).addValues(1000))
-				c.must(api.BringUsers.Do(Ctx(), c.plzen.API(), c.request))
-				c.approve(2)
-				c.w.Until("plzen has joined", 5*time.Minute, func() bool {
-					s := c.plzen.Status()
-					return s.Code != "" && s.JoiningCompany == "" && len(s.Members) == 2 && s.State == serving
-				})
-				if got, want := c.plzen.state().IsFinalized(), finalized == "hq"; got != want || c.hq.state().IsFinalized() != want {
-					t.Errorf("finalized: %v, want %v", got, want)
-				}
-				c.must(c.w.Submit("hq", "somebody@"+outsideDomain, eva, "welcome"))
-				time.Sleep(30 * time.Second)
-				if _, subjects := c.inbox(c.plzen, eva, testPassword); !strings.Contains(fmt.Sprint(subjects), "welcome") {
-					t.Errorf("Eva has %v", subjects)
-				}
-			})
-		})
-	}
-}
-
-func TestBackupsFromBeforeAndAfterFinalizingAreRestored(t *testing.T) {
+func TestBackupsWithFewAndManyValuesAreRestored(t *testing.T) {
 	runMesh(t, two, func(t *testing.T, w *World) {
 		s := newBackupStory(t, w)
 		hq := w.Office("hq")
@@ -184,23 +120,22 @@ func TestBackupsFromBeforeAndAfterFinalizingAreRestored(t *testing.T) {
 		w.mail("hq", "plzen", "old", 3)
 		s.wantMessages("plzen", "plzen", 3)
 		before := s.backUp()
-		hq.finalize(t)
 		succeeds(t, hq.addValues(1000))
 		w.Until("plzen has the changes", time.Minute, w.Equal)
 		after := s.backUp()
 
 		s.restoreMachine(plzen, before)
-		w.Until("the restored office is finalized", 5*time.Minute, func() bool { return w.Equal() && plzen.state().IsFinalized() })
+		w.Until("the restored office has the values", 5*time.Minute, func() bool { return w.Equal() && plzen.state().ValueCount() >= 1000 })
 		s.wantMessages("plzen", "plzen", 3)
 
 		// If the whole company is lost, the backup decides.
 		plzen.PowerCut(simfs.LoseAll, DropView)
-		restoreCompany := func(files map[string][]byte, wantFinalized bool) {
+		restoreCompany := func(files map[string][]byte, wantManyValues bool) {
 			t.Helper()
 			s.restoreMachine(hq, files)
 			s.must(w.requestPromotion("hq", apitypes.PromoteRequest{Confirm: true, DiscardsNewer: true}))
 			hasManyValues := hq.state().ValueCount() >= 1000
-			if hq.state().IsFinalized() != wantFinalized || hasManyValues != wantFinalized {
+			if !hq.state().IsFinalized() || hasManyValues != wantManyValues {
 				t.Errorf("restored with %d values; finalized: %v", hq.state().ValueCount(), hq.state().IsFinalized())
 			}
 		}
@@ -208,7 +143,6 @@ func TestBackupsFromBeforeAndAfterFinalizingAreRestored(t *testing.T) {
 		restoreCompany(before, false)
 		s.restoreMachine(plzen, after)
 		w.Until("plzen follows hq", 5*time.Minute, w.Equal)
-		hq.finalize(t)
 		succeeds(t, hq.addValues(1000))
 		s.wantMessages("plzen", "plzen", 3)
 	})
@@ -219,7 +153,6 @@ func TestLargeFinalizedCompanyWorksAndAnOfficeJoins(t *testing.T) {
 	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		at := hq.API()
-		hq.finalize(t)
 		offices := slices.Clone(two)
 		for i := len(offices); i < 50; i++ {
 			name := fmt.Sprint("office", i)

@@ -14,18 +14,37 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// fillSettings turns on replicas and then adds catch-all addresses until the settings refuse another.
+// fillSettings turns on replicas and then fills the settings.
 func (a replicaAdmin) fillSettings(t *testing.T) {
 	a.deliver("praha", "praha")
 	a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
 	a.await("praha", apitypes.ReplicasReplicating)
+	a.w.Office("hq").fillSettings(t)
+}
+
+// fillSettings adds values until the settings refuse another. The last ones are catch-all addresses, from that of d0.test on.
+func (o *Office) fillSettings(t *testing.T) {
+	const catchAlls = 3
+	limit := domain.FinalLimits().OrdinaryValues
+	succeeds(t, o.addValues(limit-catchAlls))
+
 	var refusal error
-	for i := 0; refusal == nil && i <= domain.MaxOrdinaryValues; i++ {
+	for i := 0; refusal == nil && i <= catchAlls; i++ {
 		name := fmt.Sprintf("d%d.test", i)
-		a.must(api.CreateDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: name}))
-		refusal = api.ChangeDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: name, CatchAll: new("hq@" + Domain)})
+		succeeds(t, api.CreateDomain.Do(Ctx(), o.API(), apitypes.DomainChange{Name: name}))
+		refusal = api.ChangeDomain.Do(Ctx(), o.API(), apitypes.DomainChange{Name: name, CatchAll: new("hq@" + Domain)})
 	}
-	expectRefusal(t, refusal, fmt.Sprintf("The settings can contain at most %d values. Remove settings", domain.MaxOrdinaryValues))
+	expectRefusal(t, refusal, fmt.Sprintf("The settings can contain at most %d values. Remove settings", limit))
+}
+
+// useUpReserve records restores of machines that never existed, until the settings have no room even for emergencies.
+func (o *Office) useUpReserve(t *testing.T) {
+	values := map[string]string{}
+	for i := o.state().ValueCount(); i < domain.FinalLimits().Values; i++ {
+		values["backup.restored."+mesh.NodeID(i).String()] = time.Now().UTC().Format(time.RFC3339)
+	}
+	_, err := o.process().node.Company().Propose(Ctx(), &domain.SetSettings{Values: values})
+	succeeds(t, err)
 }
 
 func expectRefusal(t *testing.T, err error, prefix string) {
@@ -92,17 +111,15 @@ func TestReplicasAreMadeAgainAndAnOfficeIsReplacedWithFullSettings(t *testing.T)
 	})
 }
 
-// An older version keeps no reserve, so it can have stored all values. Here, unpublished DKIM keys use up the reserve.
 func TestEmergencyOperationsWithoutAReserve(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		a.fillSettings(t)
-		for range domain.ReservedValues {
-			a.must(api.RotateDKIMKeys.Do(Ctx(), a.at, api.None{}))
-		}
+		w.Office("hq").useUpReserve(t)
 
 		// Maintenance is a value in the settings, so a drain is refused until there is room for one.
-		expectRefusal(t, api.DrainNode.Do(Ctx(), a.at, "plzen"), fmt.Sprintf("The settings can contain at most %d values.", domain.MaxValues))
+		refusal := fmt.Sprintf("The settings can contain at most %d values.", domain.FinalLimits().Values)
+		expectRefusal(t, api.DrainNode.Do(Ctx(), a.at, "plzen"), refusal)
 		a.must(api.ChangeDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: "d0.test", CatchAll: new("")}))
 		drainUntilSafe(t, w, "hq", "plzen")
 		a.must(api.ResumeNode.Do(Ctx(), a.at, "plzen"))
