@@ -181,8 +181,9 @@ func TestBackupIncludesAnArchiveWithoutACopy(t *testing.T) {
 		s.restoreMachine(hq, s.backUp())
 		w.Until("hq accepts mail", time.Minute, func() bool { return w.Submit("hq", "somebody@example.net", "hq@"+Domain, "restored") == nil })
 		s.wantArchived("hq", 7)
-		check, err := api.VerifyOfficeArchive.Call(Ctx(), hq.API())
-		if err != nil || len(check[0].Problems) > 0 {
+		check, err := api.VerifyArchive.Call(Ctx(), hq.API())
+		i := slices.IndexFunc(check.Archives, func(a apitypes.VerifiedArchive) bool { return a.Office == "hq" && !a.Copy })
+		if err != nil || i < 0 || len(check.Archives[i].Problems) > 0 {
 			t.Errorf("%+v, %v", check, err)
 		}
 	})

@@ -190,10 +190,11 @@ func TestLegalHoldCopiesAtNightAndItsEndIsPreviewed(t *testing.T) {
 		s.awaitHold(mailbox, apitypes.HoldQuery{})
 
 		s.file("hq", "anna", "Drafts", "second", old, false)
+		// Release 1.5 did not know of holds, and a company may update from it directly.
 		olderChange := &domain.SetSettings{Values: map[string]string{"archive.days": "7", "archive.on": ""}}
 		_, err := w.Office("hq").process().node.Company().Propose(Ctx(), olderChange)
 		s.must(err)
-		w.Until("the master has undone what release 1.5 would obey", time.Minute, func() bool {
+		w.Until("the master has undone the change", time.Minute, func() bool {
 			values := w.Office("hq").state().Settings().Values
 			return values["archive.days"] == "" && values["archive.on"] == "yes"
 		})

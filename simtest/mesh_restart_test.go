@@ -269,7 +269,7 @@ func TestAnOfficeCorrectsAVersionThatItLearnsOfAfterItsStart(t *testing.T) {
 		current, err := company.NodeByName("plzen")
 		succeeds(t, err)
 		w.Stop("plzen")
-		_, err = company.Propose(Ctx(), &domain.ReportVersion{Node: current.ID, Version: "1.3", Level: domain.Level - 1})
+		_, err = company.Propose(Ctx(), &domain.ReportVersion{Node: current.ID, Version: domain.MinRelease, Level: domain.MinLevel})
 		succeeds(t, err)
 
 		cut := w.Cut("plzen").FromAll()

@@ -172,7 +172,7 @@ func TestAFolderIsSharedWithColleaguesOfOtherOffices(t *testing.T) {
 			t.Helper()
 			f, err := api.ShareFolder.Call(Ctx(), w.Office("praha").API(),
 				apitypes.FolderShare{Owner: "praha@" + Domain, Folder: "Projects", With: with + "@" + Domain, Access: may})
-			if err != nil || len(f.Outdated) > 0 {
+			if err != nil {
 				t.Fatal(f, err)
 			}
 		}

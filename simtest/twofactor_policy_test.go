@@ -110,9 +110,6 @@ func TestJoiningWithAPasswordNeedsApprovalUnderTwoFactor(t *testing.T) {
 		if err := api.ApproveJoin.Do(Ctx(), hq.API(), apitypes.JoinApproval{ID: "plzen"}); err != nil {
 			t.Fatal(err)
 		}
-		if text := hq.condition("security.older"); text != "" {
-			t.Errorf("before the new office has reported its version: %s", text)
-		}
 		w.Until("plzen serves", time.Minute, w.isHealthy)
 	})
 }

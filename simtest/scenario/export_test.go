@@ -120,7 +120,7 @@ func TestExportDescribesTheCompanyWithoutPersonalData(t *testing.T) {
 				t.Errorf("%s: got %s, want %s", name, got, want)
 			}
 		}
-		for _, want := range []string{"posthouse-sim what-if ours.toml", "no measurement now (2)", "older offices (1)",
+		for _, want := range []string{"posthouse-sim what-if ours.toml", "no measurement now (2)", "unreachable offices (1)",
 			"210 messages in 105 min"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("%q is missing", want)
