@@ -178,7 +178,7 @@ func (o *office) connect(users int) error {
 	o.idle = make([]*imapClient, idlePerUser*users)
 	return inParallel(2, users, func(user int) (err error) {
 		if existing > 0 && user >= existing {
-			_, err = o.command("user", "add", userAddress(user, mailDomain), "--home", "home", "--password", password)
+			_, err = o.command("user", "add", userAddress(user, mailDomain), "--office", "home", "--password", password)
 		}
 		for i := user; i < len(o.idle) && err == nil; i += users {
 			o.idle[i], err = o.open(user, "INBOX")
@@ -257,7 +257,7 @@ func (o *office) checkInboxes(first int) (messages int, err error) {
 
 func (o *office) checkReplicas() error {
 	time.Sleep(5 * time.Second) // frequent commands would add to the CPU time
-	text, err := o.command("replica", "list", "--json")
+	text, err := o.command("replica", "status", "--json")
 	if err != nil {
 		return err
 	}

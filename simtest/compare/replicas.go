@@ -33,7 +33,7 @@ func addStaff(r *rig) error {
 	}
 	for _, args := range [][]string{
 		{"user", "import", file, "--yes"},
-		{"group", "add", everybody, "--everybody", "--outside"},
+		{"group", "add", everybody, "--everybody", "--allow-external"},
 		{"replica", "on"},
 	} {
 		if err := r.command(0, args...); err != nil {
@@ -43,7 +43,7 @@ func addStaff(r *rig) error {
 	return waitFor(setupLimit, r.checkReplicas)
 }
 
-// replicaList is the output of "posthouse replica list".
+// replicaList is the output of "posthouse replica status".
 type replicaList struct {
 	Offices []struct {
 		Office, State string
@@ -53,7 +53,7 @@ type replicaList struct {
 
 func (r *rig) checkReplicas() error {
 	var list replicaList
-	if err := r.query(0, &list, "replica", "list"); err != nil {
+	if err := r.query(0, &list, "replica", "status"); err != nil {
 		return err
 	}
 	return list.check(len(r.sites))

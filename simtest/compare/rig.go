@@ -166,7 +166,7 @@ func (r *rig) startOffices(users int) error {
 		}
 	}
 	for n := range users {
-		if err := r.command(0, "user", "add", userAddress(n, mailDomain), "--home", officeName(1), "--password", password); err != nil {
+		if err := r.command(0, "user", "add", userAddress(n, mailDomain), "--office", officeName(1), "--password", password); err != nil {
 			return err
 		}
 	}

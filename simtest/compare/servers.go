@@ -80,7 +80,7 @@ func startOffices(program, dir string, users int) (*server, error) {
 	}
 	entry, home := state.Nodes[0], state.Nodes[1]
 	err = inParallel(2, users, func(n int) error {
-		return run("user", "add", userAddress(n, mailDomain), "--home", "home", "--password", password, "--socket", entry.Socket)
+		return run("user", "add", userAddress(n, mailDomain), "--office", "home", "--password", password, "--socket", entry.Socket)
 	})
 	if err != nil {
 		return nil, err
