@@ -52,7 +52,7 @@ type Ledger struct {
 	queueIDs  map[string]string // by subject
 	handovers map[queuedMessage]gatewayHandover
 
-	hasReleasedCopies bool // see releaseTakenOver
+	releasedCopies map[queuedMessage]string // their subjects; see releaseTakenOver
 }
 
 // attempt is one message to one recipient, as its client saw it.
@@ -80,7 +80,8 @@ type amnesiaPeriod struct {
 func newLedger(w *World) *Ledger {
 	return &Ledger{w: w, sizes: map[string]int{}, views: map[viewKey]*inboxView{}, uids: map[string]map[imap.UID]sighting{},
 		validity: map[string]uint32{}, renewed: map[string]bool{}, mayRenew: map[string]bool{}, shown: map[string][]time.Time{},
-		deletions: map[delivery][]inboxChange{}, queueIDs: map[string]string{}, handovers: map[queuedMessage]gatewayHandover{}}
+		deletions: map[delivery][]inboxChange{}, queueIDs: map[string]string{}, handovers: map[queuedMessage]gatewayHandover{},
+		releasedCopies: map[queuedMessage]string{}}
 }
 
 // Mail is mail that a scenario is about to send.
@@ -361,7 +362,8 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Inbox) {
 	for _, a := range l.attempts {
 		for _, user := range w.recipients(a.to) {
 			d := delivery{a.subject, user}
-			if boxes[user] == nil || count[d] == 0 || a.answer != 250 || w.mayComeFromCopy(a) {
+			mayBeLate := w.mayComeFromCopy(a) || l.releasesAfterRevert(a) > 0
+			if boxes[user] == nil || count[d] == 0 || a.answer != 250 || mayBeLate {
 				continue
 			}
 			k := [2]string{a.client, user}
@@ -409,8 +411,9 @@ func (l *Ledger) recordLatencies(count, place map[delivery]int) {
 func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	w := l.w
 	took := w.Outside.acceptances(d)
+	a := l.attempts[slices.IndexFunc(l.attempts, func(a *attempt) bool { return a.subject == d.subject })]
 	if strings.HasPrefix(d.to, "refuse") {
-		if reports < want[0] || reports > want[1] {
+		if reports < want[0] || reports > want[1]*(1+l.releasesAfterRevert(a)) {
 			w.violation(OneOutcome, "%s to %s was rejected by the external server and bounced %d times", d.subject, d.to, reports)
 		}
 		return
@@ -429,8 +432,7 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	if len(took) < 2 {
 		return
 	}
-	i := slices.IndexFunc(l.attempts, func(a *attempt) bool { return a.subject == d.subject })
-	if l.isReplyLost(l.attempts[i], took) {
+	if l.isReplyLost(a, took) {
 		l.repeated++
 		return
 	}
@@ -449,7 +451,8 @@ func (l *Ledger) isReplyLost(a *attempt, took []acceptance) bool {
 			return f.at == t.from && !t.at.Before(f.from) && !t.at.After(f.to)
 		})
 	}
-	if l.hasReleasedCopies && l.w.Office(a.at).burnt.Load() { // the administrator was warned
+	mayFollowFire := len(l.releasedCopies) > 0 && l.w.Office(a.at).burnt.Load()
+	if mayFollowFire || len(took) <= 1+l.releasesAfterRevert(a) { // the administrator was warned
 		return true
 	}
 	return slices.ContainsFunc(took, isByLostGateway) || l.twoGateways(a, took) || !slices.ContainsFunc(took[:len(took)-1], isRecorded)

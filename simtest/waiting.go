@@ -129,10 +129,10 @@ func (l *Ledger) isSafeAtGateway(a *attempt, r string) bool {
 	return failover != nil && handover.failedAt.Before(failover.asOf.Add(-time.Second))
 }
 
-// releaseTakenOver releases the mail that is on hold since its office was destroyed, as an administrator would.
+// releaseTakenOver releases the mail that is on hold since its office was destroyed or reverted, as an administrator would.
 func (x *player) releaseTakenOver() {
 	w := x.w
-	if !slices.ContainsFunc(w.Offices, func(o *Office) bool { return o.burnt.Load() }) {
+	if !slices.ContainsFunc(w.Offices, func(o *Office) bool { return o.burnt.Load() || o.rolledBack.Load() }) {
 		return
 	}
 	time.Sleep(transitTime) // a holder may have just returned
@@ -148,11 +148,31 @@ func (x *player) releaseTakenOver() {
 			}
 			_, err := api.QueueRelease.Call(Ctx(), o.API(), apitypes.QueueSelector{ID: e.ID})
 			w.note("message %s, which %s has taken over, is released: %s", e.ID, o.Name, outcomeText(err))
-			w.ledger.mu.Lock()
-			w.ledger.hasReleasedCopies = true
-			w.ledger.mu.Unlock()
+			w.ledger.noteReleased(queuedMessage{o.Name, e.ID}, e.Subject)
 		}
 	}
+}
+
+// noteReleased records that an administrator has released a copy from hold.
+func (l *Ledger) noteReleased(m queuedMessage, subject string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.releasedCopies[m] = subject
+}
+
+// releasesAfterRevert counts the released copies of a message whose origin was reverted after the attempt. The origin may
+// have sent the message before that, so each of them can add one outcome. The caller holds l.mu.
+func (l *Ledger) releasesAfterRevert(a *attempt) (count int) {
+	origin := l.w.Office(a.at)
+	if !origin.rolledBack.Load() || !l.lostSince(origin, a.when) {
+		return 0
+	}
+	for _, subject := range l.releasedCopies {
+		if subject == a.subject || strings.HasSuffix(subject, " "+a.subject) { // a list may add a prefix
+			count++
+		}
+	}
+	return count
 }
 
 // mayComeFromCopy reports whether a message may have been queued at an office that was destroyed. Its copies may then have been at

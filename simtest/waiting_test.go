@@ -84,14 +84,17 @@ func TestWaitingMailOfARevokedOfficeReachesALaterHome(t *testing.T) {
 func TestWaitingMailSurvivesARevert(t *testing.T) {
 	runScenario(t, 3, func(w *World) {
 		w.TurnOnReplicas()
+		w.mustSucceed(api.ChangeNode.Do(Ctx(), w.admin(), apitypes.NodeChange{Name: "plzen", Outbound: new("direct")}))
 		w.mustSucceed(w.Image("plzen"))
 		time.Sleep(30 * time.Second)
 		w.Cut("praha").FromAll()
 		w.Send(3).From("plzen").To("praha")
+		w.Send(1).By("plzen").To("later@" + outsideDomain)
 		time.Sleep(time.Minute)
 		w.mustSucceed(w.Restore("plzen"))
 		w.HealAll()
 		w.awaitTestMessages("praha", 3)
+		w.Until("the external message is on hold", 10*time.Second, func() bool { return w.Office("hq").has(alerts.MailHeld) })
 		w.Until("the diverged replica is given up", time.Minute, func() bool { return api.ResetReplicas.Do(Ctx(), w.admin(), "plzen") == nil })
 	})
 }
