@@ -51,12 +51,15 @@ func TestIntegrationOfficeOfEveryReleaseStarts(t *testing.T) {
 			office.command("", "office", "revoke", "hq", "--yes")
 			office.command("", "office", "set", "praha", "--replaces", "hq", "--yes")
 			// Some fixtures have users who are newer than the backup. The command restores all others, and then fails.
-			err = office.try(string(key), "restore", "hq", "--yes")
-			if err != nil && !strings.Contains(err.Error(), "was created after the backup") {
-				t.Fatal(err)
+			out, err := office.try(string(key), "restore", "hq", "--yes")
+			if err != nil && !strings.Contains(out, "was created after the backup") {
+				t.Fatalf("restore: %v\n%s", err, out)
 			}
 			office.command(password+"\n", "user", "passwd", anna)
 			checkInbox(t, office.signIn(anna, password))
+
+			// The fixtures before 1.4 are not finalized, and their other offices are now revoked.
+			office.await(`"max_values"`, "update", "status", "--json")
 		})
 	}
 }
@@ -82,30 +85,35 @@ func startFixture(t *testing.T, fixture string) *fixtureOffice {
 	}
 
 	testnet.Spawn(t, nil, Binary(t), "serve", "--config", config)
+	o.await("Gita", "user", "show", "gita@company.test")
+	return o
+}
+
+// await repeats a command until it prints a text.
+func (o *fixtureOffice) await(text string, args ...string) {
+	o.t.Helper()
 	for began := time.Now(); ; pauseAfterPoll(time.Now()) {
-		err := o.try("", "user", "show", "gita@company.test")
-		if err == nil {
-			return o
+		out, err := o.try("", args...)
+		if err == nil && strings.Contains(out, text) {
+			return
 		}
 		if time.Since(began) > slack {
-			t.Fatal(err)
+			o.t.Fatalf("%v does not print %s: %v\n%s", args, text, err, out)
 		}
 	}
 }
 
-func (o *fixtureOffice) try(input string, args ...string) error {
+func (o *fixtureOffice) try(input string, args ...string) (string, error) {
 	cmd := exec.Command(Binary(o.t), append(args, "--socket", o.socket)...)
 	cmd.Stdin = strings.NewReader(input)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%v: %w\n%s", args, err, out)
-	}
-	return nil
+	out, err := cmd.CombinedOutput()
+	return string(out), err
 }
 
 func (o *fixtureOffice) command(input string, args ...string) {
 	o.t.Helper()
-	if err := o.try(input, args...); err != nil {
-		o.t.Fatal(err)
+	if out, err := o.try(input, args...); err != nil {
+		o.t.Fatalf("%v: %v\n%s", args, err, out)
 	}
 }
 
