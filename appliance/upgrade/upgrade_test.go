@@ -106,7 +106,7 @@ func (o *office) startTwice() {
 func (o *office) searchAudit(words string) []apitypes.AuditEntry {
 	o.t.Helper()
 	client := api.NewInProcessClient(api.Handler(o.audit.Ops, nil))
-	ctx := apitypes.WithActor(o.t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.DomainAdmin})
+	ctx := apitypes.WithActor(o.t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
 	list, err := api.SearchAudit.Call(ctx, client, apitypes.AuditSearch{Words: words})
 	o.must(err)
 	return list.Entries

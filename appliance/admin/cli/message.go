@@ -93,6 +93,7 @@ add --all.`,
 				if err != nil {
 					return err
 				}
+				a.warnIncomplete(preview.Unreachable)
 				if request, err = selectFound(preview, all); err != nil {
 					return err
 				}

@@ -47,7 +47,8 @@ func (ps *Peers) versionConditions(now time.Time, add func(alerts.Condition)) {
 	for _, m := range ps.View.Load().Members {
 		if ps.IsTooOld(m.ID) {
 			add(alerts.Criticalf(alerts.OfficeTooOld, m.Name,
-				"The office %s runs version %s, but this office works only with Posthouse %s or later. Mail for its users is queued.",
+				"The office %s runs version %s, but this office works only with Posthouse %s or later. "+
+					"Mail to and from that office is queued, including mail that it receives from the Internet.",
 				m.Name, m.Version, domain.MinRelease).
 				WithNext("To update manually, run as root at that office: %s", officelevel.UpdateCommand).WithSince(now))
 		}

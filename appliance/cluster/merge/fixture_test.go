@@ -186,7 +186,8 @@ func newScenario(t testing.TB, name string) *scenario {
 	p.do(&domain.PutDevice{Device: domain.Device{ID: identity.NewID(), CIDR: "10.0.0.0/24", Senders: []string{"e" + at}}})
 	p.do(&domain.SetSettings{Values: map[string]string{accounts.GroupScope.Name + inner.ID.String(): "all"}})
 	s.caller = join.Caller{Key: p.key.Hash(), From: netip.MustParseAddrPort("192.0.2.1:1"), Admin: "admin",
-		Request: &join.Request{Node: p.id, Name: p.name, Host: "plzen.company.test", SealKey: s.next.SealKey()}}
+		Request: &join.Request{Node: p.id, Name: p.name, Host: "plzen.company.test", SealKey: s.next.SealKey(),
+			CommandLevel: domain.Level}}
 	s.build()
 	return s
 }

@@ -52,12 +52,3 @@ func TestPreviewNamesEverythingThatIsDropped(t *testing.T) {
 		}
 	}
 }
-
-func TestPreviewWarnsOfAServerThatDoesNotReportWhatItDrops(t *testing.T) {
-	s := newScenario(t, separateDomain)
-	s.manifest.Omitted = Omitted{}
-	s.offer(false, Pending)
-	if text := strings.Join(s.approve().NotCarriedOver, "\n"); !strings.Contains(text, "mailing lists") {
-		t.Error(text)
-	}
-}

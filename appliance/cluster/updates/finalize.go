@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh/domain"
 )
@@ -33,7 +34,10 @@ func (u *Manager) finalizeWhenDue(ctx context.Context) (time.Duration, error) {
 
 // finalize implements api.FinalizeUpdate. It has work to do only before finalizeWhenDue has run, as under a master of 1.6.
 func (u *Manager) finalize(ctx context.Context, _ api.None) (apitypes.Finalization, error) {
-	if !u.h.Company.State().IsFinalized() {
+	if state := u.h.Company.State(); !state.IsFinalized() {
+		if err := officelevel.Require(state.Members(), domain.MinLevel, "update.older"); err != nil {
+			return apitypes.Finalization{}, err
+		}
 		if _, err := u.h.Company.Propose(ctx, &domain.Finalize{}); err != nil {
 			return apitypes.Finalization{}, err
 		}

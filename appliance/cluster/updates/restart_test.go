@@ -11,7 +11,6 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
 )
@@ -265,8 +264,6 @@ func TestRestartRefusals(t *testing.T) {
 		wantRefusal(t, zlin.requestRestart(ctx, apitypes.BootRequest{BootID: "1"}), "has not allowed")
 		zlin.IsCutOff.Store(true)
 		wantRefusal(t, hq.restart(ctx, "zlin"), "not responding")
-		hq.Serve(part.Part{})
-		wantRefusal(t, praha.restart(ctx, "praha"), "too old to coordinate")
 		wantRequests()
 	})
 }

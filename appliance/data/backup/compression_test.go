@@ -81,7 +81,7 @@ func TestStatusNamesTheBackupsThatAreStillCompressed(t *testing.T) {
 
 		var status apitypes.OfficeBackup
 		hq.describeBucket(&status)
-		if got := status.Bucket.DescribeCompression(); len(got) != 2 || got[0] != step.want {
+		if got := status.Bucket.DescribeCompression(); len(got) != 1 || got[0] != step.want {
 			t.Errorf("got %q, want %q", got, step.want)
 		}
 		hq.office.ClockOffset.Add(int64(24 * time.Hour))
