@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
@@ -72,8 +73,11 @@ func withCompany(t *testing.T, names string, f func(c *company)) {
 		for name := range strings.FieldsSeq(names) {
 			c.admit(name)
 		}
+		status := api.Status.Handle(func(context.Context) (apitypes.Status, error) { return apitypes.Status{}, nil })
 		for _, o := range c.offices {
-			o.double.Start(o.Part())
+			p := o.Part()
+			p.Ops = append(p.Ops, status)
+			o.double.Start(p)
 		}
 		f(c)
 	})
