@@ -77,7 +77,8 @@ func TestHundredLargestRemovalsFitAndExpire(t *testing.T) {
 		if len(values) != 401 {
 			t.Errorf("the removals use %d values", len(values))
 		}
-		if s.orders() != s.orders() {
+		first := s.orders()
+		if s.orders() != first {
 			t.Error("the orders are decoded for each message")
 		}
 
