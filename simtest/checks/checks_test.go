@@ -39,7 +39,7 @@ func TestChangesMakeTheRightGroupsDue(t *testing.T) {
 		"simtest/audit_test.go":       "",
 		"go.mod":                      "engines race " + stories,
 		"packaging/screen_test.go":    "package",
-		"packaging/released":          "package skipped-release",
+		"packaging/released":          "package skipped-release old-data",
 	} {
 		var due []string
 		for _, g := range groups {

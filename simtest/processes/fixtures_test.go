@@ -17,9 +17,9 @@ import (
 	"posthouse/simtest/testnet"
 )
 
-// TestIntegrationOfficeOfEveryReleaseStarts runs the current program on the data directory that each release wrote for praha.
+// TestPartOfficeOfEveryReleaseStarts runs the current program on the data directory that each release wrote for praha.
 // appliance/released_test.go describes these fixtures.
-func TestIntegrationOfficeOfEveryReleaseStarts(t *testing.T) {
+func TestPartOfficeOfEveryReleaseStarts(t *testing.T) {
 	for _, r := range released(t) {
 		t.Run(r.number, func(t *testing.T) {
 			t.Parallel()

@@ -119,7 +119,9 @@ func TestIntegrationAnOlderOfficeKeepsAndCopiesHeldMail(t *testing.T) {
 	m.typed("hq", "", "archive", "export", file, "--user", filip.Address)
 	subjects := exportedSubjects(t, file)
 	slices.Sort(subjects)
-	if want := []string{"ancient-filip", "recent-hq", "recent-plzen"}; !slices.Equal(subjects, want) {
+	// An archived message that is also in the mailbox appears once with its envelope, and once with its folder.
+	want := []string{"ancient-filip", "recent-hq", "recent-hq", "recent-plzen", "recent-plzen"}
+	if !slices.Equal(subjects, want) {
 		t.Errorf("the export has %q, want %q", subjects, want)
 	}
 }
