@@ -27,6 +27,8 @@ func TestPreinst(t *testing.T) {
 	}{
 		{name: "new installation", args: "install", status: twoOffices},
 		{name: "failed upgrade", args: "abort-upgrade 1.5", status: twoOffices},
+		{name: "dpkg-reconfigure", args: "upgrade 1.5", status: twoOffices},
+		{name: "build of this release", args: "upgrade 1.5 1.7~4124.g0304882c", status: twoOffices, wantRefusal: hasOthers},
 		{name: "previous release", args: "upgrade 1.6 1.7", status: twoOffices},
 		{name: "build of the previous release", args: "upgrade 1.6~3965.g48fb0234 1.7", status: twoOffices},
 		{name: "earlier build", args: "upgrade 1.6~3964.ga44826f1 1.7", status: twoOffices, wantRefusal: hasOthers},
