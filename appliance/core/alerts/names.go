@@ -390,6 +390,10 @@ const (
 	// BackupOverdue reports that this office's last backup attempt failed and that it has no recent
 	// backup.
 	BackupOverdue = "backup.old"
+	// BackupMissing reports that the backup location no longer has this office's backup.
+	BackupMissing = "backup.missing"
+	// BackupBehind reports that this office has no replica, and that its latest changes are not backed up.
+	BackupBehind = "backup.behind"
 	// BackupHeld reports that this office makes no backups, because its latest one is newer than its disk.
 	BackupHeld = "backup.held"
 	// BackupKeyUnconfirmed reports that no administrator has confirmed or replaced the backup key since the theft of a master candidate.

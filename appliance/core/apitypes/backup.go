@@ -110,6 +110,13 @@ type OfficeBackup struct {
 	Due             time.Time `json:"due,omitzero"` // when the next backup starts
 	// IsUnknown is true if At is zero only because the office could not ask its backup location yet.
 	IsUnknown bool `json:"unknown,omitempty"`
+	// IsMissing is true if the office had a backup that its backup location no longer has. At is then the zero time.
+	IsMissing bool `json:"missing,omitempty"`
+	// Continuous describes the changes that are backed up between two nights. It is omitted if the office has a replica
+	// instead, or if an office runs an older version.
+	Continuous *ContinuousBackup `json:"continuous,omitempty"`
+	// NewBytes is the size of what the office has stored since its last complete backup, including imported mail.
+	NewBytes int64 `json:"new_bytes,omitempty"`
 	// Running is true while a backup is in progress.
 	Running bool   `json:"running,omitempty"`
 	Error   string `json:"error,omitempty"` // why the last attempt failed
@@ -125,6 +132,19 @@ type OfficeBackup struct {
 	// MailBytes is the size of the office's stored mail, which serves as an estimate of the size of its
 	// first backup. It is omitted once the office has a backup.
 	MailBytes int64 `json:"mail_bytes,omitempty"`
+}
+
+// ContinuousBackup is the state of an office's continuous backup.
+type ContinuousBackup struct {
+	// To is the office or folder that stores the changes.
+	To string `json:"to,omitempty"`
+	// BehindSince is the time after which changes may be missing from the backup. It is omitted while all changes that are
+	// older than a minute are backed up.
+	BehindSince time.Time `json:"behind_since,omitzero"`
+	// WaitingBytes is the size of the changes that are not backed up yet.
+	WaitingBytes int64 `json:"waiting_bytes,omitempty"`
+	// Error says why changes are not being backed up.
+	Error string `json:"error,omitempty"`
 }
 
 // StoredBackup is a complete backup of an office.

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,48 +29,6 @@ import (
 	"posthouse/mesh/iolock"
 	"posthouse/transport/link"
 )
-
-var (
-	// settingTo holds the ID of the node that stores the backups, or a folder at each office.
-	settingTo = setting.Key[string]{Name: "backup.place", Codec: setting.Text,
-		Label: setting.Label{Name: "backup destination", Sentences: map[string]string{"none": "Turned off backups"}}}
-	// settingToOld is the former name of backup.place, and counts if that is absent. It is removed with each write of backup.place.
-	settingToOld = setting.Key[string]{Name: "backup.to", Codec: setting.Text,
-		Label: setting.Label{Name: "backup destination", IsSecondary: true}}
-	// settingFolder holds the last backup folder, whose backups can still be restored.
-	settingFolder = setting.Key[string]{Name: "backup.folder", Codec: setting.Text,
-		Label: setting.Label{Name: "backup destination", IsSecondary: true}}
-	// settingKey holds the public key for backups.
-	settingKey = setting.Key[string]{Name: "backup.key", Codec: setting.Text, Label: setting.Label{Name: "backup key"}}
-	// settingKeep holds the retention of restore points, such as 7,4,12.
-	settingKeep = setting.Key[string]{Name: "backup.keep", Codec: setting.Text,
-		Label: setting.Label{Name: "restore points", Sentences: map[string]string{
-			"off": "Backups no longer keep restore points", "*": "Backups now keep daily, weekly and monthly restore points: %s"}}}
-)
-
-// Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(settingTo, settingToOld, settingFolder, settingKey, settingKeep, bucketSetting, credentialsSecret,
-	budgetSetting, compressionSetting, lockSetting, keyConfirmation, settingRestored)
-
-// placeOf returns where backups are stored, or "" if they are off.
-func placeOf(state setting.State) string {
-	return cmp.Or(settingTo.Get(state), settingToOld.Get(state))
-}
-
-// putPlace adds the result of placeOf to changes. If the former setting stayed, it would revive backups that were turned off.
-func putPlace(changes map[string]string, place string) {
-	settingTo.MustPut(changes, place)
-	settingToOld.Remove(changes)
-}
-
-// Receiver reports whether backups are on, and returns the office that receives them, or 0 if each office uses a folder.
-func Receiver(state *domain.Machine) (office mesh.NodeID, isOn bool) {
-	place := placeOf(state)
-	if id, err := mesh.ParseNodeID(place); err == nil {
-		return id, true
-	}
-	return 0, place != ""
-}
 
 // Deps holds the dependencies of Backups.
 type Deps struct {
@@ -480,76 +437,6 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeBackup) int { return strings.Compare(a.Office, b.Office) })
 	out.Space = totalSpace(out.Offices)
 	return out, err
-}
-
-// change implements api.ChangeBackup. The write is conditional, so that a concurrent change cannot replace a key that was just shown.
-func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apitypes.Backup, err error) {
-	keepsDeleted, err := b.checkBucket(ctx, r)
-	if err != nil {
-		return out, err
-	}
-	var secret string
-	if _, err := b.Company.Update(ctx, func() (_ domain.Body, err error) {
-		change := &domain.SetSettings{Values: map[string]string{}}
-		putPlace(change.Values, "")
-		if err = b.planBucket(r, change); err == nil {
-			secret, err = b.planChange(r, change.Values)
-		}
-		if err == nil {
-			err = b.planConfirmation(change, settingKey.Get(setting.Pending(change.Values)))
-		}
-		return change, err
-	}); err != nil {
-		return out, err
-	}
-	out, err = b.status(ctx)
-	out.Key = secret
-	if keepsDeleted && out.Bucket != nil {
-		out.Bucket.Health.KeepsDeleted = true
-	}
-	return out, err
-}
-
-// planChange adds the settings that r changes to v, and returns the secret half of a new key, if there is one.
-func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secret string, err error) {
-	if filepath.IsAbs(r.To) {
-		if err := checkFolder(r.To, b.Config.DataDir); err != nil && !b.isRelay() { // each office reports a missing disk
-			return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
-				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
-		}
-		putPlace(v, filepath.Clean(r.To))
-		settingFolder.MustPut(v, filepath.Clean(r.To))
-	} else if r.To != "" && !apitypes.IsBucketURL(r.To) {
-		x, ok := b.state.NodeByName(r.To)
-		if !ok || !x.Member() {
-			return "", apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.To)
-		}
-		if err := placement.Check(b.state, x.ID); err != nil {
-			return "", err
-		}
-		if len(placement.Offices(b.state)) < 2 {
-			return "", &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.alone",
-				Text:     "There is no other office to store a backup yet.",
-				NextStep: "Add a second office first: posthouse office expect NAME --from ADDRESS."}
-		}
-		putPlace(v, x.ID.String())
-	}
-	if r.Keep != nil {
-		if err := r.Keep.Check(); err != nil {
-			return "", err
-		}
-		if *r.Keep != b.retention() {
-			settingKeep.MustPut(v, r.Keep.String())
-		}
-	}
-	if r.To != "" && (r.NewKey || settingKey.Get(b.state) == "") {
-		var public string
-		if secret, public, err = NewKey(); err != nil {
-			return "", err
-		}
-		settingKey.MustPut(v, public)
-	}
-	return secret, nil
 }
 
 // begin implements api.BackUpNow.
