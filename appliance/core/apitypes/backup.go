@@ -160,6 +160,8 @@ type StoredBackup struct {
 	IsFormer bool `json:"former,omitempty"`
 	// At is when the backup was made.
 	At time.Time `json:"at"`
+	// ContinuousAt is the time up to which the office's later changes are stored too. It is omitted if there are none.
+	ContinuousAt time.Time `json:"continuous_at,omitzero"`
 	// Folder is the folder, or the URL of the bucket, that contains the backup. It is omitted if the backup is in the data
 	// directory of the office that stores it.
 	Folder string `json:"folder,omitempty"`
@@ -248,9 +250,9 @@ type RestoreRequest struct {
 	// Key is the backup key.
 	Key string `json:"key"`
 	// Fingerprint is the fingerprint on the key sheet. It is accepted only by a node that has not been set up, which refuses a
-	// backup that lacks the matching private key. Without it, the restore proceeds with a warning.
+	// backup that lacks the matching private key. Without it, AcceptsUnverified is required.
 	Fingerprint string `json:"fingerprint,omitempty"`
-	// AcceptsUnverified restores a backup that does not match Fingerprint.
+	// AcceptsUnverified restores a backup without a matching Fingerprint.
 	AcceptsUnverified bool `json:"accept_unverified,omitempty"`
 	// Cause is what happened to the office's machine: "dead" (the default) or "stolen". It is accepted only by a node that has
 	// not been set up. After a theft, the office gets a new key, and the theft is reported.
@@ -260,6 +262,9 @@ type RestoreRequest struct {
 	// it takes that office's identity and restores the company, its users and all mail. There, the value "incoming"
 	// selects the backups of the office that has connected after the operation backup/await.
 	From string `json:"from,omitempty"`
+	// ChangesFromOffice adds the changes that are newer than the bucket in From. They come from the office that has connected
+	// after the operation backup/await.
+	ChangesFromOffice bool `json:"changes_from_office,omitempty"`
 	// Bucket specifies how to reach the S3 bucket, if From is a URL such as s3://bucket/prefix instead of a path.
 	// It can be omitted for the company's bucket.
 	Bucket *BucketAccess `json:"bucket,omitempty"`

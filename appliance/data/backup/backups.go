@@ -202,7 +202,7 @@ func (b *Backups) keeperOf(office mesh.NodeID) (*domain.Node, bool) {
 	if b.state.IsRelay(office) {
 		return nil, false
 	}
-	if x, ok := b.writer(); ok {
+	if x, ok := writerOf(b.state); ok {
 		return x, true
 	}
 	to, err := mesh.ParseNodeID(placeOf(b.state))

@@ -21,7 +21,7 @@ var compressionSetting = setting.Key[bool]{Name: "backup.compress", Codec: setti
 	Label: setting.Label{Name: "backup compression"}}
 
 func (b *Backups) compresses() bool {
-	_, hasBucket := b.writer()
+	_, hasBucket := writerOf(b.state)
 	return hasBucket && compressionSetting.Get(b.state)
 }
 

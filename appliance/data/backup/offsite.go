@@ -74,14 +74,14 @@ type offsiteState struct {
 	checks   *bucketChecks // nil until the first update
 }
 
-// writer returns the office that writes the bucket, or false if backups do not go to one. If the chosen office is no longer
+// writerOf returns the office that writes the bucket, or false if backups do not go to one. If the chosen office is no longer
 // a master candidate, all offices select the same successor.
-func (b *Backups) writer() (*domain.Node, bool) {
-	chosen, err := mesh.ParseNodeID(placeOf(b.state))
-	if err != nil || BucketURL(b.state) == "" {
+func writerOf(state *domain.Machine) (*domain.Node, bool) {
+	chosen, err := mesh.ParseNodeID(placeOf(state))
+	if err != nil || BucketURL(state) == "" {
 		return nil, false
 	}
-	candidates := slices.DeleteFunc(placement.Offices(b.state), func(x *domain.Node) bool { return !x.Candidate() })
+	candidates := slices.DeleteFunc(placement.Offices(state), func(x *domain.Node) bool { return !x.Candidate() })
 	if i := slices.IndexFunc(candidates, func(x *domain.Node) bool { return x.ID == chosen }); i >= 0 {
 		return candidates[i], true
 	}
@@ -95,7 +95,7 @@ func (b *Backups) writer() (*domain.Node, bool) {
 
 // writerSettings identifies the bucket, its credentials and the lock period. It returns "" unless this office is the writer.
 func (b *Backups) writerSettings() string {
-	if x, ok := b.writer(); !ok || x.ID != b.Offices.Self() {
+	if x, ok := writerOf(b.state); !ok || x.ID != b.Offices.Self() {
 		return ""
 	}
 	return fmt.Sprint(bucketSetting.Get(b.state), credentialsSecret.Version(b.state), lockSetting.Get(b.state))
@@ -416,7 +416,7 @@ func (b *Backups) offsiteSnapshot() (offsiteState, bool) {
 
 // bucketStatus returns what every office knows about the bucket, or nil if there is none.
 func (b *Backups) bucketStatus() *apitypes.BucketStatus {
-	x, ok := b.writer()
+	x, ok := writerOf(b.state)
 	if !ok {
 		return nil
 	}
@@ -459,7 +459,7 @@ func (b *Backups) describeBucket(out *apitypes.OfficeBackup) {
 // bucketConditions warns while the bucket cannot be written or lacks a recent backup.
 func (b *Backups) bucketConditions(add func(alerts.Condition)) {
 	url := BucketURL(b.state)
-	if _, ok := b.writer(); !ok && url != "" && b.isRelay() {
+	if _, ok := writerOf(b.state); !ok && url != "" && b.isRelay() {
 		add(alerts.Warningf(alerts.BucketBehind, "", "No office can copy backups to a bucket.").WithNext("Add an office as a master candidate."))
 	}
 	s, isWriter := b.offsiteSnapshot()
