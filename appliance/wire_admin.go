@@ -30,6 +30,7 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/metrics"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/dnscheck"
@@ -254,7 +255,7 @@ func newProtect(n *Node) *protect.Service {
 		IsFilterOn:  n.filter.IsEnabled,
 		IsArchiveOn: n.archives.IsOn,
 		BackupKey:   n.backups.PublicKey,
-		StepMark:    checklist.Mark,
+		StepMark:    part.StepMark,
 		Usage:       n.failover.Usage,
 	})
 }

@@ -64,7 +64,8 @@ func newConsoleTest(t *testing.T) *consoleTest {
 	n, _ := startNode(t, t.TempDir())
 	c := &consoleTest{t: t, node: n.API(),
 		ctx: apitypes.WithActor(t.Context(), apitypes.Actor{Name: apitypes.LocalActor, Role: apitypes.CompanyAdmin})}
-	c.check(api.Init.Do(c.ctx, c.node, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: "correct horse"}))
+	c.check(api.Init.Do(c.ctx, c.node, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: "correct horse",
+		Decline: apitypes.DefaultProtections()}))
 	for _, name := range []string{"anna", "hugo", "ida", "petr"} {
 		c.check(api.CreateUser.Do(c.ctx, c.node, apitypes.UserChange{Address: name + "@company.test"}))
 	}

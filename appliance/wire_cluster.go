@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/admin/companysettings"
+	"posthouse/appliance/admin/protect"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/membership"
@@ -89,7 +90,8 @@ func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
 	login.AdminNetworksSetting.MustPut(values, r.AdminsFrom)
 
 	_, err := apitypes.ParseAdminNetworks(r.AdminsFrom)
-	return values, cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language))
+	return values, cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language),
+		protect.PutDefaults(values, r))
 }
 
 // publicationKinds maps each kind of publication to the offices that may read it.

@@ -51,6 +51,10 @@ type World struct {
 	// NewVerifier hashes passwords at the nodes that start from now on. The default is
 	// passwords.NewWeakVerifier: the real cost takes no virtual time, but a tenth of the CPU time.
 	NewVerifier func(password string, random io.Reader) (string, error)
+	// KeepsDefaults makes Found create the company as init does at a terminal. Otherwise it declines replicas and backups.
+	KeepsDefaults bool
+	// SetupKey and SetupFingerprint are the key sheet that Found has received with KeepsDefaults.
+	SetupKey, SetupFingerprint string
 	// otherHosts are further names in the DNS, and oldServerRoots the CAs that imports trust. Both are set before the offices start.
 	otherHosts     map[string]netip.Addr
 	oldServerRoots *x509.CertPool
@@ -293,10 +297,15 @@ func (w *World) Found() {
 	for _, o := range candidates(offices) {
 		o.gateway = true
 	}
-	if _, err := api.Init.Call(Ctx(), first.API(),
-		apitypes.InitRequest{Domain: Domain, AdminName: "admin", AdminPassword: testPassword}); err != nil {
-		w.tb.Fatal(err)
+	request := apitypes.InitRequest{Domain: Domain, AdminName: "admin", AdminPassword: testPassword, CreatesBackupKey: w.KeepsDefaults}
+	if !w.KeepsDefaults {
+		request.Decline = apitypes.DefaultProtections()
 	}
+	founded, err := api.Init.Call(Ctx(), first.API(), request)
+	w.mustSucceed(err)
+	w.SetupKey = founded.BackupKey
+	w.SetupFingerprint = founded.Fingerprint
+
 	w.createTokens()
 	for _, o := range offices[1:] {
 		if err := api.Join.Do(Ctx(), o.API(), apitypes.JoinRequest{Target: w.tokenFor(o), At: w.seenAt(first).String()}); err != nil {

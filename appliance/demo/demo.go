@@ -248,12 +248,13 @@ func launch(exe string, n *Node) error {
 	return nil
 }
 
-// found creates the mesh at the first office, joins the others with a token, and creates the users.
+// found creates the mesh at the first office, joins the others with a token, and creates the users. It declines replicas and backups,
+// so that a visitor can see an office without copies. The guide turns them on.
 func found(ctx context.Context, o Options, s *State) error {
 	s.Admin = Admin{Name: "admin", Password: password()}
 	first := s.Nodes[0].API()
 	got, err := api.Init.Call(ctx, first, apitypes.InitRequest{Domain: s.Domain, AdminName: s.Admin.Name, AdminPassword: s.Admin.Password,
-		Networks: []string{s.Network}})
+		Networks: []string{s.Network}, Decline: apitypes.DefaultProtections()})
 	if err != nil {
 		return fmt.Errorf("create mesh: %w", err)
 	}

@@ -32,17 +32,12 @@ const (
 	maxNamed = 1000
 )
 
-var (
-	// asideKey marks a step of the checklist as skipped or done. The suffix is the name of the step.
-	asideKey = setting.Key[string]{Name: "firststeps.aside.", Codec: setting.Text, Owner: "skipped setup step",
-		Label: setting.Label{Name: "setup checklist", IsSecondary: true}}
-	// officesKey holds the offices that the last user list named, one per line.
-	officesKey = setting.Key[string]{Name: "firststeps.offices", Codec: setting.Text,
-		Label: setting.Label{Name: "setup checklist", IsSecondary: true}}
-)
+// officesKey holds the offices that the last user list named, one per line.
+var officesKey = setting.Key[string]{Name: "firststeps.offices", Codec: setting.Text,
+	Label: setting.Label{Name: "setup checklist", IsSecondary: true}}
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(asideKey, officesKey)
+var Declared = setting.Declare(officesKey)
 
 // Deps holds the dependencies of a Checklist.
 type Deps struct {
@@ -141,10 +136,10 @@ func (s *Checklist) list(ctx context.Context) ([]apitypes.ChecklistStep, error) 
 	if change.State == apitypes.StepDone && part.OldServerSetting.Get(state) != "" {
 		var cutover apitypes.Cutover
 		isCutOver := json.Unmarshal([]byte(part.CutoverSetting.Get(state)), &cutover) == nil && cutover.State == apitypes.CutoverDone
-		add(apitypes.StepFinalImport, isCutOver || asideKey.For(apitypes.StepFinalImport).Get(state) != "")
+		add(apitypes.StepFinalImport, isCutOver || part.StepMark(apitypes.StepFinalImport).Get(state) != "")
 	}
 	for i := range steps {
-		if steps[i].State != apitypes.StepDone && !vouched(steps[i].Name) && asideKey.For(steps[i].Name).Get(state) != "" {
+		if steps[i].State != apitypes.StepDone && !vouched(steps[i].Name) && part.StepMark(steps[i].Name).Get(state) != "" {
 			steps[i].State = apitypes.StepSkipped
 		}
 	}
@@ -174,7 +169,7 @@ func further(state *domain.Machine) apitypes.ChecklistStep {
 		}
 	}
 	several := len(placement.Offices(state)) > 1
-	if several && (asideKey.For(x.Name).Get(state) != "" || x.Offices == nil) {
+	if several && (part.StepMark(x.Name).Get(state) != "" || x.Offices == nil) {
 		return apitypes.ChecklistStep{Name: x.Name, State: apitypes.StepDone}
 	}
 	x.HasAddedOffice = several
@@ -253,6 +248,6 @@ func (s *Checklist) putAside(ctx context.Context, c apitypes.StepChange) error {
 	case c.Name == apitypes.StepBackupKey:
 		value = s.d.BackupKey()
 	}
-	_, err := s.h.Company.Propose(ctx, asideKey.For(c.Name).Command(value))
+	_, err := s.h.Company.Propose(ctx, part.StepMark(c.Name).Command(value))
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh/domain"
@@ -59,7 +60,7 @@ func (s *Checklist) protectionSteps(state *domain.Machine, answers apitypes.What
 		covered(newStep(apitypes.StepBackup, key != "")),
 	}
 	if key != "" {
-		isStored := asideKey.For(apitypes.StepBackupKey).Get(state) == key // a new key must be stored again
+		isStored := part.StepMark(apitypes.StepBackupKey).Get(state) == key // a new key must be stored again
 		steps = append(steps, newStep(apitypes.StepBackupKey, isStored))
 	}
 	if len(placement.Offices(state)) < 2 {

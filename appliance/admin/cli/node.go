@@ -94,6 +94,7 @@ To add more offices afterward, announce each with posthouse office expect.`,
 	c.Flags().StringVar(&r.ClientName, "client-name", "", "shared host name that mail clients use at every office (default: mail.DOMAIN)")
 	c.Flags().StringVar(&r.DisplayName, "display-name", "", shownAs)
 	c.Flags().StringSliceVar(&r.Networks, "network", nil, "networks whose IP addresses may appear in the certificates served to clients")
+	c.Flags().StringSliceVar(&r.Decline, "decline", nil, "leave these `protections` off without an alert: replicas, backups, filter, archive")
 	return c
 }
 

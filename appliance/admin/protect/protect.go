@@ -30,7 +30,7 @@ type Deps struct {
 	IsFilterOn, IsArchiveOn func() bool
 	// BackupKey returns the public key that backups are encrypted with, or "" if backups are off.
 	BackupKey func() string
-	// StepMark returns the setting that marks a step of the checklist as skipped; see checklist.Mark.
+	// StepMark returns the setting that marks a step of the checklist as skipped; see part.StepMark.
 	StepMark func(step string) setting.Key[string]
 	// Usage returns the disk usage of the offices that respond.
 	Usage func(context.Context) (map[mesh.NodeID]replicas.Usage, error)
@@ -100,14 +100,6 @@ func CheckName(name string) error {
 		WithNext("Choose one of these: %s.", strings.Join(apitypes.ProtectionNames, ", "))
 }
 
-// declineMark returns the setting that is not empty while a protection is declined.
-func (s *Service) declineMark(name string) setting.Key[string] {
-	if name == apitypes.ProtectBackups {
-		return s.d.StepMark(apitypes.StepBackup)
-	}
-	return s.d.StepMark(name)
-}
-
 // choice returns the company's decision about one protection.
 func (s *Service) choice(name string) apitypes.ProtectionChoice {
 	state := s.h.Company.State()
@@ -127,7 +119,7 @@ func (s *Service) choice(name string) apitypes.ProtectionChoice {
 
 	if isOn {
 		c.State = apitypes.ProtectionOn
-	} else if s.declineMark(name).Get(state) != "" {
+	} else if part.DeclineMark(name).Get(state) != "" {
 		c.State = apitypes.ProtectionDeclined
 	}
 	return c
@@ -164,7 +156,7 @@ func (s *Service) decline(ctx context.Context, r apitypes.ProtectionRefusal) err
 		return apitypes.Errorf(apitypes.Conflict, "protect.on", "A protection that is on cannot be declined.").WithNext("Turn it off first.")
 	}
 
-	if err := s.declineMark(r.Name).Set(ctx, s.h.Company, "yes"); err != nil {
+	if err := part.DeclineMark(r.Name).Set(ctx, s.h.Company, part.Declined); err != nil {
 		return err
 	}
 	switch r.Name {

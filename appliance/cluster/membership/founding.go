@@ -127,10 +127,8 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if u, ok := cl.state.Login(r.Postmaster); ok {
 		s.Postmaster = &u.ID
 	}
-	if r.TimeZone != "" || r.AdminsFrom != "" || r.Language != "" || shown != "" || s.Postmaster != nil {
-		if _, err := cl.Propose(ctx, s); err != nil {
-			return apitypes.InitResult{}, err
-		}
+	if _, err := cl.Propose(ctx, s); err != nil {
+		return apitypes.InitResult{}, err
 	}
 	// The mesh exists even without a certificate. An alert reports the problem, such as a host name outside the domain.
 	if err := cl.d.Certificates.Renew(ctx, noneToAsk); err != nil && host == cl.Config.Host {

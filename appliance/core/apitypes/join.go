@@ -33,6 +33,12 @@ type InitRequest struct {
 	// Networks lists the networks, such as "10.0.0.0/8", whose IP addresses may appear in the
 	// certificates served to clients. The default is none. This field is used by the demo.
 	Networks []string `json:"networks,omitempty"`
+	// Decline lists the protections that stay off without an alert: "filter", "replicas", "backups" or "archive".
+	// Replicas are on unless they are listed.
+	Decline []string `json:"decline,omitempty"`
+	// CreatesBackupKey creates the backup key, unless backups are declined. Backups then start by themselves when a second
+	// office can store them. Set it only if the response reaches an administrator and no log.
+	CreatesBackupKey bool `json:"create_backup_key,omitempty"`
 }
 
 // InitResult describes a newly set up company.
@@ -50,6 +56,10 @@ type InitResult struct {
 	CA         string `json:"ca"` // certificate of the company's CA, in PEM format, which clients need to trust
 	// LocalURL is the admin console's URL by the machine's IP address. It is omitted if other machines cannot open one.
 	LocalURL string `json:"local_url,omitempty"`
+	// BackupKey is the only key that can decrypt the backups. It is returned only once, and only if the request asked for it.
+	BackupKey string `json:"backup_key,omitempty"`
+	// Fingerprint belongs on the key sheet with BackupKey.
+	Fingerprint string `json:"fingerprint,omitempty"`
 }
 
 // JoinRequest tells the receiving node to join a company. A node that has already joined does not join

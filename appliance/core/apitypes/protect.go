@@ -17,6 +17,9 @@ const (
 // ProtectionNames lists the recommended protections in display order.
 var ProtectionNames = []string{ProtectFilter, ProtectReplicas, ProtectBackups, ProtectArchive}
 
+// DefaultProtections returns the names of the protections that a company is expected to have unless it declines them.
+func DefaultProtections() []string { return []string{ProtectReplicas, ProtectBackups} }
+
 // The values of ProtectionChoice.State.
 const (
 	ProtectionOn       = "on"

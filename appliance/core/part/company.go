@@ -31,7 +31,7 @@ var (
 )
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(TimeZoneSetting, LanguageSetting, OldServerSetting, CutoverSetting)
+var Declared = setting.Declare(TimeZoneSetting, LanguageSetting, OldServerSetting, CutoverSetting, stepMarks)
 
 // CompanyReader implements the methods of Company that only read this node's copy of the configuration.
 type CompanyReader struct {
