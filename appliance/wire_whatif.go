@@ -39,7 +39,7 @@ func newWhatIf(n *Node) *whatif.Service {
 // portTest implements whatif.Deps.Reachability.
 func (n *Node) portTest(office mesh.NodeID) whatif.PortTest {
 	result, _ := n.reachability.Of(office) // without one, the port is untested
-	test := whatif.PortTest{IndirectPeers: result.IndirectPeers}
+	test := whatif.PortTest{IsMeshPortOpen: result.Join == reachability.Reachable, IndirectPeers: result.IndirectPeers}
 	switch result.Mail {
 	case reachability.Reachable:
 		test.SMTP = whatif.PortOpen

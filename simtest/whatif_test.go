@@ -226,6 +226,36 @@ func TestWhatIfPredictsEachFault(t *testing.T) {
 	}
 }
 
+func TestWhatIfNamesTheCopiesOfASingleCandidate(t *testing.T) {
+	whatIfLayouts[0].run(t, func(t *testing.T, w *World) {
+		expect := func(office, code, text string) {
+			t.Helper()
+			var answers []apitypes.Answer
+			_, isFound := w.within(5*time.Minute, func() bool {
+				time.Sleep(10 * time.Second)
+				answers = w.whatIf(office).Answers()
+				return slices.ContainsFunc(answers, func(a apitypes.Answer) bool { return a.Code == code && strings.Contains(a.Text, text) })
+			})
+			if !isFound {
+				t.Fatalf("%s has no answer %s with %q: %+v", office, code, text, answers)
+			}
+		}
+		expect("hq", "stored.none", "All of its mail")
+		expect("hq", "others.outside", "plzen and praha")
+
+		succeeds(t, api.ChangeBackup.Do(Ctx(), w.admin(), apitypes.BackupChange{To: "plzen"}))
+		expect("hq", "stored.continuous", "About a minute")
+		expect("plzen", "others.only-copy", "the mail of hq,")
+		expect("plzen", "others.backups", "keys outside hq")
+
+		succeeds(t, api.ChangeNode.Do(Ctx(), w.admin(), apitypes.NodeChange{Name: "plzen", CopyLimit: new("1Mbit")}))
+		expect("hq", "stored.continuous", "The copy limit of plzen (1 Mbit/s)")
+
+		w.Kill("plzen")
+		expect("hq", "stored.keeper-down", "unless plzen returns")
+	})
+}
+
 func TestWhatIfCountsQueuedMailAndAdmitsWhatIsUnknown(t *testing.T) {
 	whatIfLayouts[1].run(t, func(t *testing.T, w *World) {
 		summary := func() string {

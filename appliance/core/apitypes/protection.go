@@ -33,6 +33,12 @@ type OfficeProtection struct {
 	BackupTo string `json:"backup_to,omitempty"`
 	// IsBackupUnknown is true if BackupAt is omitted although the office may have a backup.
 	IsBackupUnknown bool `json:"backup_unknown,omitempty"`
+	// IsBackupMissing is true if the office had a backup that its backup location no longer has.
+	IsBackupMissing bool `json:"backup_missing,omitempty"`
+	// NewBytes is the size of what the office has stored since that backup, including imported mail.
+	NewBytes int64 `json:"new_bytes,omitempty"`
+	// Continuous describes the office's continuous backup. It is omitted if there is none.
+	Continuous *ContinuousBackup `json:"continuous,omitempty"`
 	// IsBackupLocal is true if the backup is in a folder on the office's own machine.
 	IsBackupLocal bool `json:"backup_local,omitempty"`
 	// BackupCheckedAt is when a drill last found the stored backup intact. It is omitted if none has.
@@ -62,4 +68,6 @@ type StoredCopies struct {
 	// AgeSeconds is the time since the least current of them was last up to date.
 	AgeSeconds int64     `json:"age_s"`
 	BackupAt   time.Time `json:"backup_at,omitzero"` // time of the last complete backup
+	// ContinuousAt is the time up to which the office's later changes are stored too. It is omitted if there are none.
+	ContinuousAt time.Time `json:"continuous_at,omitzero"`
 }

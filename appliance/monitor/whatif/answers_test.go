@@ -49,6 +49,20 @@ func (c company) star() {
 	c.hq.Copies.Replicas = apitypes.ReplicasUnplaced
 }
 
+// readme is the README's layout: hq stores the branches' replicas, and brno stores the backups, including hq's continuous one.
+func (c company) readme() {
+	c.star()
+	c.hq.Copies.Continuous = &apitypes.ContinuousBackup{To: "brno"}
+	for _, o := range c.Offices {
+		o.Copies.BackupTo = "brno"
+		if o != c.hq {
+			o.Failover.To = "hq"
+			o.SMTPPort = PortClosed
+		}
+	}
+	c.brno.Copies.BackupTo = "hq"
+}
+
 func (c company) alone() {
 	c.star()
 	c.Offices = c.Offices[:1]
@@ -92,7 +106,18 @@ var cases = []struct {
 	{"users without replicas", company.star, "hq destroyed users.recovery note"},
 
 	{"a detour through the only candidate", func(c company) { c.star(); c.brno.Local.State = apitypes.UseNotLocal },
-		"hq cut others.detoured problem local-dns brno"},
+		"hq cut others.stranded warning make-candidate brno others.detoured problem local-dns brno others.outside warning make-candidate brno"},
+	{"branches behind NAT", company.readme,
+		"hq cut others.stranded warning make-candidate brno others.outside warning make-candidate brno others.copies-wait note"},
+	{"a branch with an open port", func(c company) { c.star(); c.plzen.IsMeshPortOpen = true },
+		"hq cut others.outside warning make-candidate brno"},
+	{"a provider that blocks port 25", func(c company) { c.star(); c.plzen.IsMeshPortOpen, c.hq.SMTPPort = true, PortClosed },
+		"hq cut others.outside warning make-candidate brno"},
+	{"candidates with closed ports", func(c company) { c.plzen.SMTPPort, c.praha.SMTPPort = PortClosed, PortClosed },
+		"hq cut others.outside warning check-internet plzen"},
+	{"the office with the backups", company.readme, "brno destroyed others.only-copy note others.backups note"},
+	{"the last copy of an office that is down", func(c company) { c.readme(); c.hq.DownSince, c.plzen.IsMeshPortOpen = earlier, true },
+		"brno destroyed others.last-copy problem inspect-office hq others.backups note"},
 	{"a hub", company.hub, "hq cut others.stranded warning check-internet plzen"},
 
 	{"a second MX", func(company) {}, "hq cut incoming.other-mx ok"},
@@ -135,7 +160,7 @@ var cases = []struct {
 
 	{"current replicas", func(company) {}, "hq destroyed stored.replicated ok"},
 	{"a short lag", func(c company) { c.hq.Copies.LagSeconds = 2 }, "hq destroyed stored.replicated ok"},
-	{"a long lag", func(c company) { c.hq.Copies.LagSeconds = 3601 }, "hq destroyed stored.behind warning replicas"},
+	{"a long lag", func(c company) { c.hq.Copies.LagSeconds = 61 }, "hq destroyed stored.behind warning replicas"},
 	{"a mailbox that is not reported yet", func(c company) { c.hq.Mailboxes++ }, "hq destroyed stored.incomplete warning replicas"},
 	{"an interruption", func(c company) { c.hq.Copies.Replicas = apitypes.ReplicasInterrupted },
 		"hq destroyed stored.interrupted warning replicas"},
@@ -151,7 +176,26 @@ var cases = []struct {
 		c.star()
 		c.AreBackupsHidden, c.HasBackups, c.hq.Copies.BackupAt = true, false, time.Time{}
 	},
-		"hq destroyed stored.no-replica problem make-candidate brno"},
+		"hq destroyed stored.hidden unknown"},
+	{"a continuous backup", company.readme, "hq destroyed stored.continuous ok"},
+	{"a continuous backup that is behind", func(c company) { c.readme(); c.hq.Copies.Continuous.BehindSince = earlier },
+		"hq destroyed stored.backup-behind warning backups"},
+	{"a continuous backup that fails", func(c company) { c.readme(); c.hq.Copies.Continuous.Error = "the disk is full" },
+		"hq destroyed stored.backup-interrupted warning backups"},
+	{"before the first backup", func(c company) { c.readme(); c.hq.Copies.BackupAt = time.Time{} },
+		"hq destroyed stored.none problem backups"},
+	{"mail whose backup has gone", func(c company) { c.star(); c.hq.Copies.BackupAt, c.hq.Copies.IsBackupMissing = time.Time{}, true },
+		"hq destroyed stored.none problem backups"},
+	{"mail whose backup is at an office that is down", func(c company) { c.readme(); c.brno.DownSince = earlier },
+		"hq destroyed stored.keeper-down problem inspect-office brno"},
+	{"the uploading office's own pending upload", func(c company) {
+		c.readme()
+		c.bucket(apitypes.BucketStatus{IsKnown: true, Office: "hq", Pending: []string{"hq"}})
+	}, "hq destroyed stored.no-replica problem backups"},
+	{"a pending upload at another office", func(c company) {
+		c.readme()
+		c.bucket(apitypes.BucketStatus{IsKnown: true, Office: "brno", Pending: []string{"hq"}})
+	}, "hq destroyed stored.continuous ok"},
 	{"only a local backup", func(c company) { c.star(); c.hq.Copies.IsBackupLocal = true },
 		"hq destroyed stored.none problem make-candidate brno"},
 	{"no mailboxes", company.relay, "hq destroyed stored.empty note"},
@@ -168,6 +212,10 @@ var cases = []struct {
 	{"an old backup", func(c company) { c.hq.Copies.BackupAt = now.AddDate(0, 0, -2) }, "hq destroyed backup.old warning backups"},
 	{"no backups", func(c company) { c.HasBackups = false }, "hq destroyed backup.off warning protect"},
 	{"no backup yet", func(c company) { c.hq.Copies.BackupAt = time.Time{} }, "hq destroyed backup.missing warning backups"},
+	{"a backup that has gone", func(c company) { c.hq.Copies.BackupAt, c.hq.Copies.IsBackupMissing = time.Time{}, true },
+		"hq destroyed backup.gone problem backups"},
+	{"a backup at an office that is down", func(c company) { c.readme(); c.brno.DownSince = earlier },
+		"plzen destroyed backup.unreachable warning inspect-office brno"},
 	{"a local backup", func(c company) { c.hq.Copies.IsBackupLocal = true }, "hq destroyed backup.local warning backups"},
 	{"an unknown backup", func(c company) { c.hq.Copies.IsBackupUnknown = true }, "hq destroyed backup.unknown unknown backups"},
 	{"an unknown bucket", func(c company) { c.bucket(apitypes.BucketStatus{}) }, "hq destroyed backup.unknown unknown backups"},
@@ -204,6 +252,70 @@ func TestAnswers(t *testing.T) {
 		}
 		if !slices.Equal(got, words[2:]) {
 			t.Errorf("%s: got %q, want %q", test.name, got, words[2:])
+		}
+	}
+}
+
+func TestAnswersForTheLayoutOfTheREADME(t *testing.T) {
+	const minute = "About a minute of mail is at risk, because it is backed up continuously."
+	nightly := func(c company) {
+		c.hq.Copies.Continuous = nil
+		c.hq.Copies.BackupAt = now.Add(-56 * time.Second)
+	}
+	limit := func(c company) {
+		c.hq.CopyLimit = &apitypes.CopyLimit{BitsPerSecond: 5e6}
+		c.brno.CopyLimit = &apitypes.CopyLimit{BitsPerSecond: 1e6, Hours: "07:00-18:00"}
+	}
+	const limited = " The copy limit of brno (1 Mbit/s, 07:00-18:00) widens the loss after large messages and imports."
+
+	for _, test := range []struct {
+		name         string
+		change       func(c company)
+		office, code string
+		want         string // "" if there is no such answer
+	}{
+		{"a continuous backup", func(company) {}, "hq", "stored.continuous", minute},
+		{"replicas", func(company) {}, "plzen", "stored.replicated", "About a minute of mail is at risk, because it has current replicas."},
+		{"just after a nightly backup", nightly, "hq", "stored.no-replica", "Up to 24 h of mail is lost, because it has no replica."},
+		{"a missed night", func(c company) { nightly(c); c.hq.Copies.BackupAt = now.Add(-40 * time.Hour) }, "hq", "stored.no-replica",
+			"Up to 40 h of mail is lost, because it has no replica."},
+		{"an import after a nightly backup", func(c company) { nightly(c); c.hq.Copies.NewBytes = 212 << 20 }, "hq", "stored.no-replica",
+			"Up to 24 h of mail is lost, because it has no replica. Right now, 212 MB of received and imported mail is in no backup."},
+		{"an import that is backed up", func(c company) { c.hq.Copies.NewBytes = 212 << 20 }, "hq", "stored.continuous", minute},
+		{"an import over a limited line", func(c company) {
+			limit(c)
+			c.hq.Copies.Continuous.BehindSince = earlier
+			c.hq.Copies.Continuous.WaitingBytes = 212 << 20
+		}, "hq", "stored.backup-behind", "Mail that it has stored since 15:40 is lost, because its continuous backup is behind. " +
+			"Right now, 212 MB of received and imported mail is in no backup." + limited},
+		{"a copy limit", limit, "hq", "stored.continuous", minute + limited},
+		{"replicas under a copy limit", limit, "brno", "stored.replicated",
+			"About a minute of mail is at risk, because it has current replicas." + limited},
+		{"a limit at a third office", func(c company) { c.praha.CopyLimit = &apitypes.CopyLimit{BitsPerSecond: 1e6} },
+			"hq", "stored.continuous", minute},
+		{"a limit and a folder", func(c company) { limit(c); c.hq.Copies.Continuous.To = "/mnt/backup" }, "hq", "stored.continuous", minute},
+		{"a metered line", func(c company) { c.brno.IsMetered = true }, "hq", "stored.continuous",
+			minute + " The metered line at brno can widen the loss."},
+
+		{"phones", func(c company) { c.praha.HasClientName = true }, "hq", "others.outside",
+			"Users of plzen and brno cannot connect from outside their office, such as from a phone or from home."},
+		{"mail between branches", func(company) {}, "hq", "others.stranded",
+			"Mail between plzen, praha and brno may wait, because they have no open port and find each other through this office."},
+		{"the only copy of hq", func(company) {}, "brno", "others.only-copy",
+			"It stores the only copy of the mail of hq, which is unprotected until it is copied again."},
+		{"a replica and a backup at one office", func(company) {}, "hq", "others.only-copy",
+			"It stores the only copy of the mail of brno, which is unprotected until it is copied again."},
+		{"the keys", func(company) {}, "brno", "others.backups",
+			"The backups and restore points of hq, plzen and praha are lost. They hold the only copy of the company's keys outside hq."},
+		{"a bucket", func(c company) { c.bucket(apitypes.BucketStatus{IsKnown: true}) }, "brno", "others.only-copy", ""},
+		{"a branch that stores nothing", func(company) {}, "plzen", "others.only-copy", ""},
+	} {
+		c := protected()
+		c.readme()
+		test.change(c)
+		got := find(Evaluate(c.Facts, test.office).Offices[0].Destroyed, func(a apitypes.Answer) bool { return a.Code == test.code })
+		if got.Text != test.want {
+			t.Errorf("%s:\n got %q\nwant %q", test.name, got.Text, test.want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package whatif
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -9,8 +10,10 @@ import (
 )
 
 const (
-	// maxLag is the lag from which replicas raise an alert.
-	maxLag = time.Hour
+	// currentLag is how far a current replica or continuous backup may be behind.
+	currentLag = time.Minute
+	// backupInterval is the time between two nightly backups.
+	backupInterval = 24 * time.Hour
 	// backupOverdue is the age at which a nightly backup has missed a night.
 	backupOverdue = 36 * time.Hour
 )
@@ -32,7 +35,8 @@ func (f fault) hasCompleteReplicas() bool {
 	return !f.areReplicasUnknown() && f.incompleteReplicas() == 0
 }
 
-// stored describes the mail in the destroyed office's mailboxes.
+// stored describes the mail in the destroyed office's mailboxes. It gives the loss at the worst time of an ordinary day, or the
+// present one if that is greater.
 func (f fault) stored() apitypes.Answer {
 	c := f.lost.Copies
 	incomplete := f.incompleteReplicas()
@@ -57,37 +61,119 @@ func (f fault) stored() apitypes.Answer {
 		return advise("stored.diverged", warning, phrase.New("Some of its mailboxes and their replicas have diverged."), replicas)
 	case c.Replicas != apitypes.ReplicasReplicating:
 		return aged(advise("stored.interrupted", warning, phrase.New("Its replicas are not being updated."), replicas), lag)
-	case lag > maxLag:
+	case lag > currentLag:
 		text := phrase.New("Up to %s of mail is lost, because its replicas are behind.", apitypes.FormatDuration(lag))
-		return aged(advise("stored.behind", warning, text, replicas), lag)
-	case lag > 0:
-		return aged(answer("stored.replicated", ok, phrase.New("At most %s of stored mail is lost.", apitypes.FormatDuration(lag))), lag)
+		return aged(advise("stored.behind", warning, join(text, f.copyLimit(f.lost.Failover.To)), replicas), lag)
 	}
-	return answer("stored.replicated", ok, phrase.New("Its mailboxes have current replicas."))
+	text := phrase.New("About a minute of mail is at risk, because it has current replicas.")
+	return aged(answer("stored.replicated", ok, join(text, f.copyLimit(f.lost.Failover.To))), lag)
+}
+
+// addCopy returns the next step toward a current copy of the lost office's mail, which has no replica.
+func (f fault) addCopy() apitypes.Remedy {
+	c := f.lost.Copies
+	keepers := f.others.candidates().where(func(o *Office) bool { return !o.IsRelay })
+	switch {
+	case !c.HasNoCopy && (c.IsBackupMissing || c.Continuous != nil):
+		return apitypes.Remedy{Code: apitypes.RemedyBackups}
+	case c.Replicas == apitypes.ReplicasOff && len(keepers) > 0, c.HasNoCopy && !f.HasBackups:
+		return apitypes.Remedy{Code: apitypes.RemedyProtect}
+	case len(keepers) == 0:
+		return f.addCandidate()
+	}
+	return apitypes.Remedy{Code: apitypes.RemedyReplicas}
 }
 
 func (f fault) storedWithoutReplicas() apitypes.Answer {
 	c := f.lost.Copies
-	keepers := f.others.candidates().where(func(o *Office) bool { return !o.IsRelay })
-	remedy := apitypes.Remedy{Code: apitypes.RemedyReplicas}
-	switch {
-	case c.Replicas == apitypes.ReplicasOff && (len(keepers) > 0 || c.HasNoCopy):
-		remedy.Code = apitypes.RemedyProtect
-	case len(keepers) == 0:
-		remedy = f.addCandidate()
-	}
-
 	hasNoBackup := !f.HasBackups || c.IsBackupLocal || c.BackupAt.IsZero() && !c.IsBackupUnknown
-	isBucketBehind := f.Bucket != nil && (!f.Bucket.IsKnown || slices.Contains(f.Bucket.Pending, f.lost.Name))
+	down := f.downKeeper()
 	switch {
 	case c.HasNoCopy, hasNoBackup && !f.AreBackupsHidden:
-		return advise("stored.none", problem, phrase.New("All of its mail is lost."), remedy)
-	case c.BackupAt.IsZero(), isBucketBehind:
-		return advise("stored.no-replica", problem, phrase.New("Mail that is in no backup is lost, because it has no replica."), remedy)
+		return advise("stored.none", problem, phrase.New("All of its mail is lost."), f.addCopy())
+	case f.AreBackupsHidden:
+		return answer("stored.hidden", unknown, phrase.New("It has no replica, and your role cannot see the state of its backup."))
+	case down != nil:
+		text := phrase.New("All of its mail is lost unless %s returns, which stores its backup.", down.Name)
+		return advise("stored.keeper-down", problem, text, at(apitypes.RemedyInspectOffice, down))
+	case c.BackupAt.IsZero(), f.isOwnUploadPending():
+		return advise("stored.no-replica", problem, phrase.New("Mail that is in no backup is lost, because it has no replica."), f.addCopy())
+	case c.Continuous != nil:
+		return f.storedContinuously(c.Continuous)
 	}
+
 	age := f.Now.Sub(c.BackupAt)
-	text := phrase.New("Up to %s of mail is lost, because it has no replica.", apitypes.FormatDuration(age))
-	return aged(advise("stored.no-replica", problem, text, remedy), age)
+	text := phrase.New("Up to %s of mail is lost, because it has no replica.", apitypes.FormatDuration(max(age, backupInterval)))
+	return aged(advise("stored.no-replica", problem, join(text, notBackedUp(c.NewBytes)), f.addCopy()), age)
+}
+
+// downKeeper returns the office that has the lost one's only backup, if that office is down. Otherwise it returns nil.
+func (f fault) downKeeper() *Office {
+	if f.Bucket != nil {
+		return nil
+	}
+	return find(f.others.named(f.lost.Copies.BackupTo), (*Office).isDown)
+}
+
+// isOwnUploadPending reports whether the lost office's latest backup may exist only on its own machine, on the way to the bucket.
+func (f fault) isOwnUploadPending() bool {
+	b := f.Bucket
+	return b != nil && (!b.IsKnown || b.Office == f.lost.Name && slices.Contains(b.Pending, f.lost.Name))
+}
+
+// storedContinuously describes an office that has a complete backup and a continuous one.
+func (f fault) storedContinuously(c *apitypes.ContinuousBackup) apitypes.Answer {
+	delays := join(f.copyLimit(c.To), f.meteredLine(c.To))
+	isKeeperDown := slices.ContainsFunc(f.others.named(c.To), (*Office).isDown)
+	switch {
+	case !c.BehindSince.IsZero():
+		since := apitypes.FormatTime(c.BehindSince, f.Now)
+		text := phrase.New("Mail that it has stored since %s is lost, because its continuous backup is behind.", since)
+		text = join(text, notBackedUp(c.WaitingBytes), delays)
+		return aged(advise("stored.backup-behind", warning, text, f.addCopy()), f.Now.Sub(c.BehindSince))
+	case c.Error != "", isKeeperDown:
+		text := phrase.New("New mail is at risk, because its continuous backup is interrupted.")
+		return advise("stored.backup-interrupted", warning, join(text, notBackedUp(c.WaitingBytes)), f.addCopy())
+	}
+	text := phrase.New("About a minute of mail is at risk, because it is backed up continuously.")
+	return aged(answer("stored.continuous", ok, join(text, delays)), currentLag)
+}
+
+// notBackedUp gives the size of a loss, because its duration hides years of imported mail. It returns nil for 0.
+func notBackedUp(bytes int64) *phrase.Message {
+	if bytes <= 0 {
+		return nil
+	}
+	return phrase.New("Right now, %s of received and imported mail is in no backup.", apitypes.FormatSize(bytes))
+}
+
+// copyLimit names the lowest copy limit between the lost office and the one that stores its copy, or returns nil.
+// A limit counts also outside its hours.
+func (f fault) copyLimit(keeper string) *phrase.Message {
+	limited := f.ends(keeper).where(func(o *Office) bool { return o.CopyLimit != nil })
+	if len(limited) == 0 {
+		return nil
+	}
+	o := slices.MinFunc(limited, func(a, b *Office) int { return cmp.Compare(a.CopyLimit.BitsPerSecond, b.CopyLimit.BitsPerSecond) })
+	return phrase.New("The copy limit of %s (%s) widens the loss after large messages and imports.", o.Name, o.CopyLimit.String())
+}
+
+// meteredLine names the metered lines between the lost office and the one that stores its continuous backup, or returns nil.
+func (f fault) meteredLine(keeper string) *phrase.Message {
+	metered := f.ends(keeper).where(func(o *Office) bool { return o.IsMetered })
+	if len(metered) == 0 {
+		return nil
+	}
+	return phrase.New("The metered line at %s can widen the loss.", metered.names())
+}
+
+// ends returns the lost office and the one that stores its copy. It returns nil for a folder, to which no line leads.
+func (f fault) ends(keeper string) offices {
+	all := f.others.named(keeper)
+	if len(all) == 0 {
+		return nil
+	}
+	return append(all, f.lost)
 }
 
 func aged(a apitypes.Answer, age time.Duration) apitypes.Answer {
@@ -132,6 +218,7 @@ func (f fault) backup() []apitypes.Answer {
 	}
 
 	backups := apitypes.Remedy{Code: apitypes.RemedyBackups}
+	down := f.downKeeper()
 	var a apitypes.Answer
 	switch {
 	case !f.HasBackups:
@@ -140,6 +227,11 @@ func (f fault) backup() []apitypes.Answer {
 		a = advise("backup.local", warning, phrase.New("Its backup is on the same machine."), backups)
 	case c.IsBackupUnknown:
 		a = advise("backup.unknown", unknown, phrase.New("The state of its backup is unknown."), backups)
+	case c.IsBackupMissing:
+		a = advise("backup.gone", problem, phrase.New("Its backup is missing from the backup location."), backups)
+	case down != nil:
+		text := phrase.New("Its backup is at %s, which is unreachable.", down.Name)
+		a = advise("backup.unreachable", warning, text, at(apitypes.RemedyInspectOffice, down))
 	case c.BackupAt.IsZero():
 		a = advise("backup.missing", warning, phrase.New("It has no backup yet."), backups)
 	default:

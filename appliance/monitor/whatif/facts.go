@@ -43,11 +43,18 @@ type Office struct {
 	DownSince time.Time
 	// Indirect lists the candidates that the office reaches only through a third office.
 	Indirect []string
+	// IsMeshPortOpen is true if a test has shown that other offices can connect to it without help.
+	IsMeshPortOpen bool
+	IsMetered      bool
+	// CopyLimit is nil if the office has none.
+	CopyLimit *apitypes.CopyLimit
 
 	// Mailboxes counts users, shared mailboxes and rooms.
 	Mailboxes int
 	// Local is the zero value if it is unknown whether the users connect locally.
 	Local apitypes.OfficeLocalUse
+	// HasClientName is true if its users' clients connect to the office itself from outside, instead of through a candidate.
+	HasClientName bool
 	// OutageURL is where its users read their replicas while it is down, or "".
 	OutageURL string
 	Failover  Failover
@@ -87,10 +94,37 @@ func (o *Office) hasUsers() bool { return o.Mailboxes > 0 && o.Local.Reason != a
 // isGateway reports whether the office is configured to deliver mail to the Internet.
 func (o *Office) isGateway() bool { return o.IsCandidate && o.Outbound != mesh.OutboundNone }
 
-// reaches reports whether two offices have a direct connection. None is assumed between branch-only offices, which do not report it.
+// replicaKeeper returns the office that stores complete replicas of some of the office's mailboxes, or "".
+func (o *Office) replicaKeeper() string {
+	if o.Copies.Replicas == apitypes.ReplicasOff || o.Copies.Incomplete >= o.Mailboxes {
+		return ""
+	}
+	return o.Failover.To
+}
+
+// backupKeeper returns the office or folder that stores a complete backup of the office, or "".
+func (o *Office) backupKeeper() string {
+	if o.Copies.BackupAt.IsZero() {
+		return ""
+	}
+	return o.Copies.BackupTo
+}
+
+// keepers returns the places of the office's copies. It has "" for a copy that does not exist.
+func (o *Office) keepers() []string {
+	all := []string{o.replicaKeeper(), o.backupKeeper()}
+	if c := o.Copies.Continuous; c != nil {
+		all = append(all, c.To)
+	}
+	return all
+}
+
+// reaches reports whether two offices have a direct connection. Branch-only offices do not report theirs, and without an open port
+// they cannot renew it, so none is assumed between those.
 func (o *Office) reaches(other *Office) bool {
+	hasOpenPort := o.IsCandidate || other.IsCandidate || o.IsMeshPortOpen || other.IsMeshPortOpen
 	isIndirect := slices.Contains(o.Indirect, other.Name) || slices.Contains(other.Indirect, o.Name)
-	return (o.IsCandidate || other.IsCandidate) && !isIndirect
+	return hasOpenPort && !isIndirect
 }
 
 // offices is a selection of the company's offices.
@@ -103,6 +137,11 @@ func (all offices) where(matches func(*Office) bool) (selected offices) {
 		}
 	}
 	return selected
+}
+
+// named returns the offices that have one of the names.
+func (all offices) named(names ...string) offices {
+	return all.where(func(o *Office) bool { return slices.Contains(names, o.Name) })
 }
 
 func (all offices) up() offices { return all.where(func(o *Office) bool { return !o.isDown() }) }
@@ -157,7 +196,8 @@ const (
 
 // PortTest is the result of an office's last port test.
 type PortTest struct {
-	SMTP Port
+	SMTP           Port
+	IsMeshPortOpen bool
 	// IndirectPeers are the offices that it reaches only through another.
 	IndirectPeers []mesh.NodeID
 }

@@ -152,7 +152,7 @@ func join(sentences ...*phrase.Message) (text *phrase.Message) {
 	for _, next := range sentences {
 		if text == nil {
 			text = next
-		} else {
+		} else if next != nil {
 			text = phrase.New("%v %v", text, next)
 		}
 	}

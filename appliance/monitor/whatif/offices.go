@@ -52,7 +52,8 @@ func (f fault) usersWhileCut() apitypes.Answer {
 			return phrase.New("How its users connect is unknown: it has been unreachable since %s.", since)
 		})
 	case local.State == apitypes.UseLocal:
-		return answer("users.local", ok, phrase.New("Its users keep working, because they connect locally."))
+		text := phrase.New("Its users keep working, because they connect locally.")
+		return answer("users.local", ok, join(text, phrase.New("They cannot connect from outside the office, such as from a phone.")))
 	case local.State == apitypes.UseNotLocal:
 		text := phrase.Plural("%d user cannot connect, because the mail client takes a detour through the Internet.|"+
 			"%d users cannot connect, because their mail clients take a detour through the Internet.", local.DetouredUsers)
@@ -61,25 +62,6 @@ func (f fault) usersWhileCut() apitypes.Answer {
 		return advise("users.no-sign-ins", unknown, phrase.New("No user has connected from its own network recently."), localDNS)
 	}
 	return answer("users.unknown", unknown, phrase.New("How its users connect is unknown: it has not responded."))
-}
-
-// otherOffices describes the offices and users that depend on the lost office, if there are any.
-func (f fault) otherOffices() (all []apitypes.Answer) {
-	candidates := f.others.up().candidates()
-	stranded := f.others.up().where(func(o *Office) bool { return !slices.Contains(f.main, o) })
-	if len(candidates) > 0 && len(stranded) > 0 {
-		text := phrase.New("These offices may lose contact with the rest: %s.", stranded.names())
-		all = append(all, advise("others.stranded", warning, text, at(apitypes.RemedyCheckInternet, candidates[0])))
-	}
-
-	// The public DNS sends clients to the candidates whose ports are not known to be closed.
-	isEntrance := func(o *Office) bool { return o.IsCandidate && o.SMTPPort != PortClosed }
-	detoured := f.others.where(func(o *Office) bool { return o.Local.State == apitypes.UseNotLocal })
-	if isEntrance(f.lost) && !slices.ContainsFunc(candidates, isEntrance) && len(detoured) > 0 {
-		text := phrase.New("Users at %s cannot connect, because they do so through this office.", detoured.names())
-		all = append(all, advise("others.detoured", problem, text, at(apitypes.RemedyLocalDNS, detoured[0])))
-	}
-	return all
 }
 
 // majority returns the number of votes that a master needs.

@@ -7,11 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -136,6 +138,7 @@ func (s *Service) gather(ctx context.Context, isCached bool) (*Facts, error) {
 	f.Bucket = protection.Bucket
 	f.HasQueues = !isCached
 
+	limits := copyrate.Describe(s.h.Company)
 	for i, m := range members {
 		x, exists := s.h.Company.State().Node(m.ID)
 		if !exists {
@@ -143,6 +146,7 @@ func (s *Service) gather(ctx context.Context, isCached bool) (*Facts, error) {
 		}
 		o := s.describe(m, x)
 		o.Waiting = waiting[i]
+		o.CopyLimit = limits[x.ID]
 		o.Copies = find(protection.Offices, func(p apitypes.OfficeProtection) bool { return p.Office == x.Name })
 		o.Local = find(local.Offices, func(u apitypes.OfficeLocalUse) bool { return u.Office == x.Name })
 		if o.IsMaster {
@@ -206,6 +210,9 @@ func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
 		IsRelay:         state.IsRelay(x.ID),
 		IsUnverified:    state.IsUnverified(x.ID),
 		IsInMaintenance: m.Maintenance,
+		IsMeshPortOpen:  tested.IsMeshPortOpen,
+		IsMetered:       membership.IsMetered(state, x),
+		HasClientName:   x.ClientName != "",
 		OutageURL:       s.d.OutageURL(x.ID),
 		Failover:        s.d.Failover(x),
 		WantsMX:         x.MX,

@@ -58,7 +58,10 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	backups, err := s.BackupStatus(ctx)
 	c.Own.BackupAt = backups.At
 	c.Own.IsBackupUnknown = backups.IsUnknown
+	c.Own.IsBackupMissing = backups.IsMissing
 	c.Own.BackupTo = backups.To
+	c.Own.NewBytes = backups.NewBytes
+	c.Own.Continuous = backups.Continuous
 	c.Bucket = backups.Bucket
 	state := s.Company.State()
 	down := map[mesh.NodeID]*apitypes.StoredCopies{}
@@ -79,6 +82,7 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	for _, b := range backups.Stored {
 		if d := down[b.Node]; d != nil && b.At.After(d.BackupAt) {
 			d.BackupAt = b.At
+			d.ContinuousAt = b.ContinuousAt
 		}
 	}
 	for d := range maps.Values(down) {
@@ -151,7 +155,15 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		own, hasResponded := t.offices[x.Name]
 		p := apitypes.OfficeProtection{Office: x.Name, Replicas: own.Own.Replicas, Mailboxes: max(own.Own.Mailboxes, 0),
 			Incomplete: max(own.Own.Incomplete, 0), LagSeconds: max(own.Own.LagSeconds, 0), BackupAt: own.Own.BackupAt,
-			BackupTo: shorten(own.Own.BackupTo)}
+			BackupTo: shorten(own.Own.BackupTo), IsBackupMissing: own.Own.IsBackupMissing, NewBytes: max(own.Own.NewBytes, 0)}
+		if c := own.Own.Continuous; c != nil {
+			p.Continuous = &apitypes.ContinuousBackup{
+				To:           shorten(c.To),
+				BehindSince:  c.BehindSince,
+				WaitingBytes: max(c.WaitingBytes, 0),
+				Error:        shorten(c.Error),
+			}
+		}
 		p.HasNoCopy = s.copiesOf(x) != hasCopy
 		p.IsRiskAccepted = isRiskAccepted(state, x.ID)
 		if own.Bucket != nil && out.Bucket != nil && x.Candidate() {
@@ -191,6 +203,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 		if p.IsBackupLocal = folder != "" && r.LocalFolder == folder; !out.HasBackups {
 			p.BackupAt, p.IsBackupLocal = time.Time{}, false
 			p.BackupTo, p.BackupCheckedAt = "", time.Time{}
+			p.IsBackupMissing, p.NewBytes, p.Continuous = false, 0, nil
 		}
 		out.Offices = append(out.Offices, p)
 	}
@@ -212,6 +225,9 @@ func (s *Service) addStored(p *apitypes.OfficeProtection, t *totals) {
 		}
 		if d.BackupAt.After(p.BackupAt) {
 			p.BackupAt, p.BackupTo = d.BackupAt, name
+		}
+		if d.ContinuousAt.After(p.BackupAt) {
+			p.Continuous = &apitypes.ContinuousBackup{To: name, BehindSince: d.ContinuousAt}
 		}
 	}
 }
