@@ -29,6 +29,8 @@ import (
 type Deps struct {
 	// Settings returns a user's rules, signatures and similar settings by name, as values for JSON. See MailSettings.
 	Settings func(*domain.User) (map[string]any, error)
+	// OnImported, if set, is called at the end of each import, including a failed one. It must not block.
+	OnImported func()
 }
 
 // Service runs the imports and exports of this office's users. It is safe for concurrent use.

@@ -72,6 +72,8 @@ func TestPreviewChangesNothingAndPredictsTheImport(t *testing.T) {
 			"Work.sbd/Bills", mboxOf("Subject: 2", "Subject: 5"), "a.ics", calendarOf("Trips", "VEVENT", "1", "2"), "a.pst", "!BDN",
 			"b.vcf", "BEGIN:VCARD\nFN:Jan\nEND:VCARD\n")
 		before := u.contents()
+		reported := 0
+		u.s.d.OnImported = func() { reported++ }
 		preview, err := u.send(apitypes.FileImportRequest{IsPreview: true}, data)
 		got := fmt.Sprintf("%s %v %v %d", preview.State, preview.Folders, preview.Files, preview.LeftOutCount)
 		if want := "previewed [{INBOX false 1 1 0 1} {Sent false 1 0 0 0} {Work true 0 0 0 0} {Work/Bills true 1 0 1 0}] " +
@@ -91,6 +93,9 @@ func TestPreviewChangesNothingAndPredictsTheImport(t *testing.T) {
 			}
 		}
 		u.expectNoFiles()
+		if reported != 1 {
+			t.Errorf("a preview and its import were reported as %d imports", reported)
+		}
 	})
 }
 

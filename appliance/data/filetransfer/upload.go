@@ -284,6 +284,9 @@ func (s *Service) runImport(ctx context.Context, j *importJob, to importTarget, 
 		if r.IsPreview = false; err != nil {
 			return err
 		}
+		if s.d.OnImported != nil {
+			defer s.d.OnImported()
+		}
 		if err := s.readUpload(ctx, j, to, r, file, size); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,6 +66,28 @@ func TestCutoverEndsOnlyAfterACompleteFinalRun(t *testing.T) {
 		if all := read(c, api.Imports); all.Cutover.State != "" || all.IsPaused || all.Users[0].IsNightly {
 			t.Errorf("new credentials have revived the ended migration: %+v", all)
 		}
+	})
+}
+
+func TestRunsThatNeedABackupAreReported(t *testing.T) {
+	inCompany(t, func(t *testing.T, c *company) {
+		var reported atomic.Int32
+		c.hq.importer.OnImported(func() { reported.Add(1) })
+		expect := func(when string, want int32) {
+			t.Helper()
+			wait(time.Minute)
+			if got := reported.Swap(0); got != want {
+				t.Errorf("%s: %d runs were reported, want %d", when, got, want)
+			}
+		}
+
+		c.startNightly()
+		call(c, api.ChangeImportSchedule, apitypes.ImportScheduleChange{Paused: true})
+		expect("the first run", 1)
+		call(c, api.RunImportsNow, api.None{})
+		expect("a run without new mail", 0)
+		call(c, api.StartCutover, apitypes.CutoverRequest{})
+		expect("the final run", 1)
 	})
 }
 

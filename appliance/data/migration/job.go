@@ -348,6 +348,12 @@ func (r *runner) finish(ctx context.Context, j *job, out *outcome) {
 	if err != nil && !errors.Is(err, rows.ErrHeld) { // ErrHeld: the mailbox is being moved
 		r.d.Log.Error("could not save the result of a mail import", "user", j.request.User, "err", err)
 	}
+
+	// A final run counts even if it added nothing, because the old server then ceases to be a copy.
+	isIdle := rec.IsNightlyRun && rec.Messages == 0 && out.cutover.IsZero()
+	if !isIdle {
+		r.onImported()
+	}
 }
 
 // conclude enters the outcome of a run.

@@ -84,6 +84,10 @@ func newImporter(d dependencies) (*Importer, error) {
 		dryRuns: &dryRuns{d: d, vault: v, pending: make(chan *dryRun, 1)}}, err
 }
 
+// OnImported has f called at the end of each run that may have added data to a mailbox of this office, and of each final run.
+// f must not block. Call OnImported before the tasks in Importer.Part start.
+func (o *Importer) OnImported(f func()) { o.runner.onImported = f }
+
 func requestUser(r apitypes.ImportRequest) string { return r.User }
 
 // Part returns the import operations, pages and background tasks to register with the node. The

@@ -33,6 +33,8 @@ type runner struct {
 	vault     *vault
 	wake      task.Signal   // the queue, a job or the domain state has changed
 	candidate atomic.Uint32 // selects the candidate to ask first; see dialRelay
+	// onImported is set by Importer.OnImported.
+	onImported func()
 
 	mu      sync.Mutex
 	jobs    map[mesh.MailboxID]*job // queued or running
@@ -45,7 +47,7 @@ type runner struct {
 
 func newRunner(d dependencies, v *vault) *runner {
 	return &runner{d: d, vault: v, jobs: map[mesh.MailboxID]*job{}, stale: map[mesh.MailboxID]bool{},
-		planned: make(chan struct{})}
+		planned: make(chan struct{}), onImported: func() {}}
 }
 
 // run schedules and runs imports until ctx ends.
