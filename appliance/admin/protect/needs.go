@@ -38,6 +38,9 @@ func (o office) recommendedMemoryBytes(replicaBytes int64) int64 {
 	return base + indexMemoryBytes(o.mailBytes+replicaBytes)
 }
 
+// backupBytes returns the size of the office's backup. An office that has had a backup does not report its log.
+func (o office) backupBytes() int64 { return max(o.logBytes, o.mailBytes) }
+
 // lacksMemory reports whether the office is known to have less memory than a nominal size.
 func (o office) lacksMemory(nominalBytes int64) bool {
 	return o.memoryBytes > 0 && o.memoryBytes < nominalBytes/100*usableMemoryPercent
@@ -213,19 +216,29 @@ func (e *estimator) estimateBackups(p *assessment) {
 
 	getsReplicas := e.choices.Of(apitypes.ProtectReplicas).IsUndecided()
 	backupBytes := map[string]int64{}
+	limits := map[string]int64{}
 	for _, o := range e.offices {
-		size := max(o.logBytes, o.mailBytes) // an office that has had a backup does not report its log
+		limits[o.name] = o.limitBitsPerSecond
+	}
+
+	var restore RestoreTime
+	for _, o := range e.offices {
+		size := o.backupBytes()
 		if getsReplicas {
 			size += e.replicaBytes(o) // a backup holds the whole log
 		}
 		if o.backupAt != "" {
 			backupBytes[o.backupAt] += size
+			restore = longer(restore, newRestoreTime(o.name, size, o.backupAt, limits[o.backupAt]))
 		} else if o.canStore && size > 0 { // in a folder, whose free space is not that of the office's disk
 			p.Needs = append(p.Needs, apitypes.ProtectionNeed{Office: o.name, DiskBytes: size})
 		}
 	}
 	for _, o := range e.offices {
 		p.need(o, backupBytes[o.name], 0)
+	}
+	if restore.Duration > 0 {
+		p.note(restore.Finding())
 	}
 	if filepath.IsAbs(e.backupTo) {
 		p.note(findingf("Each office needs that space in its own folder %s.", e.backupTo))

@@ -63,6 +63,11 @@ func TestEstimates(t *testing.T) {
 			want: []string{"!No master candidate that responds has 15.0 GB free for the replicas of the office plzen."}},
 		"backups include the replicas": {protection: "backups", want: []string{"hq: 12.0 GB of disk", "plzen: 60.0 GB of disk"}},
 		"backups without replicas":     {protection: "backups", declined: "replicas", want: []string{"plzen: 50.0 GB of disk"}},
+		"the restore time at an example rate": {protection: "backups", declined: "replicas",
+			want: []string{"office hq (50.0 GB) from another office takes about 11 h at 10 Mbit/s. That rate is only an example", "or a bucket"}},
+		"the restore time at the storing office's limit": {protection: "backups", declined: "replicas",
+			change: func(_, plzen *office) { plzen.limitBitsPerSecond = 2e6 },
+			want:   []string{"about 2 days at 2 Mbit/s. That rate is the copy limit of the office plzen."}},
 		"a small disk": {protection: "backups", change: func(_, plzen *office) { plzen.freeBytes = 20 * gib }, isBlocked: true,
 			want: []string{"!The office plzen lacks 40.0 GB of disk space."}},
 		"protections share a disk": {protection: "backups", change: func(hq, _ *office) { hq.freeBytes = 20 * gib }, isBlocked: true,
@@ -110,11 +115,25 @@ func TestEstimates(t *testing.T) {
 }
 
 func TestProposedBackupOffice(t *testing.T) {
-	offices := append(star(),
-		office{name: "praha", canStore: true},
-		office{name: "relay", isMeasured: true, freeBytes: 900 * gib},
-		office{name: "zlin", canStore: true, isMeasured: true, freeBytes: 100 * gib})
-	if got := proposeBackupOffice(offices); got != "plzen" {
-		t.Errorf("got %s, want plzen", got)
+	for name, tc := range map[string]struct {
+		change func(plzen, zlin *office)
+		want   string
+	}{
+		"the most free space":      {func(_, _ *office) {}, "plzen"},
+		"a metered line":           {func(plzen, _ *office) { plzen.isMetered = true }, "zlin"},
+		"a slow line":              {func(plzen, _ *office) { plzen.limitBitsPerSecond = 2e6 }, "zlin"},
+		"a generous limit":         {func(plzen, _ *office) { plzen.limitBitsPerSecond = 100e6 }, "plzen"},
+		"a candidate":              {func(_, zlin *office) { zlin.keepsCopies = true }, "zlin"},
+		"a candidate without room": {func(_, zlin *office) { zlin.keepsCopies, zlin.freeBytes = true, 60*gib }, "plzen"},
+		"no suitable branch":       {func(plzen, zlin *office) { plzen.isMetered, zlin.freeBytes = true, gib }, "hq"},
+	} {
+		offices := append(star(),
+			office{name: "zlin", canStore: true, isMeasured: true, freeBytes: 100 * gib},
+			office{name: "praha", canStore: true},
+			office{name: "relay", isMeasured: true, freeBytes: 900 * gib})
+		tc.change(&offices[1], &offices[2])
+		if got := proposeBackupOffice(offices); got != tc.want {
+			t.Errorf("%s: got %s, want %s", name, got, tc.want)
+		}
 	}
 }

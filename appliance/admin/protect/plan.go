@@ -21,6 +21,9 @@ type office struct {
 	keepsCopies bool // it can store the replicas and archives of others
 	isMaster    bool
 
+	isMetered          bool
+	limitBitsPerSecond int64 // its copy limit; 0 if it has none
+
 	isMeasured  bool // it has reported mailBytes and freeBytes
 	mailBytes   int64
 	freeBytes   int64
@@ -61,6 +64,8 @@ func (s *Service) plan(ctx context.Context, r apitypes.ProtectionPlanRequest) (p
 		return plan, err
 	}
 
+	addLines(offices, reported.node.Members)
+
 	if key := s.d.BackupKey(); key != "" {
 		plan.BackupTo = reported.backups.To
 		plan.IsKeyUnconfirmed = s.d.StepMark(apitypes.StepBackupKey).Get(s.h.Company.State()) != key
@@ -73,12 +78,23 @@ func (s *Service) plan(ctx context.Context, r apitypes.ProtectionPlanRequest) (p
 		p := &assessment{apitypes.PlannedProtection{ProtectionChoice: c}}
 		if c.State == apitypes.ProtectionOn {
 			p.checkHealth(reported, offices, plan.IsKeyUnconfirmed, s.h.Now())
+			p.noteLongRestore(reported)
 		} else {
 			e.estimate(p, reported.filter)
 		}
 		plan.Protections = append(plan.Protections, p.PlannedProtection)
 	}
 	return plan, nil
+}
+
+// noteLongRestore covers backups that have started by themselves, at a place that no administrator has chosen.
+func (p *assessment) noteLongRestore(reported statuses) {
+	if p.Name != apitypes.ProtectBackups {
+		return
+	}
+	if t := EstimateRestore(reported.backups, reported.node.Members, reported.backups.To); t.Duration >= longRestore {
+		p.note(t.Finding())
+	}
 }
 
 // readStatuses asks each feature for its status. A feature that fails does not hide the others.
@@ -143,6 +159,14 @@ func (s *Service) measureOffices(ctx context.Context, backups apitypes.Backup) (
 	return offices, nil
 }
 
+// addLines adds what administrators have said about the offices' lines.
+func addLines(offices []office, members []apitypes.Member) {
+	for i, o := range offices {
+		offices[i].isMetered = slices.ContainsFunc(members, func(m apitypes.Member) bool { return m.Name == o.name && m.IsMetered })
+		offices[i].limitBitsPerSecond = copyLimitOf(members, o.name)
+	}
+}
+
 // placeBackups sets backupAt in offices, and returns the backup location: the requested one, or else a proposed office. It
 // returns "" if the backups need a folder, because the company has one office.
 func (s *Service) placeBackups(offices []office, requested string) (string, error) {
@@ -170,22 +194,31 @@ func (s *Service) placeBackups(offices []office, requested string) (string, erro
 	return to.Name, nil
 }
 
-// proposeBackupOffice returns the office with the most free gigabytes. It avoids the master, which usually
-// stores the most already: the first office's mail, replicas and archives.
+// proposeBackupOffice returns the office that is best suited to store the backups, and of equal ones that with the most free
+// gigabytes.
 func proposeBackupOffice(offices []office) string {
-	rank := func(o office) int64 {
-		switch {
-		case !o.canStore:
-			return -3
-		case !o.isMeasured:
-			return -2
-		case o.isMaster:
-			return -1
-		}
-		return o.freeBytes / gib
+	var companyBytes int64
+	for _, o := range offices {
+		companyBytes += o.backupBytes()
 	}
+	rank := func(o office) (rank int) {
+		hasRoom := o.freeBytes >= companyBytes-o.backupBytes()
+		isSlow := o.limitBitsPerSecond > 0 && o.limitBitsPerSecond < exampleBitsPerSecond
+		// Most important first. The master comes after a suitable branch, because its own backup, which matters most, would
+		// otherwise go to an office that no one has chosen and that the key sheet does not name.
+		for _, isMet := range []bool{o.canStore, o.isMeasured, hasRoom, !o.isMetered, !isSlow, !o.isMaster, o.keepsCopies} {
+			rank *= 2
+			if isMet {
+				rank++
+			}
+		}
+		return rank
+	}
+
 	if len(offices) == 0 {
 		return ""
 	}
-	return slices.MaxFunc(offices, func(a, b office) int { return cmp.Compare(rank(a), rank(b)) }).name
+	return slices.MaxFunc(offices, func(a, b office) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.freeBytes/gib, b.freeBytes/gib))
+	}).name
 }
