@@ -28,18 +28,20 @@ type plan struct {
 	request apitypes.RecoveryRequest
 	actor   apitypes.Actor
 
-	lost      *domain.Node   // the lost machine, as it was when the plan was made
-	machines  []*domain.Node // lost, and the office's earlier machines, newest first; nil if the office is back
-	successor string         // the name of the machine that continues the office; "" if there is none
-	host      *domain.Node   // hosts the mailboxes without a replica if there is no successor
-	users     []*domain.User // in the order of Mailboxes
-	deleted   []string       // the deleted users of a running office whose replicas may have newer mail
-	diverged  []string       // the mailboxes of an office that is back whose replicas may have newer mail
-	newer     time.Time      // of the backup that is newer than the disk of an office that is back; zero if there is none
-	twin      string         // the address of the machine that was not chosen for the office, if it has mail to recover
-	strays    []string       // the branches that have not accepted a promoted branch as master
-	backups   map[mesh.NodeID]time.Time
+	lost      *domain.Node                  // the lost machine, as it was when the plan was made
+	machines  []*domain.Node                // lost, and the office's earlier machines, newest first; nil if the office is back
+	successor string                        // the name of the machine that continues the office; "" if there is none
+	host      *domain.Node                  // hosts the mailboxes without a replica if there is no successor
+	users     []*domain.User                // in the order of Mailboxes
+	deleted   []string                      // the deleted users of a running office whose replicas may have newer mail
+	diverged  []string                      // the mailboxes of an office that is back whose replicas may have newer mail
+	newer     time.Time                     // of the backup that is newer than the disk of an office that is back; zero if there is none
+	twin      string                        // the address of the machine that was not chosen for the office, if it has mail to recover
+	strays    []string                      // the branches that have not accepted a promoted branch as master
 	work      []func(context.Context) error // in the order of Steps
+
+	backups         map[mesh.NodeID]time.Time // up to when each machine's backup has its changes; zero if that is unknown
+	continuousTimes []time.Time               // those of the times in backups that come from a continuous backup
 
 	isHarmful    bool // a step revokes an office or takes mailboxes from it
 	hasStale     bool // the backup is newer than a replica
@@ -292,8 +294,8 @@ func (p *plan) findBackups(ctx context.Context) error {
 	for _, keeper := range status.Offices {
 		for _, b := range keeper.Stored {
 			isLostToo := p.lost.Member() && keeper.Office == p.lost.Name && !apitypes.IsBucketURL(b.Folder)
-			if !isLostToo && b.At.After(p.backups[b.Node]) {
-				p.backups[b.Node] = b.At
+			if !isLostToo {
+				p.noteBackup(b)
 			}
 		}
 	}
@@ -321,6 +323,18 @@ func (p *plan) findBackups(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// noteBackup records a stored backup, with its continuous part, unless a newer one is known.
+func (p *plan) noteBackup(b apitypes.StoredBackup) {
+	until := b.At
+	if b.ContinuousAt.After(until) {
+		until = b.ContinuousAt
+		p.continuousTimes = append(p.continuousTimes, until)
+	}
+	if until.After(p.backups[b.Node]) {
+		p.backups[b.Node] = until
+	}
 }
 
 // backupOf returns the time of the newest backup that can have a user's mailbox. It is zero if it is unknown.
@@ -475,23 +489,36 @@ func (p *plan) joinedSuccessor() (*domain.Node, bool) {
 	return x, ok && (x.ID != p.lost.ID || p.IsBack)
 }
 
+// oldestCopy returns the earliest known time of the mailboxes that have one of the given sources, or the zero time.
+func (p *plan) oldestCopy(sources ...apitypes.MailSource) (at time.Time) {
+	for _, m := range p.Mailboxes {
+		if slices.Contains(sources, m.Source) && !m.AsOf.IsZero() && (at.IsZero() || m.AsOf.Before(at)) {
+			at = m.AsOf
+		}
+	}
+	return at
+}
+
+// describeBackupTime says up to when the backup restores mail. It returns nil if none is needed, or its time is unknown.
+func (p *plan) describeBackupTime(now time.Time) *phrase.Message {
+	at := p.oldestCopy(apitypes.FromBackup, apitypes.FromBoth)
+	switch {
+	case at.IsZero():
+		return nil
+	case slices.ContainsFunc(p.continuousTimes, at.Equal):
+		return phrase.New("Mail is restored up to %s, when the office last added changes to its continuous backup.", apitypes.FormatTime(at, now))
+	}
+	return phrase.New("The backup lacks mail and changes from after %s.", apitypes.FormatTime(at, now))
+}
+
 // addWarnings says what will be missing.
 func (p *plan) addWarnings(usesReplicas bool) {
-	since := func(sources ...apitypes.MailSource) (oldest string) {
-		var at time.Time
-		for _, m := range p.Mailboxes {
-			if slices.Contains(sources, m.Source) && !m.AsOf.IsZero() && (at.IsZero() || m.AsOf.Before(at)) {
-				at, oldest = m.AsOf, apitypes.FormatTime(m.AsOf, p.Company.Now())
-			}
-		}
-		return oldest
-	}
-	if at := since(apitypes.FromReplica); at != "" {
+	if at := p.oldestCopy(apitypes.FromReplica); !at.IsZero() {
 		p.warn(phrase.New("The replicas lack what the office itself accepted or changed after %s. "+
-			"Mail that came through other offices is sent again.", at))
+			"Mail that came through other offices is sent again.", apitypes.FormatTime(at, p.Company.Now())))
 	}
-	if at := since(apitypes.FromBackup, apitypes.FromBoth); at != "" {
-		p.warn(phrase.New("The backup lacks mail and changes from after %s.", at))
+	if text := p.describeBackupTime(p.Company.Now()); text != nil {
+		p.warn(text)
 	}
 	if p.request.IsEarlier() && p.NeedsKey {
 		p.warn(phrase.New("An earlier backup lacks later mail, and returns the mail that users have deleted since."))
