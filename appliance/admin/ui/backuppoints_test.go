@@ -22,7 +22,7 @@ func TestPartRestorePointsAreProposedAndListed(t *testing.T) {
 	b.Open(node.URL + backupsPath)
 	b.WaitText("#backup", "7 daily, 4 weekly and 12 monthly restore points need about 5")
 	b.Fill("#backup [name=folder]", "/mnt/backup")
-	b.ClickText("#backup button", "Turn on nightly backups")
+	b.ClickText("#backup button", "Turn on backups")
 	b.WaitText("#restore-points", "Backups now use 3")
 
 	b.Click("#restore-points details:not(.add) summary")

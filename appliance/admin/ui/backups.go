@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"posthouse/appliance/admin/protect"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
@@ -35,6 +36,11 @@ func (s *Server) backupsPage(ctx context.Context, x *frame, _ *http.Request) (er
 type backupsBody struct {
 	apitypes.Backup
 	Drills []apitypes.ReplicaStatus
+}
+
+// RestoreTime returns how long a restore takes if the backups are stored at to.
+func (b backupsBody) RestoreTime(members []apitypes.Member, to string) protect.RestoreTime {
+	return protect.EstimateRestore(b.Backup, members, to)
 }
 
 // backupDrills returns the offices whose drill is running, has checked backups or has found a problem.
