@@ -78,7 +78,7 @@ func (s archiveStory) restoreMachine(o *Office, files map[string][]byte) {
 	s.w.Until("the empty machine has started", time.Minute, func() bool { return o.Status().State == "fresh" && o.Status().Code != "" })
 	defer o.lock()() // delays the restart
 	empty := o.process()
-	s.must(api.Restore.Do(Ctx(), empty.api, apitypes.RestoreRequest{Office: o.Name, From: folder, Key: s.backupKey}))
+	s.must(api.Restore.Do(Ctx(), empty.api, apitypes.RestoreRequest{Office: o.Name, From: folder, Key: s.backupKey, AcceptsUnverified: true}))
 	s.w.Until("the node exits to become the office", time.Minute, func() bool { return !s.isRestoring(empty) && !o.Up() })
 	o.waitExited()
 	s.must(backup.Install(o.cfg.DataDir))

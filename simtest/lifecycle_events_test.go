@@ -372,9 +372,10 @@ func (l *lifecycle) startEmptyMachine(o *Office, disk *simfs.FS) {
 	l.w.Until("the empty machine has started", time.Minute, func() bool { return o.Status().State == "fresh" && o.Status().Code != "" })
 }
 
-// restoreEmptyMachine restores an office from the folder or bucket in r.
+// restoreEmptyMachine restores an office from the folder or bucket in r. The backup is verified only if r has a fingerprint.
 func (l *lifecycle) restoreEmptyMachine(o *Office, r apitypes.RestoreRequest) {
 	r.Office, r.Key = o.Name, l.backupKey
+	r.AcceptsUnverified = r.AcceptsUnverified || r.Fingerprint == ""
 	func() {
 		defer o.lock()() // delays the restart
 		empty := o.process()

@@ -210,9 +210,11 @@ func TestFingerprintExposesABackupThatABranchHasForged(t *testing.T) {
 		s.send(s.await().Code)
 		s.awaitSender()
 		r := s.request()
-		r.Fingerprint = "0000-0000-0000-0000"
-		if err := api.Restore.Do(Ctx(), s.hq.API(), r); !apitypes.IsUnverifiedBackup(err) {
-			t.Fatalf("with another fingerprint: %v", err)
+		for _, r.Fingerprint = range []string{"", "0000-0000-0000-0000"} {
+			err := api.Restore.Do(Ctx(), s.hq.API(), r)
+			if !apitypes.IsUnverifiedBackup(err) || !strings.Contains(err.Error(), "CA was replaced") {
+				t.Fatalf("with the fingerprint %q: %v", r.Fingerprint, err)
+			}
 		}
 		r.AcceptsUnverified = true
 		s.restoreEmptyMachine(s.hq, r)

@@ -317,7 +317,7 @@ func TestLostOfficeIsRestoredAsOfADay(t *testing.T) {
 		func() {
 			defer plzen.lock()() // delays the restart
 			empty := plzen.process()
-			s.must(api.Restore.Do(Ctx(), empty.api, apitypes.RestoreRequest{From: folder, Key: s.backupKey, AsOf: first}))
+			s.must(api.Restore.Do(Ctx(), empty.api, apitypes.RestoreRequest{From: folder, Key: s.backupKey, AsOf: first, AcceptsUnverified: true}))
 			w.Until("the node exits to become the office", time.Minute, func() bool { return !s.isRestoring(empty) && !plzen.Up() })
 			s.installStaged(plzen)
 			plzen.start()

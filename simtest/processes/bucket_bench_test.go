@@ -47,7 +47,7 @@ func BenchmarkBucket(b *testing.B) {
 	line := s3test.NewLine(b, endpoint)
 	line.DropEveryBytes.Store(100e6)
 	began := time.Now()
-	m.typed("hq", bucketCredentials+key, "restore", "--from", bucketLocation, "--endpoint", line.Endpoint)
+	m.typed("hq", bucketCredentials+key, "restore", "--from", bucketLocation, "--endpoint", line.Endpoint, "--accept-unverified")
 	b.Logf("restore: %v, with %d dropped connections", time.Since(began), line.Drops.Load())
 	downloaded := float64(line.DownloadedBytes.Load()) / float64(first)
 	b.ReportMetric(downloaded, "downloaded/size")

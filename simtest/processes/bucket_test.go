@@ -138,7 +138,8 @@ func testDamagedBucket(t *testing.T, intact string, flags ...string) {
 	m.failsWith("hq", bucketCredentials+key, restore+" --user "+user.Address, named, `\((`+intact+`) already present`)
 
 	m.replaceWithEmpty("hq")
-	m.failsWith("hq", bucketCredentials+strings.ToLower(key), restore, "has been restored as office hq", `left out: \d+\.seg`)
+	m.failsWith("hq", bucketCredentials+strings.ToLower(key), restore+" --accept-unverified",
+		"has been restored as office hq", `left out: \d+\.seg`)
 	c, inbox, err := m.folder(user, "INBOX")
 	if err != nil || inbox.NumMessages < scans || line.Drops.Load() == 0 {
 		t.Fatalf("the inbox after %d dropped connections: %+v, %v", line.Drops.Load(), inbox, err)
@@ -164,7 +165,7 @@ func TestPartPartlyCompressedBackupIsRestored(t *testing.T) {
 	want := m.countMatches(user, "scan")
 
 	m.replaceWithEmpty("hq")
-	m.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint)
+	m.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint, "--accept-unverified")
 	if got := m.countMatches(user, "scan"); got != want || got < 6 {
 		t.Errorf("%d of %d messages were restored", got, want)
 	}

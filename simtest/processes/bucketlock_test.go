@@ -103,7 +103,7 @@ func TestPartLockedBucketIsRestoredAfterItWasOverwritten(t *testing.T) {
 
 	m.replaceWithEmpty("hq")
 	server.DeleteAll() // the office has sent its latest backup again
-	restore := "restore hq --from " + bucketLocation + " --endpoint " + server.Endpoint
+	restore := "restore hq --accept-unverified --from " + bucketLocation + " --endpoint " + server.Endpoint
 	m.failsWith("hq", bucketCredentials+key, restore, "no complete backup", "--before TIME")
 	m.typed("hq", bucketCredentials+key, strings.Fields(restore+before)...)
 	if got := m.countMatches(user, "scan"); got != want || got < 3 {

@@ -42,7 +42,8 @@ func (m *Mesh) expectScansAt(office string) {
 func TestIntegrationStolenHeadOfficeIsRestoredBesideOlderBranches(t *testing.T) {
 	m, key := loseHeadOffice(t)
 	m.replaceWithEmpty("hq")
-	out := m.typed("hq", key, "restore", "hq", "--cause", "stolen", "--from", filepath.Join(m.Node("praha").DataDir, "backups"))
+	out := m.typed("hq", key, "restore", "hq", "--cause", "stolen", "--accept-unverified",
+		"--from", filepath.Join(m.Node("praha").DataDir, "backups"))
 	t.Log(out)
 	found := regexp.MustCompile(`at each of them: posthouse join \S+(:\d+) --code (\S+)`).FindStringSubmatch(out)
 	if found == nil || !strings.Contains(out, "ok      sign-in") {

@@ -53,7 +53,7 @@ func TestPartRelayCompanyRecoversFromFires(t *testing.T) {
 
 	t.Log("--- everything burns")
 	c.burn("hq", "plzen", "relay")
-	report := c.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint)
+	report := c.typed("hq", bucketCredentials+key, "restore", "hq", "--from", bucketLocation, "--endpoint", endpoint, "--accept-unverified")
 	if strings.Contains(report, "revoked") {
 		t.Errorf("hq takes the empty machines for its company:\n%s", report)
 	}

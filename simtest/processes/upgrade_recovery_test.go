@@ -47,7 +47,7 @@ func restoreWithRelease(t *testing.T, old string) {
 	t.Cleanup(empty.Kill)
 	empty.Exec()
 	empty.Ready(30 * time.Second)
-	m.typed("hq", key+"\n", "restore", "--from", disk)
+	m.typed("hq", key+"\n", "restore", "--from", disk, "--accept-unverified")
 	(&replication{workload: w}).awaitInInbox(user, "hq", "contract")
 	if files, err := filepath.Glob(filepath.Join(m.Node("hq").DataDir, "log", "archive*")); len(files) > 0 || err != nil {
 		t.Errorf("archive files in the message log: %v, %v", files, err)

@@ -21,7 +21,8 @@ import (
 func (a *app) backup() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Back up each office's mail to another office, a folder or an S3 bucket",
 		Long: `Every night, each office backs up its new mail and calendar data to another office, a folder
-or an S3 bucket. A folder must be on a disk or share that is mounted at each office.
+or an S3 bucket. An office without a replica also backs up its changes continuously.
+A folder must be on a disk or share that is mounted at each office.
 Backups are encrypted, so the office that stores them cannot read them. The backup key is
 shown only once and is not stored at any office.`,
 		Example: `  posthouse backup on praha
@@ -43,35 +44,18 @@ shown only once and is not stored at any office.`,
 				if o.IsUnknown {
 					last = "unknown"
 				} else if !o.At.IsZero() {
-					last = o.At.Local().Format("2006-01-02 15:04")
+					last = o.At.Local().Format(backupTimeLayout)
 				}
 				add(o.Office, dash(o.To), last, withMachine(state, o.Machine))
 			}
 			for _, o := range s.Offices {
-				switch {
-				case !s.On:
-				case o.Progress != nil:
-					row(o, "running: "+describeCopyProgress(o.Progress))
-				case o.Running:
-					row(o, "running")
-				case o.Error != "":
-					row(o, o.Error)
-				case o.IsUnknown:
-					row(o, "the backup location has not responded yet")
-				case o.At.IsZero():
-					row(o, "starts in a few minutes")
-				case o.NextDestination != "":
-					row(o, "ok; the next backup goes to "+o.NextDestination)
-				default:
-					row(o, bucketState(s.Bucket, o.Office))
+				if s.On {
+					row(o, backupState(s.Bucket, o))
 				}
 			}
 			for _, o := range kept {
-				if !o.Expires.IsZero() {
-					o.Error += "; kept until " + o.Expires.Local().Format(time.DateOnly)
-				}
 				if o.Error != "" || !s.On {
-					row(o, cmp.Or(o.Error, "ok"))
+					row(o, storedState(s, o))
 				}
 			}
 		})
@@ -81,12 +65,15 @@ shown only once and is not stored at any office.`,
 	var budget size
 	var lock lockDays
 	var access apitypes.BucketAccess
-	on := a.asks(&cobra.Command{Use: "on OFFICE|/FOLDER|s3://BUCKET/PREFIX", Short: "Turn on nightly backups to an office, folder or bucket",
+	on := a.asks(&cobra.Command{Use: "on OFFICE|/FOLDER|s3://BUCKET/PREFIX", Short: "Turn on backups to an office, folder or bucket",
 		Args: usage(cobra.RangeArgs(1, 2)),
-		Long: `Turns on nightly backups. OFFICE stores the backups of all other offices. The backup of
-OFFICE itself is stored at another office. Alternatively, specify a folder as an absolute
-path. Each office must have a disk or share mounted there that the posthouse user can
-write to.
+		Long: `Turns on backups. OFFICE stores the backups of all other offices. The backup of
+OFFICE itself is stored at another office. The command estimates how long a restore takes.
+Alternatively, specify a folder as an absolute path. Each office must have a disk or share
+mounted there that the posthouse user can write to.
+
+Every office is backed up each night. One without a replica also backs up its changes
+continuously, once all offices are updated. A bucket gets only the nightly backups.
 
 For an S3 bucket, add --endpoint. The command prompts for the access key and the secret key
 (in a script, pass them as two lines on standard input) and tests them. One master candidate
@@ -101,15 +88,14 @@ The first time you run the command, it shows the backup key. Nothing can be rest
 without this key. If the key is lost, use --new-key to create a new one; all mail is then
 backed up again.
 
-With --keep, the first backup of each day, week and month is kept as a restore point: by
-default 7 daily, 4 weekly and 12 monthly ones. They share unchanged files. The setting stays
-until you pass --keep again. Lower numbers and --keep=off take effect after 7 days.
+The first backup of each day, week and month is kept as a restore point: by default 7 daily,
+4 weekly and 12 monthly ones. They share unchanged files. --keep sets other numbers, which
+stay until you pass it again. Lower numbers and --keep=off take effect after 7 days.
 The numbers count points, not days, so none expires while an office makes no backups.`,
 		Example: `  posthouse backup on praha
   posthouse backup on /mnt/backup
-  posthouse backup on s3://company-backup/mail --endpoint https://s3.example.com --keep
+  posthouse backup on s3://company-backup/mail --endpoint https://s3.example.com
   posthouse backup on s3://company-backup/mail --lock 30d
-  posthouse backup on praha --keep
   posthouse backup on praha --keep=14,8,24`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			retention, err := keepFlag(c, keep, args)
@@ -144,6 +130,7 @@ The numbers count points, not days, so none expires while an office makes no bac
 			}
 			fmt.Fprintf(a.Out, "The first backups will run %s, then every night. To check on them: posthouse backup status\n", when)
 			a.printRetention(s)
+			a.printRestoreTime(c.Context(), n, s)
 			return nil
 		})})
 	bucketFlags(on, &access)
@@ -165,7 +152,8 @@ The numbers count points, not days, so none expires while an office makes no bac
 			return err
 		})}), a.listing(&cobra.Command{Use: "status", Short: "Show the last successful backup of each office", Args: usage(cobra.NoArgs),
 		Long: `Shows where each office's backup is stored and when it was made, including the backups
-of lost offices.`,
+of lost offices. An office with a continuous backup is either current, or behind since a
+given time. A backup that its location no longer has is missing, and is made again.`,
 		Example: `  posthouse backup status
   posthouse backup status --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
@@ -223,9 +211,15 @@ for the access key and the secret key before the backup key. A script passes the
 lines on standard input. If another office stores the backup, use --from-office, and run
 the command that it prints at that office.
 
-An office that stores a backup could forge it. With the fingerprint from the key sheet, an
-empty machine refuses a backup that lacks the company's private key. Without it, the
-command warns and continues.
+The restore includes the continuous backup, except with --user, --as-of or --before. The
+office that copies the backups to a bucket keeps its continuous backup at another office.
+To restore it, add --from-office to the bucket's --from.
+
+An office that stores a backup could forge it, so an empty machine checks the backup against
+the fingerprint from the key sheet. Without a match, the command asks for confirmation;
+a script needs --accept-unverified, and --yes is not enough. A genuine backup has no match
+either if the sheet is an older one without a fingerprint, if the office was branch-only,
+or if the company's CA was replaced between the sheet and the backup.
 
 With --cause stolen, the office gets a new key and reports the theft. The command then
 prints what to run at each other office, so that it refuses the stolen machine.
@@ -265,9 +259,11 @@ The command prompts for the backup key, which decrypts the mail of all offices. 
 key at a master candidate. That office decrypts the backup and sends the mail to each
 user's home office. A branch-only office never needs or asks for the key.`,
 		Example: `  posthouse restore --from /mnt/backup
+  posthouse restore --from /mnt/backup --fingerprint 7K2M-9QXD-4TBA-H6WN < backup-key.txt
   posthouse restore plzen --from /mnt/backup
   posthouse restore hq --from-office
   posthouse restore plzen --from s3://company-backup/mail --endpoint https://s3.example.com
+  posthouse restore hq --from s3://company-backup --endpoint https://s3.example.com --from-office
   posthouse restore plzen --before 2026-12-18T14:30
   posthouse restore plzen
   posthouse restore plzen --missing --from /mnt/praha
@@ -278,9 +274,10 @@ user's home office. A branch-only office never needs or asks for the key.`,
   posthouse restore plzen --user eva@company.com --message invoice`}
 	c.Flags().StringVar(&r.From, "from", "", "local folder or S3 bucket to restore from (on an empty machine, the entire office is restored)")
 	c.Flags().StringVar(&r.Fingerprint, "fingerprint", "", "on an empty machine, check the backup against this `CODE` from the key sheet")
-	c.Flags().BoolVar(&r.AcceptsUnverified, "accept-unverified", false, "restore a backup that does not match the fingerprint")
+	c.Flags().BoolVar(&r.AcceptsUnverified, "accept-unverified", false, "on an empty machine, restore a backup without a matching fingerprint")
 	c.Flags().StringVar((*string)(&r.Cause), "cause", "", "on an empty machine, what happened to the old one: dead (default) or stolen")
-	c.Flags().BoolVar(&isFromOffice, "from-office", false, "on an empty machine, wait for the office that stores the backup to send it")
+	c.Flags().BoolVar(&isFromOffice, "from-office", false,
+		"on an empty machine, wait for another office to send the backup or, with a bucket, the newest changes")
 	bucketFlags(c, &access)
 	c.Flags().StringVar(&r.WebProxy, "web-proxy", "", "`URL` of the web proxy through which an empty machine reaches the bucket")
 	c.Flags().StringVar(&r.User, "user", "",
@@ -299,8 +296,10 @@ user's home office. A branch-only office never needs or asks for the key.`,
 		case r.From == "" && r.User == "" && !isFromOffice:
 			return &ExitError{exUsage, errors.New("specify the office to restore, or a backup folder such as --from /mnt/backup")}
 		}
-		if isFromOffice && (r.From+r.User != "" || r.Missing || declines) {
-			return &ExitError{exUsage, errors.New("--from-office cannot be combined with --from, --user, --missing or --decline")}
+		if isFromOffice {
+			if err := checkFromOffice(r, declines); err != nil {
+				return err
+			}
 		}
 		if declines {
 			return a.declineRestore(c, n, r)
@@ -329,8 +328,9 @@ user's home office. A branch-only office never needs or asks for the key.`,
 			}
 		}
 		if isFromOffice {
-			r.From = apitypes.FromOtherOffice
-			if err := a.awaitSender(c.Context(), n); err != nil {
+			r.ChangesFromOffice = r.From != ""
+			r.From = cmp.Or(r.From, apitypes.FromOtherOffice)
+			if err := a.awaitSender(c.Context(), n, r.ChangesFromOffice); err != nil {
 				return err
 			}
 		}
@@ -365,10 +365,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 				return err
 			}
 		}
-		begun, err := api.Restore.Call(withoutPrompt, n, r)
-		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == apitypes.CodeBackupUnverified {
-			return apitypes.Errorf(e.Kind, e.Code, "%s", e.Text).WithNext("%s To continue, add --accept-unverified.", e.NextStep)
-		}
+		begun, err := a.beginRestore(withoutPrompt, n, r)
 		if begun.Warning != "" {
 			fmt.Fprintln(a.Err, "Warning:", begun.Warning)
 		}

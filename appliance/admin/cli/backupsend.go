@@ -62,7 +62,11 @@ func describeSending(s *apitypes.SentBackups) *apitypes.Progress {
 }
 
 // awaitSender prints the command for the office that stores the backups, and waits until that office has connected.
-func (a *app) awaitSender(ctx context.Context, n *api.Client) error {
+func (a *app) awaitSender(ctx context.Context, n *api.Client, isForChanges bool) error {
+	wanted := "backup"
+	if isForChanges {
+		wanted = "continuous backup"
+	}
 	for isFirst := true; ; isFirst = false {
 		state, err := api.AwaitBackups.Call(ctx, n, apitypes.BackupWait{})
 		if err != nil {
@@ -73,7 +77,7 @@ func (a *app) awaitSender(ctx context.Context, n *api.Client) error {
 			return nil
 		}
 		if isFirst {
-			fmt.Fprintf(a.Err, "Run this command as root at the office that stores the backup:\n\n  %s\n\n", state.Command)
+			fmt.Fprintf(a.Err, "Run this command as root at the office that stores the %s:\n\n  %s\n\n", wanted, state.Command)
 			fmt.Fprintln(a.Err, "That office must be able to reach this machine's UDP port 44337. Waiting for it to connect.")
 		}
 		if !mesh.Sleep(ctx, 300*time.Millisecond) {

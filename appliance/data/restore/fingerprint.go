@@ -29,14 +29,13 @@ func Fingerprint(state *domain.Machine) string {
 // Every office can encrypt a backup, but only a master candidate has that key. The check covers the office's key, users and
 // settings, and not its mail.
 //
-// An *apitypes.Error with the code apitypes.CodeNoFingerprint or apitypes.CodeBackupUnverified is a warning, which an
-// administrator may accept. Any other error is a failure.
+// An *apitypes.Error with the code apitypes.CodeNoFingerprint or apitypes.CodeBackupUnverified stops the restore until an
+// administrator accepts it. Any other error is a failure.
 func CheckFingerprint(o *backup.Office, of mesh.NodeID, fingerprint string) error {
 	typed := backup.CompactCode(fingerprint)
 	if typed == "" {
-		return apitypes.Errorf(apitypes.Conflict, apitypes.CodeNoFingerprint,
-			"Without the fingerprint from the key sheet, Posthouse cannot check that this backup is genuine.").
-			WithNext("Continue only if you trust everyone who could write to the backup's location.")
+		return withHarmlessCauses(apitypes.Errorf(apitypes.Conflict, apitypes.CodeNoFingerprint,
+			"Without the fingerprint from the key sheet, Posthouse cannot check that this backup is genuine."))
 	}
 	if len(typed) != fingerprintLength {
 		return apitypes.Errorf(apitypes.Usage, "backup.fingerprint", "The fingerprint must have four groups of four characters.")
@@ -53,14 +52,19 @@ func CheckFingerprint(o *backup.Office, of mesh.NodeID, fingerprint string) erro
 	state.SetKeyring(identity.Keyring{Key: key, Node: of})
 
 	if !identity.SameCode(typed, Fingerprint(state)) {
-		return apitypes.Errorf(apitypes.Conflict, apitypes.CodeBackupUnverified,
-			"The fingerprint does not match this backup, which may be forged.").
-			WithNext("Check it for typing errors. Continue only if the company's CA was replaced between the printing of the sheet and the backup.")
+		return withHarmlessCauses(apitypes.Errorf(apitypes.Conflict, apitypes.CodeBackupUnverified,
+			"The fingerprint does not match this backup, which may be forged. Check it for typing errors."))
 	}
 	if _, err := companyca.Open(state); err != nil { // it succeeds only with the certificate's private key
-		return apitypes.Errorf(apitypes.Conflict, apitypes.CodeBackupUnverified,
-			"This backup lacks the private key that the fingerprint names, so it may be forged.").
-			WithNext("Continue only if this office was branch-only, because such an office never has that key.")
+		return withHarmlessCauses(apitypes.Errorf(apitypes.Conflict, apitypes.CodeBackupUnverified,
+			"This backup lacks the private key that the fingerprint names, so it may be forged."))
 	}
 	return nil
+}
+
+// withHarmlessCauses adds what an administrator needs to decide about a backup that could not be verified.
+func withHarmlessCauses(doubt *apitypes.Error) error {
+	return doubt.WithNext("A genuine backup cannot be verified either if the key sheet is an older one without a fingerprint, " +
+		"if the office was branch-only, or if the company's CA was replaced between the sheet and the backup. " +
+		"Continue only if one of these applies, and you trust everyone who could write to the backup's location.")
 }
