@@ -258,8 +258,9 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 }
 
 func newBackups(n *Node) *backup.Backups {
-	return backup.New(n.ungatedHost("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
-		Archives: n.archives, Record: n.record, RecoverFromRevert: n.cluster.Recovery.RecoverFromNewerBackup,
+	return backup.New(n.ungatedHost("backup"), backup.Deps{DescribeOffice: n.cluster.Recovery.DescribeOffice,
+		SaturatedLimit: n.saturatedCopyLimit, Archives: n.archives, Record: n.record,
+		RecoverFromRevert:  n.cluster.Recovery.RecoverFromNewerBackup,
 		LastCandidateTheft: theft.LastOfCandidate, Machines: n.cluster.Recovery, Fingerprint: restore.Fingerprint})
 }
 

@@ -20,6 +20,8 @@ type segment struct {
 	h      *header
 	size   int64  // bytes that are valid
 	until  uint64 // last valid sequence
+	// syncedBytes is the end of the last group that this process has synced. Log.mu guards it.
+	syncedBytes int64
 
 	places atomic.Pointer[[]place] // of a compacted segment; built on first use
 }

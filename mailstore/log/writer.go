@@ -181,6 +181,7 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 		w.prev = recs[len(recs)-1].Seq
 	}
 	l.mu.Lock()
+	l.segs[len(l.segs)-1].syncedBytes = w.off
 	var size, metas int64
 	for i := range bs {
 		size += bs[i].size

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"iter"
 	"slices"
 
 	"github.com/fxamacker/cbor/v2"
@@ -152,6 +153,25 @@ func (f *frozen) WriteTo(w io.Writer) (int64, error) {
 		return e.n, fmt.Errorf("write the snapshot of the domain state: %w", e.err)
 	}
 	return e.n, nil
+}
+
+// SnapshotRecords splits a snapshot into its header, its records and the rest. Successive snapshots share most of them.
+func SnapshotRecords(snapshot []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		const headerBytes = 5 // of the snapshot, and of each record
+		size := int64(headerBytes)
+		for rest := snapshot; len(rest) > 0; {
+			size = min(size, int64(len(rest)))
+			if !yield(rest[:size]) {
+				return
+			}
+
+			rest = rest[size:]
+			if len(rest) >= headerBytes {
+				size = headerBytes + int64(binary.BigEndian.Uint32(rest))
+			}
+		}
+	}
 }
 
 func sorted[T any](e *snapWriter, kind recordKind, list []*T, less func(a, b *T) int) {

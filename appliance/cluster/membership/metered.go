@@ -4,17 +4,13 @@ import (
 	"context"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/setting"
+	"posthouse/appliance/core/placement"
 	"posthouse/mesh/domain"
 )
 
-// meteredLine is set for an office whose line is billed by volume. It counts only while the office is branch-only.
-var meteredLine = setting.Key[bool]{Name: "metered.", Codec: setting.Flag("yes"), Owner: setting.Office,
-	Label: setting.Label{Name: "metered line"}}
-
 // IsMetered reports whether an office trades a slower detection of outages for less idle traffic.
 func IsMetered(state *domain.Machine, x *domain.Node) bool {
-	return !x.Candidate() && meteredLine.For(x.ID.String()).Get(state)
+	return placement.IsMetered(state, x)
 }
 
 // checkMetered refuses a change that would leave a master candidate metered.
@@ -37,7 +33,7 @@ func (ms *Members) checkMetered(x *domain.Node, r apitypes.NodeChange) error {
 
 // setMetered does nothing if isMetered is nil.
 func (ms *Members) setMetered(ctx context.Context, x *domain.Node, isMetered *bool) error {
-	key := meteredLine.For(x.ID.String())
+	key := placement.MeteredLine.For(x.ID.String())
 	if isMetered == nil || key.Get(ms.cl.state) == *isMetered {
 		return nil
 	}

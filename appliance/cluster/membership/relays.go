@@ -28,7 +28,7 @@ var waitingRelays = setting.Key[[]string]{Name: "office.waiting-relays", Codec: 
 	Label: setting.Label{Name: "relay servers", IsSecondary: true}}
 
 // Declared lists what the package stores in the domain state.
-var Declared = setting.Declare(relayList, waitingRelays, officeName, successor, meteredLine)
+var Declared = setting.Declare(relayList, waitingRelays, officeName, successor, placement.MeteredLine)
 
 // checkRelayRequest checks a request for a relay server's token.
 func (ms *Members) checkRelayRequest(r apitypes.TokenRequest) error {

@@ -21,13 +21,13 @@ import (
 // This file stores an office's identity in its backup, and resumes service on the empty machine to which that backup is
 // restored. Package data/restore performs the restore.
 
-// EncodeOffice returns the part of a backup that describes this office, or nil if it has no company yet.
-func (r *Recovery) EncodeOffice() ([]byte, error) {
+// DescribeOffice returns the part of a backup that describes this office.
+func (r *Recovery) DescribeOffice() (*backup.Office, error) {
 	cl := r.cl
 	e := cl.Elections.Election()
 	self, known := cl.state.Node(cl.id())
 	if e == nil || !known {
-		return nil, nil
+		return nil, errors.New("this office does not belong to a company yet")
 	}
 	key, err := cl.Env.Files.Read(cl.KeyFile())
 	if err != nil {
@@ -45,7 +45,7 @@ func (r *Recovery) EncodeOffice() ([]byte, error) {
 		return nil, err
 	}
 	o.State = state.Bytes()
-	return o.Encode()
+	return &o, nil
 }
 
 // IsEmpty implements restore.Machine: it reports whether this node does not belong to a company yet.

@@ -6,7 +6,8 @@
 // shown to an administrator once, so the office that stores a backup cannot read it. The schedule
 // and the choice of destination are in backups.go. The office that stores a backup also keeps its
 // restore points (history.go), prunes them (retention.go) and checks their files (verify.go). It can
-// also copy the backups to an S3 bucket (offsite.go).
+// also copy the backups to an S3 bucket (offsite.go). An office without a replica also sends its changes
+// between two nights (continuous.go).
 package backup
 
 import (
@@ -21,6 +22,7 @@ import (
 	"filippo.io/age"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup/tail"
 )
 
 // Service is the name of the backup stream service. Each stream carries one request: a command
@@ -35,12 +37,15 @@ import (
 //	get NODE NAME [VERSION]  returns the file in chunks
 //	read NODE NAME VERSION OFFSET LENGTH
 //	                         returns the file's size (8 bytes) and that part of it
+//	append BASE [BASE...]    returns an appendOffer; a frame for the tail of the first BASE may follow (tailstore.go)
+//	tail NODE BASE N KIND    returns in chunks the frames of a KIND, log or office, among the first N of a tail
 //
-// Each chunk is preceded by its length (4 bytes). An empty chunk ends the file. A missing file is empty. The reply to put and
-// keep is "ok" or "full". No request deletes or changes a restore point.
+// Each chunk is preceded by its length (4 bytes). An empty chunk ends the file. A missing file is empty. The reply to put, keep
+// and a frame is "ok" or "full". No request deletes or changes a restore point.
 //
 // A line has at most 8 MiB. "list NODE pages" and keep use a paged Summary if necessary, and "list NODE brief" asks for a brief
-// one (summary.go). "compare pages" takes pairs of a name and a SOURCE, and replies, in pages.
+// one (summary.go), which "short" reduces further. With "tail-BASE", its Tail is that of another backup. "compare pages" takes
+// pairs of a name and a SOURCE, and replies, in pages.
 //
 // "list NODE pages base=DIGEST" asks only for the differences from a backup. If the reply has Summary.Base, keep also takes
 // the differences (changes.go).
@@ -75,6 +80,8 @@ type Summary struct {
 	// Turnover measures how fast files drop out of successive backups. The destination computes it and
 	// uses it to estimate the space that restore points need.
 	Turnover Turnover `json:"turnover,omitzero"`
+	// Start is where the backup's tail begins. It is nil if a release before 1.7 has made or stored the backup.
+	Start *tail.Position `json:"start,omitempty"`
 
 	// Omitted is set if this is a brief summary that lists only some of the files; see Describe.
 	Omitted Omitted `json:"omitted,omitzero"`
@@ -90,6 +97,9 @@ type Summary struct {
 
 	KeepsPoints bool `json:"keeps_points,omitempty"` // the destination keeps restore points, so the next backup will become one
 	IsFull      bool `json:"full,omitempty"`         // the destination is full: it has no space for more files
+
+	// Tail describes the changes that are stored beside the latest backup.
+	Tail tail.State `json:"tail,omitzero"`
 
 	// 1.6 takes a destination without these for one of an earlier release.
 	Protocol     int  `json:"protocol,omitempty"` // always 2

@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/backup/tail"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -32,9 +33,8 @@ import (
 
 // Deps holds the dependencies of Backups.
 type Deps struct {
-	// EncodeOffice returns this node's identity and company configuration as an encoded Office, or
-	// nil if the node does not belong to a company yet.
-	EncodeOffice func() ([]byte, error)
+	// DescribeOffice returns this node's identity and company configuration.
+	DescribeOffice func() (*Office, error)
 	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.
 	SaturatedLimit func(mesh.NodeID) int64
 	// Fingerprint returns the code for the key sheet; see restore.Fingerprint.
@@ -61,7 +61,8 @@ type Backups struct {
 	mu        sync.Mutex
 	requested task.Signal // starts a backup without waiting for the night
 	is        apitypes.OfficeBackup
-	key       string // the public key to which is applies
+	key       string         // the public key to which is applies
+	start     *tail.Position // of the backup in is, or nil
 	// isLoaded is set once run has made its first pass, which reads the time of the last backup.
 	isLoaded bool
 	extra    extraSchedule
@@ -73,7 +74,11 @@ type Backups struct {
 
 	sending  atomic.Pointer[sending] // the latest one, or nil
 	measured atomic.Pointer[measuredSize]
+	newBytes tailSize
 	base     Base // only run uses it
+
+	continuous   continuous
+	isRecheckDue atomic.Bool // see recheck
 
 	bucketWake     task.Signal
 	updatingBucket iolock.Mutex // both the task and the drill update it
@@ -94,11 +99,16 @@ func New(h part.Host, d Deps) *Backups {
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
 		ExtraDir:  func() string { return settingFolder.Get(state) },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
-		knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{}, known: new(sync.Map),
-		// Mail takes priority, and a relay server stores no backups.
-		lacksSpace: func() bool { return b.Store.Journal().Full() || b.isRelay() },
+		knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{}, known: new(sync.Map), tails: new(sync.Map),
+		lacksSpace: b.lacksSpace,
 	}
 	return b
+}
+
+// lacksSpace reports whether this office must refuse backups. It does so once its disk is nearly full, to leave the rest for mail.
+func (b *Backups) lacksSpace() bool {
+	_, isScarce := b.Store.Journal().View().Scarce()
+	return isScarce || b.Store.Journal().Full() || b.isRelay()
 }
 
 // isRelay reports whether this node is a relay server, which neither makes nor stores backups.
@@ -131,13 +141,14 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 		},
 		Services:   []part.Service{{Name: Service, Serve: func(_ context.Context, c *link.Conn) error { return b.kept.Serve(c.Peer(), c) }}},
 		Calls:      []peer.Endpoint{newerCall.Handle(b.Offices, b.serveNewer)},
-		OnPeerUp:   func(mesh.NodeID) { b.newerWake.Notify() },
+		OnPeerUp:   b.onPeerUp,
 		Conditions: b.conditions,
 		Inherit:    inherit,
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Nodes|domain.Secrets) != 0 {
 				b.bucketWake.Notify()
 				b.newerWake.Notify()
+				b.continuous.wake.Notify()
 			}
 		},
 		Run: []func(context.Context) error{b.run},
@@ -147,6 +158,8 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 			{Name: "restore point pruning", Step: task.Every(6*time.Hour, b.maintain)},
 			{Name: "bucket update", Wake: &b.bucketWake, Step: b.updateBucket},
 			{Name: "search for a newer backup", Wake: &b.newerWake, Step: b.checkNewer},
+			{Name: "continuous backup", Wake: &b.continuous.wake, Step: b.sendChanges},
+			{Name: "continuous backup expiry", Delay: time.Hour, Step: task.Every(6*time.Hour, b.expireTails)},
 		},
 	}
 }
@@ -256,6 +269,7 @@ func (b *Backups) run(ctx context.Context) error {
 	var hold holdSchedule
 	paused := false
 	stored := b.restoreStatus()
+	var listedAt time.Time
 	for was, wasKey, known := "", "", false; ; {
 		asked := false
 		select {
@@ -297,11 +311,16 @@ func (b *Backups) run(ctx context.Context) error {
 			last = time.Time{}
 		}
 		b.mu.Unlock()
+		isRecheckDue := b.isRecheckDue.Swap(false) || time.Since(listedAt) > recheckEvery
+		if isRecheckDue && !last.IsZero() {
+			known = false
+		}
 		if !known && !asked {
-			if x, err := b.listOwn(ctx, dial); err == nil {
-				known = true
+			_, quick, _ := b.target(link.Bulk)
+			if x, err := b.listOwn(ctx, quick); err == nil {
+				known, listedAt = true, time.Now()
 				last = x.At
-				b.noteListed(to, x.At)
+				b.noteListed(to, x)
 				if !x.HasOfficeState() {
 					last = time.Time{}
 				}
@@ -345,7 +364,10 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 		b.progress = apitypes.CopyProgress{CopiedBytes: copiedBytes, TotalBytes: totalBytes}
 	}
 	source := Source{PublicKey: key, Deadline: began.Add(hold.next()), Progress: progress, Compresses: b.compresses(), Base: &b.base}
-	sent, err := b.send(ctx, x, dial, source)
+	sent, err := b.send(ctx, &x, dial, source, b.followNext)
+	if err != nil {
+		b.continuous.next.Store(nil)
+	}
 	if errors.Is(err, ErrPaused) {
 		hold.recordPause(sent, leftBytes)
 	} else if err == nil {
@@ -359,7 +381,8 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 		switch is.Running, is.Error = false, ""; {
 		case err == nil:
 			is.At, is.To = x.At, to
-			is.IsUnknown = false
+			is.IsUnknown, is.IsMissing = false, false
+			b.start = x.Start
 		case errors.Is(err, ErrPaused):
 			is.Running = true
 		case ctx.Err() != nil: // a stop is not a failure
@@ -374,21 +397,30 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, ho
 	return err
 }
 
-// send adds this office's data to s and calls Push. The data is not compacted meanwhile.
-func (b *Backups) send(ctx context.Context, x Summary, dial Dial, s Source) (sent int64, err error) {
+// send adds this office's data to s and x, and calls Push. The data is not compacted meanwhile. onStart is called first.
+func (b *Backups) send(ctx context.Context, x *Summary, dial Dial, s Source, onStart func(tailBase)) (sent int64, err error) {
 	if err := b.claimDestination(ctx, x.At, dial); err != nil {
 		return 0, err
 	}
-	s.FS, s.Dir, s.Node = b.Env.Disk, filepath.Join(b.Config.DataDir, "log"), b.Offices.Self()
-	if s.Office, err = b.EncodeOffice(); err != nil {
+	office, err := b.DescribeOffice()
+	if err != nil {
 		return 0, err
 	}
-	err = b.Store.Journal().Copy(ctx, func(names []string) (err error) {
-		s.FileNames, s.Check = names, b.Store.Journal().CheckSegment
+	s.FS, s.Dir, s.Node = b.Env.Disk, filepath.Join(b.Config.DataDir, "log"), b.Offices.Self()
+	if s.Office, err = office.Encode(); err != nil {
+		return 0, err
+	}
+
+	journal := b.Store.Journal()
+	err = journal.Copy(ctx, func(names []string) (err error) {
+		x.Start = &tail.Position{Log: journal.CursorAfter(names), StateSum: tail.Sum(office.State)}
+		onStart(tailBase{at: x.At, keyMark: markOf(s.PublicKey), start: x.Start, state: office.State})
+
+		s.FileNames, s.Check = names, journal.CheckSegment
 		if s.ArchiveNames, err = b.sealArchive(); err != nil {
 			return err
 		}
-		sent, err = Push(ctx, s, x, dial)
+		sent, err = Push(ctx, s, *x, dial)
 		return err
 	})
 	return sent, err
@@ -435,6 +467,7 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 	out.Offices = slices.DeleteFunc(out.Offices, func(o apitypes.OfficeBackup) bool { return isRelay(o.Office) })
 	out.Unreachable = slices.DeleteFunc(out.Unreachable, isRelay)
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeBackup) int { return strings.Compare(a.Office, b.Office) })
+	b.markMissing(out.Offices)
 	out.Space = totalSpace(out.Offices)
 	return out, err
 }

@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup/s3"
+	"posthouse/appliance/data/backup/tail"
 	"posthouse/mesh"
 )
 
@@ -62,6 +63,8 @@ type bucketEntry struct {
 	Office   string    `json:"office"`
 	MadeAt   time.Time `json:"made_at"`  // Summary.At, by the sender's clock
 	Manifest string    `json:"manifest"` // its SHA-256
+	// Start is Summary.Start.
+	Start *tail.Position `json:"start,omitempty"`
 	// IsCompressed is set by each inspection. Indexes from before 1.6 lack it.
 	IsCompressed bool `json:"compressed,omitempty"`
 	// Brief, if not nil, describes a backup with many files, so that finding it does not need the manifest.
@@ -277,7 +280,7 @@ func (u bucketUpdate) addLatest(ctx context.Context, ix *bucketIndex, now time.T
 
 // newBucketEntry returns the entry, without an ID, for a backup that has files.
 func newBucketEntry(x Summary, manifestSum string) bucketEntry {
-	e := bucketEntry{Point: Point{At: x.At, Bytes: x.SizeBytes}, Office: x.Office, MadeAt: x.At, Manifest: manifestSum}
+	e := bucketEntry{Point: Point{At: x.At, Bytes: x.SizeBytes}, Office: x.Office, MadeAt: x.At, Manifest: manifestSum, Start: x.Start}
 	_, e.KeyMark = unkeyed(x.Files[0])
 	return e
 }

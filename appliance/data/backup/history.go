@@ -306,13 +306,14 @@ func (h *history) removePoints(ids []int) error {
 	return nil
 }
 
-// sweep empties NODE of everything but the latest backup. Files that points need are retired.
+// sweep empties NODE of everything but the latest backup and its tail. Files that points need are retired.
 func (h *history) sweep(surplus []int) error {
 	// The manifests go first, so that no crash leaves a point whose files were deleted.
 	if err := h.removePoints(surplus); err != nil {
 		return err
 	}
 	pinned, isListed := h.pinned(), setOf(h.latest.Files)
+	isListed[tailName(h.latest.At.UnixNano())] = true
 	for name := range h.current {
 		var err error
 		if f, isPinned := pinned[name]; name == summary || isListed[name] {

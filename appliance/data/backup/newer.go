@@ -18,8 +18,8 @@ import (
 )
 
 // An office on an older copy of its disk would replace its latest backup, which may be the only copy of the mail since then.
-// The disk therefore records when each backup began. A backup with a later time is a *newer backup*, and the office makes
-// no other until an administrator has restored or declined it.
+// The disk therefore records when each backup or piece of a tail began. A backup with a later time is a *newer backup*,
+// and the office makes no other until an administrator has restored or declined it.
 
 // HeldFor returns the time of the newer backup, or zero if there is none.
 func (b *Backups) HeldFor() time.Time {
@@ -78,7 +78,7 @@ func (b *Backups) compareLatest(at time.Time) error {
 
 // findNewer searches a destination for a newer backup.
 func (b *Backups) findNewer(ctx context.Context, dial Dial) error {
-	x, err := Describe(ctx, b.Offices.Self(), dial)
+	x, err := b.describeOwn(ctx, dial)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,17 @@ func (b *Backups) findNewer(ctx context.Context, dial Dial) error {
 	if err != nil && b.writerSettings() != "" { // the writer's own store is always rolled back with it
 		return err
 	}
-	return b.compareLatest(later(x.At, copied))
+	latest := later(later(x.At, copied), timeOf(x.Tail.SentAt))
+
+	// The writer's tail is at another office, whose outage must not stop its backups.
+	keeper, hasKeeper := ContinuousKeeperOf(b.state, b.Offices.Self())
+	if hasKeeper && b.writerSettings() != "" && b.Offices.IsReachable(keeper.ID) {
+		limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
+		defer cancel()
+		changes, _ := FindTail(limited, b.Offices.Self(), copied, b.Dialer(keeper.ID))
+		latest = later(latest, changes.SentAt())
+	}
+	return b.compareLatest(latest)
 }
 
 // latestCopied returns the time of this office's latest backup in the bucket, or zero if the office has no access to one.
@@ -156,20 +166,38 @@ func (b *Backups) checkNewer(ctx context.Context) (time.Duration, error) {
 
 // claimDestination must be called before a backup with the given time writes to a destination.
 func (b *Backups) claimDestination(ctx context.Context, at time.Time, dial Dial) error {
-	switch err := b.Gate.Check(); { // a folder or a bucket cannot refuse twins, as an office does
-	case errors.Is(err, gate.ErrTwins):
-		return apitypes.Errorf(apitypes.Conflict, "backup.twins", "Two machines are running as %s.", b.Offices.Name()).
-			WithNext("Switch off the copy. The other machine then continues by itself within a minute.")
-	case err != nil:
+	if err := b.checkNoTwin(); err != nil {
 		return err
 	}
-
 	err := b.findNewer(ctx, dial)
 	if err := cmp.Or(b.checkNotHeld(), err); err != nil {
 		return err
 	}
 	b.isKnownAssumed.Store(false)
 	return b.markKnown(at)
+}
+
+// claimPiece records and returns the time of a tail's next piece. The caller has compared the destination's times.
+func (b *Backups) claimPiece() (at time.Time, err error) {
+	b.isKnownAssumed.Store(false)
+	now := b.Company.Now().Round(0)
+	err = b.Record.Update(func(r *record.Record) {
+		at = later(now, r.KnownBackup.Add(time.Nanosecond))
+		if !r.NewerBackup.After(r.KnownBackup) { // a hold that has just begun stays
+			r.KnownBackup = at
+		}
+	})
+	return at, cmp.Or(err, b.checkNotHeld())
+}
+
+// checkNoTwin is needed because a folder or a bucket cannot refuse twins, as an office does.
+func (b *Backups) checkNoTwin() error {
+	err := b.Gate.Check()
+	if errors.Is(err, gate.ErrTwins) {
+		return apitypes.Errorf(apitypes.Conflict, "backup.twins", "Two machines are running as %s.", b.Offices.Name()).
+			WithNext("Switch off the copy. The other machine then continues by itself within a minute.")
+	}
+	return err
 }
 
 // checkNotHeld returns an error while there is a newer backup.
@@ -206,6 +234,7 @@ func (b *Backups) serveNewer(_ context.Context, _ peer.Caller, q newerQuery) (ti
 	newer := b.HeldFor()
 	if wasHeld && newer.IsZero() {
 		b.set(func(is *apitypes.OfficeBackup) { is.Error = "" })
+		b.abandonTails()
 	}
 	return newer, nil
 }

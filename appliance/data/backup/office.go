@@ -1,16 +1,20 @@
 package backup
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/cluster/record"
 	"posthouse/mesh"
 	"posthouse/mesh/election"
 )
@@ -55,6 +59,10 @@ func readOffice(r io.Reader, maxBytes int64) (*Office, error) {
 	if int64(len(b)) > maxBytes {
 		return nil, fmt.Errorf("the office state in the backup exceeds %d bytes", maxBytes)
 	}
+	return decodeOffice(b)
+}
+
+func decodeOffice(b []byte) (*Office, error) {
 	var o Office
 	if err := cbor.Unmarshal(b, &o); err != nil {
 		return nil, fmt.Errorf("decode the office state in the backup: %w", err)
@@ -63,6 +71,17 @@ func readOffice(r io.Reader, maxBytes int64) (*Office, error) {
 		return nil, errors.New("the backup was made by a newer version: install that version first")
 	}
 	return &o, nil
+}
+
+// KnowBackupsUntil makes the restored office hold its backups if it finds one that is later than the given time.
+func (o *Office) KnowBackupsUntil(at time.Time) (err error) {
+	var r record.Record
+	if err := json.NewDecoder(bytes.NewReader(o.NodeRecord)).Decode(&r); err != nil {
+		return fmt.Errorf("read the node record in the backup: %w", err)
+	}
+	r.KnownBackup = at
+	o.NodeRecord, err = r.Encode()
+	return err
 }
 
 // The directories, within the data directory, in which a restored office is assembled. The second name means that it is complete.

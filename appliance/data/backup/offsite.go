@@ -134,11 +134,9 @@ func DialBucket(h part.Host) (url string, dial Dial) {
 // listOwn returns this office's latest backup. A restored writer finds it only in the bucket, and must not replace it at
 // once, because the other offices may still need it for their own restore.
 func (b *Backups) listOwn(ctx context.Context, dial Dial) (Summary, error) {
-	x, err := Describe(ctx, b.Offices.Self(), dial)
+	x, err := b.describeOwn(ctx, dial)
 	if _, bucket := DialBucket(b.Host); bucket != nil && err == nil && len(x.Files) == 0 && b.writerSettings() != "" {
-		if copied, err := Describe(ctx, b.Offices.Self(), bucket); err == nil {
-			return copied, nil
-		}
+		return Describe(ctx, b.Offices.Self(), bucket)
 	}
 	return x, err
 }

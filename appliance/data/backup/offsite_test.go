@@ -191,6 +191,6 @@ func TestUnknownBackupIsNotReportedAsNone(t *testing.T) {
 	}
 
 	expect("last backup is unknown")
-	o.noteListed("praha", time.Time{})
+	o.noteListed("praha", Summary{})
 	expect("has no backup yet")
 }

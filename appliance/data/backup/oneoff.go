@@ -24,7 +24,8 @@ func (b *Backups) Folder() string {
 func (b *Backups) BackUpTo(ctx context.Context, folder, publicKey string) error {
 	store := &Store{FS: b.Env.Disk, Dir: folder}
 	dial := func(context.Context) (net.Conn, error) { return store.Connect(b.Offices.Self()), nil }
-	_, err := b.send(ctx, Summary{Office: b.Offices.Name(), At: b.Company.Now()}, dial, Source{PublicKey: publicKey})
+	x := Summary{Office: b.Offices.Name(), At: b.Company.Now()}
+	_, err := b.send(ctx, &x, dial, Source{PublicKey: publicKey}, func(tailBase) {})
 	return err
 }
 

@@ -222,8 +222,10 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 	return c
 }
 
-// conditions reports problems with the bucket and the key, and a newer backup.
+// conditions reports problems with this office's backup, the bucket and the key.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
+	b.missingConditions(add)
+	b.continuousConditions(add)
 	b.bucketConditions(add)
 	b.keyConditions(add)
 	if newer := b.HeldFor(); !newer.IsZero() {

@@ -40,13 +40,10 @@ func (h *history) readChecksum(copyName string) (c checksum, err error) {
 
 // receive stores a file in a NODE directory. It never overwrites an intact file of a restore point.
 func (s *Store) receive(dir, name, source string, from io.Reader) error {
-	if s.isFull() {
-		return ErrFull
-	}
 	// The transfer runs without the lock, so that a stalled sender holds up nothing, and under a name
 	// of its own, so that a second transfer cannot write to the file after it was accepted.
 	part, hash := filepath.Join(dir, "."+rand.Text()+ending), sha256.New()
-	if err := writeNew(s.FS, part, io.TeeReader(from, hash)); err != nil {
+	if err := writeNew(s.FS, part, io.TeeReader(roomReader{from, s}, hash)); err != nil {
 		return err
 	}
 	defer s.lock()()
@@ -232,7 +229,7 @@ func (s *Store) commit(dir string, sent Summary) error {
 	if err != nil {
 		return err
 	}
-	x := Summary{Office: sent.Office, At: sent.At, LogBytes: sent.LogBytes}
+	x := Summary{Office: sent.Office, At: sent.At, LogBytes: sent.LogBytes, Start: sent.Start}
 	if x.Files, err = h.sentFiles(sent); err != nil {
 		return err
 	}

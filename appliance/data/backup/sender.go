@@ -70,6 +70,9 @@ func (b *Backups) beginSending(ctx context.Context, r apitypes.BackupSending) er
 			WithNext("Compare it with the code that the new machine shows.")
 	}
 	stored := b.kept.All()
+	for id := range b.strayTails() { // a bucket has their backups
+		stored[id] = Summary{}
+	}
 	if len(stored) == 0 {
 		return apitypes.Errorf(apitypes.NotFound, "backup.none", "This office stores no backups.").
 			WithNext("Run the command at the office that stores them.")

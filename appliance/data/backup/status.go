@@ -17,11 +17,12 @@ import (
 
 // lastBackup is the part of this office's backup status that outlasts a restart.
 type lastBackup struct {
-	IsKnown bool      `json:"known"`
-	At      time.Time `json:"at,omitzero"`
-	To      string    `json:"to,omitempty"`
-	Key     string    `json:"key,omitempty"` // the public key
-	Error   string    `json:"error,omitempty"`
+	IsKnown   bool      `json:"known"`
+	IsMissing bool      `json:"missing,omitempty"`
+	At        time.Time `json:"at,omitzero"`
+	To        string    `json:"to,omitempty"`
+	Key       string    `json:"key,omitempty"` // the public key
+	Error     string    `json:"error,omitempty"`
 }
 
 const lastBackupKey laststatus.Key[lastBackup] = "backup"
@@ -32,6 +33,7 @@ func (b *Backups) restoreStatus() lastBackup {
 
 	b.mu.Lock()
 	b.is.IsUnknown = !last.IsKnown
+	b.is.IsMissing = last.IsMissing
 	b.is.At = last.At
 	b.is.To = last.To
 	b.is.Error = last.Error
@@ -49,22 +51,32 @@ func (b *Backups) set(edit func(*apitypes.OfficeBackup)) {
 	b.mu.Lock()
 	edit(&b.is)
 	if b.key != "" { // otherwise the status may not have been restored yet
-		lastBackupKey.Set(b.LastStatus, lastBackup{IsKnown: !b.is.IsUnknown, At: b.is.At, To: b.is.To, Key: b.key, Error: b.is.Error})
+		lastBackupKey.Set(b.LastStatus, lastBackup{IsKnown: !b.is.IsUnknown, IsMissing: b.is.IsMissing, At: b.is.At, To: b.is.To,
+			Key: b.key, Error: b.is.Error})
 	}
 	b.mu.Unlock()
 
 	b.Lifecycle.Changes.Send()
 }
 
-// noteListed records the time of the backup that a destination has, or the zero time if it has none.
-func (b *Backups) noteListed(to string, at time.Time) {
+// noteListed records the backup that a destination has, which may be none.
+func (b *Backups) noteListed(to string, x Summary) {
+	b.mu.Lock()
+	isKnown := b.is.To == to && b.is.At.Equal(x.At) && !b.is.IsUnknown
+	b.start = x.Start
+	b.mu.Unlock()
+	if isKnown {
+		return
+	}
+
 	b.set(func(is *apitypes.OfficeBackup) {
-		if at.After(is.At) { // the failed attempt may have been due only because this backup was unknown
+		if x.At.After(is.At) { // the failed attempt may have been due only because this backup was unknown
 			is.Error = ""
 		}
-		if !at.IsZero() || is.To == to {
-			is.At = at
-			is.To = to
+		if !x.At.IsZero() {
+			is.At, is.To, is.IsMissing = x.At, to, false
+		} else if is.To == to {
+			setMissing(is)
 		}
 		is.IsUnknown = false
 	})
@@ -91,8 +103,9 @@ func (b *Backups) judge() {
 
 // OfficeStatus implements api.OfficeBackup.
 func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, error) {
+	b.recheck()
 	b.mu.Lock()
-	out, isLoaded, progress := b.is, b.isLoaded, b.progress
+	out, isLoaded, progress, start := b.is, b.isLoaded, b.progress, b.start
 	progress.BytesPerSecond = b.meter.BytesPerSecond()
 	b.mu.Unlock()
 	if out.Running && progress.TotalBytes > 0 {
@@ -106,8 +119,11 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 	if on && isUnconfirmed && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting
 		defer cancel()
-		if x, err := Describe(ctx, b.Offices.Self(), dial); err == nil {
-			out.At, out.To = x.At, to
+		if x, err := b.describeOwn(ctx, dial); err == nil {
+			if x.At.IsZero() && b.writerSettings() == "" {
+				setMissing(&out)
+			}
+			out.At, out.To, start = x.At, to, x.Start
 			out.IsUnknown = false
 		}
 	}
@@ -120,7 +136,12 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		out.Error = "No other office is available to store the backup."
 	}
 	if _, there := b.state.NodeByName(out.To); !there && !filepath.IsAbs(out.To) {
-		out.At = time.Time{} // it was lost with the office that stored it
+		setMissing(&out) // it was lost with the office that stored it
+	}
+	out.IsMissing = out.IsMissing && out.At.IsZero() && b.PublicKey() != ""
+	out.Continuous = b.continuousStatus(out.At)
+	if start != nil && !out.At.IsZero() {
+		out.NewBytes = b.newBytes.after(b.Store.Journal(), start.Log)
 	}
 	if out.At.IsZero() {
 		out.To = to
@@ -138,9 +159,11 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		b.mu.Lock()
 		cached := b.stored[dir]
 		b.mu.Unlock()
+		changes, _ := b.kept.lastFrame(dir, x.At.UnixNano()) // an unreadable tail protects nothing
 		out.Stored = append(out.Stored, apitypes.StoredBackup{
 			Office: x.Office, Node: id, At: x.At, Folder: b.kept.folderOf(id), Bytes: x.SizeBytes, Expires: b.earliestExpiry(id, x.At),
-			Points: cached.points, UsedBytes: cached.usedBytes, PrunableAt: cached.policy.lowersAt(),
+			ContinuousAt: timeOf(changes.State.CompleteAt),
+			Points:       cached.points, UsedBytes: cached.usedBytes, PrunableAt: cached.policy.lowersAt(),
 			EstimatedBytes: x.estimate(cmp.Or(b.retention(), apitypes.ProposedRetention())),
 		})
 	}

@@ -46,6 +46,8 @@ type Store struct {
 	pinned map[string]map[string]*pointFile
 	// known, if not nil, holds the knownManifests of each NODE directory.
 	known *sync.Map
+	// tails, if not nil, holds a *tailFile by path.
+	tails *sync.Map
 	// lacksSpace, if not nil, reports whether new files must be refused.
 	lacksSpace func() bool
 	log        *slog.Logger // may be nil
@@ -67,6 +69,20 @@ func (s *Store) changed(dir string) {
 }
 
 func (s *Store) isFull() bool { return s.lacksSpace != nil && s.lacksSpace() }
+
+// roomReader fails with ErrFull once the store is full, so that one large file cannot take the space for mail.
+type roomReader struct {
+	r     io.Reader
+	store *Store
+}
+
+// Read implements io.Reader.
+func (r roomReader) Read(b []byte) (int, error) {
+	if r.store.isFull() {
+		return 0, ErrFull
+	}
+	return r.r.Read(b)
+}
 
 // snapshot loads a history for reading.
 func (s *Store) snapshot(dir string) (*history, error) {
@@ -114,6 +130,8 @@ func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	switch words[0] {
 	case "put", "keep":
 		return s.serveWrite(peer, words, r, c)
+	case "append":
+		return s.serveAppend(peer, words[1:], r, c)
 	case "compare":
 		if slices.Contains(words, "pages") {
 			return s.comparePages(s.of(peer), r, c)
@@ -153,6 +171,8 @@ func (s *Store) serveRead(peer mesh.NodeID, words []string, point int, c io.Writ
 		return s.serveFile(of, words[2:], c)
 	case "read":
 		return s.serveRange(of, words[2:], c)
+	case "tail":
+		return s.serveTail(of, words[2:], c)
 	}
 	return errUnknownRequest
 }
@@ -178,28 +198,32 @@ func readRequest(r *bufio.Reader) (words []string, point int, err error) {
 }
 
 // serveWrite handles put and keep.
-func (s *Store) serveWrite(peer mesh.NodeID, words []string, r *bufio.Reader, w io.Writer) (err error) {
+func (s *Store) serveWrite(peer mesh.NodeID, words []string, r *bufio.Reader, w io.Writer) error {
 	switch {
 	case words[0] == "keep":
-		var x Summary
-		if x, err = s.readSent(s.of(peer), r); err == nil {
+		x, err := s.readSent(s.of(peer), r)
+		if err == nil {
 			err = s.commit(s.of(peer), x)
 		}
+		return replyToWrite(w, strings.NewReader(""), err)
 	case len(words) == 3 && isSourceID(words[2]) && check(words[1]) == nil:
 		file := &unpieces{r: r}
-		if err = s.receive(s.of(peer), words[1], words[2], file); isNoSpace(err) {
-			if _, err := io.Copy(io.Discard, file); err != nil { // the sender reads the reply only afterward
-				return err
-			}
-		}
-	default:
-		return errName
+		return replyToWrite(w, file, s.receive(s.of(peer), words[1], words[2], file))
 	}
+	return errName
+}
+
+// replyToWrite reports the result of storing data, or returns it if the protocol has no reply for it.
+func replyToWrite(w io.Writer, data io.Reader, result error) (err error) {
 	switch {
-	case err == nil:
+	case result == nil:
 		_, err = io.WriteString(w, "ok\n")
-	case isNoSpace(err):
-		_, err = io.WriteString(w, "full\n")
+	case !isNoSpace(result):
+		err = result
+	default:
+		if _, err = io.Copy(io.Discard, data); err == nil { // the sender reads the reply only afterward
+			_, err = io.WriteString(w, "full\n")
+		}
 	}
 	return err
 }
@@ -226,6 +250,14 @@ func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.W
 		return err
 	}
 	x.Protocol = protocol
+	if slices.Contains(args, "short") {
+		x = x.short()
+	}
+	if isBrief && point == 0 {
+		if err := s.describeTail(&x, of, dir, args); err != nil {
+			return err
+		}
+	}
 	if isBrief {
 		return x.writeReply(w)
 	}

@@ -46,6 +46,14 @@ func (x Summary) brief() Summary {
 	if len(x.Files) <= maxBriefFiles {
 		return x
 	}
+	return x.short()
+}
+
+// short is brief for a backup of any size.
+func (x Summary) short() Summary {
+	if len(x.Files) == 0 {
+		return x
+	}
 
 	var needed []int
 	var marks []string
@@ -64,14 +72,14 @@ func (x Summary) brief() Summary {
 	slices.Sort(needed)
 
 	out := x
-	out.Files, out.Versions = nil, nil
+	out.Files, out.Versions, out.Omitted = nil, nil, Omitted{}
 	for _, i := range slices.Compact(needed) {
 		out.Files = append(out.Files, x.Files[i])
 		if i < len(x.Versions) {
 			out.Versions = append(out.Versions, x.Versions[i])
 		}
 	}
-	out.Omitted = Omitted{Files: len(x.Files) - len(out.Files), ArchiveBytes: x.ArchiveBytes() - out.ArchiveBytes()}
+	out.Omitted = Omitted{Files: x.Omitted.Files + len(x.Files) - len(out.Files), ArchiveBytes: x.ArchiveBytes() - out.ArchiveBytes()}
 	return out
 }
 

@@ -102,7 +102,7 @@ func (rs *Restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 		return err
 	}
 	dir = filepath.Join(dir, "log")
-	need := max(src.kept.LogBytes, src.kept.SizeBytes-src.kept.ArchiveBytes())
+	need := max(src.kept.LogBytes, src.kept.SizeBytes-src.kept.ArchiveBytes()) + src.changes.LogBytes()
 	there, err := rs.Env.Disk.ReadDir(dir)
 	if err != nil {
 		return err
@@ -113,7 +113,22 @@ func (rs *Restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 	if err := rs.checkRoom(need + need/8); err != nil { // an eighth for the index
 		return err
 	}
-	return backup.Fetch(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.reportFetched)
+
+	damaged, err := splitDamage(backup.Fetch(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.reportFetched))
+	if err != nil {
+		return err
+	}
+	if !src.changes.IsEmpty() {
+		rs.job.step(func(s *apitypes.RestoreState) { s.Step = "fetching the latest changes" })
+	}
+	if src.silentKeeper != "" {
+		rs.skip(fmt.Sprintf("the latest changes, if %s has any: repeat the restore when it responds", src.silentKeeper))
+	}
+	inChanges, err := splitDamage(src.changes.Through(rs.counting).FetchLog(ctx, rs.Env.Disk, dir, src.key))
+	if damaged = append(damaged, inChanges...); err == nil && len(damaged) > 0 {
+		return &backup.DamageError{Files: damaged}
+	}
+	return err
 }
 
 // fetchMachine is fetch for the restore of a machine, which also needs the mail archives in the backup.

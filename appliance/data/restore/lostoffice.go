@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
@@ -42,6 +44,8 @@ type lostOffice struct {
 	company *domain.Machine
 	domain  string
 	people  int // number of users that it hosted
+	// damagedFiles names the continuous backup if later changes of the company state were lost in it.
+	damagedFiles []string
 }
 
 // openLost reads the data other than mail from a backup.
@@ -57,6 +61,9 @@ func openLost(ctx context.Context, src keptBackup) (*lostOffice, error) {
 			NextStep: "The backup can be restored only at an office of the same company."}
 	}
 	l := &lostOffice{Office: o, company: domain.NewMachine()}
+	if l.damagedFiles, err = splitDamage(src.changes.UpdateOffice(ctx, o, src.key)); err != nil {
+		return nil, err
+	}
 	if err := l.company.Restore(bytes.NewReader(o.State)); err != nil {
 		return nil, fmt.Errorf("read the company state in the backup: %w", err)
 	}
@@ -75,8 +82,7 @@ func openLost(ctx context.Context, src keptBackup) (*lostOffice, error) {
 	return l, nil
 }
 
-// RestoreOffice is api.Restore for the setup page, which must never restore mail into an existing company. Unlike
-// api.Restore, it requires AcceptsUnverified if there is no fingerprint.
+// RestoreOffice is api.Restore for the setup page, which must never restore mail into an existing company.
 func (rs *Restorer) RestoreOffice(ctx context.Context, r apitypes.RestoreRequest) error {
 	if !rs.Machine.IsEmpty() {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.member", "This office already belongs to a company.")
@@ -103,10 +109,16 @@ func (rs *Restorer) startBecoming(r apitypes.RestoreRequest, src keptBackup, o *
 		return apitypes.RestoreState{}, doubt
 	}
 
+	warning, err := expectChanges(r, src, o)
+	if err != nil {
+		return apitypes.RestoreState{}, err
+	}
+
 	out, err := rs.start(src, r.User, step, func(ctx context.Context) error { return rs.become(ctx, r, src, o) })
+	out.Warning = warning
 	if e, ok := errors.AsType[*apitypes.Error](doubt); ok && err == nil {
 		rs.Log.Warn("restoring a backup that could not be verified", "office", o.self.Name, "err", doubt)
-		out.Warning = e.Text
+		out.Warning = strings.TrimSpace(e.Text + " " + warning)
 	}
 	return out, err
 }
@@ -135,7 +147,8 @@ func (rs *Restorer) become(ctx context.Context, r apitypes.RestoreRequest, src k
 	if err := rs.Machine.CheckCanRestore(o.self); err != nil { // the node may have been set up during the download
 		return err
 	}
-	record := restoreRecord{Owner: src.of, Node: src.of, Office: o.self.Name, BackupTime: src.kept.At,
+	damaged = slices.Compact(append(damaged, o.damagedFiles...))
+	record := restoreRecord{Owner: src.of, Node: src.of, Office: o.self.Name, BackupTime: src.asOf(),
 		RestoredAt: rs.Company.Now(), LostAt: rs.Company.Now(), Mailboxes: hostedAt(o.company, src.of), IsPending: true,
 		AwaitsReadmission: len(o.company.Members()) > 1, Order: order, DamagedFiles: damaged, IsEarlier: r.IsEarlier()}
 	if r.Cause == apitypes.MachineStolen {
@@ -150,7 +163,7 @@ func (rs *Restorer) become(ctx context.Context, r apitypes.RestoreRequest, src k
 		return err
 	}
 	rs.job.step(func(s *apitypes.RestoreState) { s.RestartsAsOffice = true })
-	rs.Incoming.Stop(r.From == apitypes.FromOtherOffice)
+	rs.Incoming.Stop(r.From == apitypes.FromOtherOffice || r.ChangesFromOffice)
 	rs.Log.Warn("restarting as the office restored from a backup", "office", o.self.Name, "node_id", src.of.String())
 	rs.Machine.Restart()
 	return nil

@@ -112,7 +112,7 @@ func (rs *Restorer) needsBackup(ctx context.Context, u *domain.User, src keptBac
 		return false, err
 	}
 	taken, err := takeover.LastFrom(rs.Store.Rows(), u.Mailbox, src.of)
-	return rs.startedEmpty(u) || taken != nil && taken.AsOf < src.kept.At.Add(-replicas.StaleMargin).Unix(), err
+	return rs.startedEmpty(u) || taken != nil && taken.AsOf < src.asOf().Add(-replicas.StaleMargin).Unix(), err
 }
 
 // isReplacedBy reports whether an office took over a lost machine's users or its name.
@@ -138,7 +138,7 @@ func (rs *Restorer) releaseNewer(ctx context.Context, src keptBackup) {
 	if x, ok := rs.Company.State().Node(src.of); !ok || !x.Member() {
 		return
 	}
-	if err := rs.Backups.ReleaseNewer(ctx, src.of, src.kept.At); err != nil {
+	if err := rs.Backups.ReleaseNewer(ctx, src.of, latest(src.kept.At, src.changes.SentAt())); err != nil {
 		rs.Log.Warn("could not tell an office that its backup was restored", "peer", src.kept.Office, "err", err)
 	}
 }

@@ -119,14 +119,14 @@ func cameAfterBackup(u *domain.User, lost *domain.Node, then *domain.Machine) bo
 // newRecord starts the record of restoring an office's mail into existing mailboxes. If the office was
 // replaced, the record names the mailboxes that its backup lacks.
 func (rs *Restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecord, error) {
-	r := restoreRecord{Owner: rs.Offices.Self(), Node: src.of, Office: src.kept.Office, BackupTime: src.kept.At, RestoredAt: rs.Company.Now(),
+	r := restoreRecord{Owner: rs.Offices.Self(), Node: src.of, Office: src.kept.Office, BackupTime: src.asOf(), RestoredAt: rs.Company.Now(),
 		LostAt: rs.Company.Now(), Mailboxes: map[mesh.MailboxID]uint64{}}
 	for _, earlier := range rs.records.list() {
 		if earlier.Node == src.of { // the restore is being repeated
 			r, r.Mailboxes = earlier, map[mesh.MailboxID]uint64{}
 			maps.Copy(r.Mailboxes, earlier.Mailboxes)
 			if len(r.Outdated) == 0 { // otherwise the search for newer copies still needs the earlier time
-				r.BackupTime = src.kept.At
+				r.BackupTime = src.asOf()
 			}
 			return r, nil
 		}

@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/data/backup"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -58,11 +59,28 @@ func (rs *Restorer) stateInFolder(ctx context.Context, r apitypes.RestoreRequest
 	if len(list.points) == 0 {
 		return nil
 	}
-	_, state, err := list.points[0].openState(ctx, r.Key)
+
+	state, err := stateWithChanges(ctx, r, list.points[0])
 	if err != nil {
 		rs.Log.Warn("cannot read the company state in another office's backup", "node_id", of.String(), "err", err)
 	}
 	return state
+}
+
+func stateWithChanges(ctx context.Context, r apitypes.RestoreRequest, p restorePoint) (*domain.Machine, error) {
+	src, err := p.open(ctx, r.Key)
+	if err == nil && !r.IsEarlier() {
+		src.changes, err = backup.FindTail(ctx, src.of, src.kept.At, src.dial)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	office, err := openLost(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	return office.company, nil
 }
 
 // PromotionAdvice returns what an administrator must know before promoting this office. It is empty unless the office

@@ -82,9 +82,6 @@ func (rs *Restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out a
 	if r.Fingerprint != "" && !rs.Machine.IsEmpty() {
 		return out, apitypes.Errorf(apitypes.Usage, "backup.fingerprint", "The fingerprint is checked only when an empty machine is restored.")
 	}
-	if r.Fingerprint == "" && rs.Machine.IsEmpty() { // the API does not require one
-		r.AcceptsUnverified = true
-	}
 	if r.To != "" && r.User == "" {
 		return out, apitypes.Errorf(apitypes.Usage, "restore.to", "Specify the user whose mail you want to restore.")
 	}
@@ -145,6 +142,10 @@ type keptBackup struct {
 	key  string
 	// isDamaged is set if the destination has found a wrong checksum in one of the files.
 	isDamaged bool
+	// changes is the continuous backup, if the request reads it.
+	changes backup.Tail
+	// silentKeeper names an office that may have the continuous backup and did not respond.
+	silentKeeper string
 }
 
 // restore starts restoring an office or its mail, and describes the backup that it found.
@@ -204,6 +205,11 @@ func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	if err != nil {
 		return out, explainKey(err, r.Key)
 	}
+	if rs.needsChanges(ctx, r, src) {
+		if err := rs.findChanges(ctx, r, &src); err != nil {
+			return out, err
+		}
+	}
 	r.Office = src.kept.Office
 	found := src.describe()
 	var then *domain.Machine
@@ -227,7 +233,7 @@ func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 }
 
 func (b *keptBackup) describe() string {
-	return fmt.Sprintf("found the backup of %s from %s, %s", b.kept.Office, b.kept.At.Format("2 January 2006 15:04"),
+	return fmt.Sprintf("found the backup of %s from %s, %s", b.kept.Office, b.asOf().Format("2 January 2006 15:04"),
 		apitypes.FormatSize(b.kept.SizeBytes))
 }
 
@@ -242,7 +248,7 @@ func explainKey(err error, key string) error {
 // start runs work as the restore job. user is the address that receives the mail, or "" for all users.
 func (rs *Restorer) start(src keptBackup, user, step string, work func(context.Context) error) (out apitypes.RestoreState, err error) {
 	describe := func(s *apitypes.RestoreState) {
-		s.User, s.Office, s.BackupTime, s.BackupBytes = user, src.kept.Office, src.kept.At, src.kept.SizeBytes
+		s.User, s.Office, s.BackupTime, s.BackupBytes = user, src.kept.Office, src.asOf(), src.kept.SizeBytes
 		x, ok := rs.Company.State().Node(src.of)
 		s.Machine, s.IsFormer = backup.MachineOf(rs.Company.State(), src.of), ok && !x.Member()
 	}
