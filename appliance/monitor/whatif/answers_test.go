@@ -294,8 +294,8 @@ func TestAnswersForTheLayoutOfTheREADME(t *testing.T) {
 		{"a limit at a third office", func(c company) { c.praha.CopyLimit = &apitypes.CopyLimit{BitsPerSecond: 1e6} },
 			"hq", "stored.continuous", minute},
 		{"a limit and a folder", func(c company) { limit(c); c.hq.Copies.Continuous.To = "/mnt/backup" }, "hq", "stored.continuous", minute},
-		{"a metered line", func(c company) { c.brno.IsMetered = true }, "hq", "stored.continuous",
-			minute + " The metered line at brno can widen the loss."},
+		{"a metered line", func(c company) { nightly(c); c.brno.IsMetered = true }, "hq", "stored.no-replica",
+			"Up to 24 h of mail is lost, because it has no replica. Its backup is only nightly, because of the metered line at brno."},
 
 		{"phones", func(c company) { c.praha.HasClientName = true }, "hq", "others.outside",
 			"Users of plzen and brno cannot connect from outside their office, such as from a phone or from home."},

@@ -104,7 +104,8 @@ func (f fault) storedWithoutReplicas() apitypes.Answer {
 
 	age := f.Now.Sub(c.BackupAt)
 	text := phrase.New("Up to %s of mail is lost, because it has no replica.", apitypes.FormatDuration(max(age, backupInterval)))
-	return aged(advise("stored.no-replica", problem, join(text, notBackedUp(c.NewBytes)), f.addCopy()), age)
+	text = join(text, f.meteredLine(c.BackupTo), notBackedUp(c.NewBytes))
+	return aged(advise("stored.no-replica", problem, text, f.addCopy()), age)
 }
 
 // downKeeper returns the office that has the lost one's only backup, if that office is down. Otherwise it returns nil.
@@ -123,20 +124,20 @@ func (f fault) isOwnUploadPending() bool {
 
 // storedContinuously describes an office that has a complete backup and a continuous one.
 func (f fault) storedContinuously(c *apitypes.ContinuousBackup) apitypes.Answer {
-	delays := join(f.copyLimit(c.To), f.meteredLine(c.To))
+	limit := f.copyLimit(c.To)
 	isKeeperDown := slices.ContainsFunc(f.others.named(c.To), (*Office).isDown)
 	switch {
 	case !c.BehindSince.IsZero():
 		since := apitypes.FormatTime(c.BehindSince, f.Now)
 		text := phrase.New("Mail that it has stored since %s is lost, because its continuous backup is behind.", since)
-		text = join(text, notBackedUp(c.WaitingBytes), delays)
+		text = join(text, notBackedUp(c.WaitingBytes), limit)
 		return aged(advise("stored.backup-behind", warning, text, f.addCopy()), f.Now.Sub(c.BehindSince))
 	case c.Error != "", isKeeperDown:
 		text := phrase.New("New mail is at risk, because its continuous backup is interrupted.")
 		return advise("stored.backup-interrupted", warning, join(text, notBackedUp(c.WaitingBytes)), f.addCopy())
 	}
 	text := phrase.New("About a minute of mail is at risk, because it is backed up continuously.")
-	return aged(answer("stored.continuous", ok, join(text, delays)), currentLag)
+	return aged(answer("stored.continuous", ok, join(text, limit)), currentLag)
 }
 
 // notBackedUp gives the size of a loss, because its duration hides years of imported mail. It returns nil for 0.
@@ -158,13 +159,13 @@ func (f fault) copyLimit(keeper string) *phrase.Message {
 	return phrase.New("The copy limit of %s (%s) widens the loss after large messages and imports.", o.Name, o.CopyLimit.String())
 }
 
-// meteredLine names the metered lines between the lost office and the one that stores its continuous backup, or returns nil.
+// meteredLine names the metered lines that keep the lost office's backup nightly, or returns nil.
 func (f fault) meteredLine(keeper string) *phrase.Message {
 	metered := f.ends(keeper).where(func(o *Office) bool { return o.IsMetered })
 	if len(metered) == 0 {
 		return nil
 	}
-	return phrase.New("The metered line at %s can widen the loss.", metered.names())
+	return phrase.New("Its backup is only nightly, because of the metered line at %s.", metered.names())
 }
 
 // ends returns the lost office and the one that stores its copy. It returns nil for a folder, to which no line leads.

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
@@ -211,7 +211,7 @@ func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
 		IsUnverified:    state.IsUnverified(x.ID),
 		IsInMaintenance: m.Maintenance,
 		IsMeshPortOpen:  tested.IsMeshPortOpen,
-		IsMetered:       membership.IsMetered(state, x),
+		IsMetered:       placement.IsMetered(state, x),
 		HasClientName:   x.ClientName != "",
 		OutageURL:       s.d.OutageURL(x.ID),
 		Failover:        s.d.Failover(x),
