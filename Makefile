@@ -125,7 +125,7 @@ freeze: ## after the last feature of a release: require a new pass of every grou
 check-release: ## run the groups that the frozen release still needs (hours; as root)
 	@$(CHECKS) release
 
-proof: ## run this group: 130 new seeds, the mutations, every fuzz target and the tests that need PROVE=full (as root)
+proof: ## run this group: 190 new seeds, the mutations, every fuzz target and the tests that need PROVE=full (as root)
 images: ## run this group: boot the VM image and update offices with apt (as root)
 arm64: ## run this group: install the arm64 package from a release under qemu-user, and update an amd64 office from it (as root)
 fresh: ## run this group: make demo, make test and the package as a newcomer on a bare Debian 12 and 13 (as root)
@@ -145,6 +145,7 @@ sim: posthouse-sim ## simulate random faults and load for MINUTES from seed FROM
 	@bin/posthouse-sim random --seeds 20 --seed 100000000
 	@bin/posthouse-sim random --seeds 20 --seed 300000000
 	@bin/posthouse-sim random --seeds 20 --seed 400000000
+	@bin/posthouse-sim random --seeds 20 --seed 500000000
 	@bin/posthouse-sim random --seeds 10 --seed $(FROM) --with failover
 	@bin/posthouse-sim run a-week-away
 

@@ -12,8 +12,8 @@ import (
 // archiveCopies is how many other master candidates keep a copy of an office's archive.
 const archiveCopies = 2
 
-// turnOnCopies turns on the company's archive and backups, and waits for the first backups.
-func (w *World) turnOnCopies() {
+// turnOnCopies turns on the company's archive and backups, and waits for the first backups. It returns the key sheet.
+func (w *World) turnOnCopies() (keySheet apitypes.Backup) {
 	if w.company.Archive {
 		if err := api.ChangeArchive.Do(Ctx(), w.admin(), apitypes.ArchiveChange{On: true}); err != nil {
 			w.tb.Fatal(err)
@@ -21,13 +21,19 @@ func (w *World) turnOnCopies() {
 		w.Until("the archive is on everywhere", time.Minute, w.Equal)
 	}
 	if w.company.Backups != "" {
-		if err := api.ChangeBackup.Do(Ctx(), w.admin(), apitypes.BackupChange{To: w.company.Backups}); err != nil {
-			w.tb.Fatal(err)
+		change := apitypes.BackupChange{To: w.company.Backups}
+		if w.Office(change.To).isBranchOnly { // as in a new company
+			change.Keep = new(apitypes.ProposedRetention())
 		}
+		var err error
+		keySheet, err = api.ChangeBackup.Call(Ctx(), w.admin(), change)
+		w.mustSucceed(err)
+
 		if problems := w.await(w.copyTime(), func() []string { return w.backupProblems(time.Time{}) }); len(problems) > 0 {
 			w.tb.Fatalf("the first backups: %q", problems)
 		}
 	}
+	return keySheet
 }
 
 // await waits until check finds no problem, and returns those that remain after limit. The pauses grow, because checks are costly.

@@ -347,11 +347,13 @@ func drillProblems(r apitypes.Replicas, members []string) (problems []string) {
 	return problems
 }
 
-// checkReplicaList returns the problems that check finds in the list of replicas.
+// checkReplicaList returns the problems that check finds in the list of replicas. The only candidate has none.
 func (w *World) checkReplicaList(check func(apitypes.Replicas, []string) []string) []string {
 	var members []string
 	for _, o := range withUsers(w.members()) {
-		members = append(members, o.Name)
+		if o.isBranchOnly || len(candidates(w.members())) > 1 {
+			members = append(members, o.Name)
+		}
 	}
 	list, err := api.Replicas.Call(Ctx(), w.admin())
 	if err != nil {

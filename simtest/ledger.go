@@ -444,7 +444,7 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 func (l *Ledger) isReplyLost(a *attempt, took []acceptance) bool {
 	// A message whose outcome a lost gateway had not reported may be sent again, also by another gateway.
 	isByLostGateway := func(t acceptance) bool {
-		return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.Addr == t.from && !t.at.Before(x.image) })
+		return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.Addr == t.from && x.mayHaveForgotten(t.at) })
 	}
 	isRecorded := func(t acceptance) bool {
 		return t.answered && !slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {

@@ -17,11 +17,20 @@ type loss struct {
 	held    time.Time       // when the restored office put its outgoing mail on hold, if that is known
 	emptied time.Time       // when its queues were last seen empty
 	kept    map[string]bool // subjects that are in the restored INBOX
+
+	// isRecovered is set if the office returns with all that it had at copiedUpTo; see exposure.go.
+	isRecovered bool
+	copiedUpTo  time.Time
 }
 
 // noteLoss records a loss. kept holds the subjects that the office's INBOX still has.
 func (l *Ledger) noteLoss(o *Office, image time.Time, kept map[string]bool) {
 	l.noteOfficeLost(o, image, kept)
+	l.expectRenewal(o)
+}
+
+// expectRenewal forgets the UIDs that an office's INBOX has shown, and demands a higher UIDVALIDITY.
+func (l *Ledger) expectRenewal(o *Office) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.views, viewKey{o.Name, o.Name}) // UIDs are assigned afresh
@@ -67,6 +76,14 @@ func (l *Ledger) noteOfficeLost(o *Office, image time.Time, kept map[string]bool
 	l.losses = append(l.losses, loss{o: o, image: image, at: time.Now(), emptied: time.Unix(0, o.emptySince.Load()), kept: kept})
 }
 
+// mayHaveForgotten reports whether the office may have lost its record of what it sent at a time.
+func (x loss) mayHaveForgotten(at time.Time) bool {
+	if x.isRecovered {
+		return at.After(x.copiedUpTo) && !at.After(x.at)
+	}
+	return !at.Before(x.image)
+}
+
 // restoredGateway reports whether a gateway was restored from an old image.
 func (l *Ledger) restoredGateway() bool {
 	l.mu.Lock()
@@ -96,6 +113,12 @@ func (l *Ledger) excused(a *attempt, r string) bool {
 		return true
 	}
 	for _, x := range l.losses {
+		if x.isRecovered {
+			if l.mayHaveHeldAlone(x, a, r) {
+				return true
+			}
+			continue
+		}
 		if outside && (x.o == o || x.o.gateway) && a.when.Before(x.held) { // held for an administrator's decision
 			return true
 		}

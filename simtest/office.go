@@ -55,6 +55,7 @@ type Office struct {
 	full        atomic.Bool
 	apart       atomic.Bool // not a member: not yet joined, destroyed or revoked
 	burnt       atomic.Bool
+	isReplaced  atomic.Bool  // it was burnt, and has a new machine
 	ports       atomic.Int32 // number of UDP ports opened besides the mesh port
 	lost        atomic.Bool  // destroyed or revoked
 	emptySince  atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
@@ -165,7 +166,8 @@ func (o *Office) Start() {
 func (o *Office) start() {
 	o.waitExited()
 	o.mu.Lock()
-	if o.run != nil || o.burnt.Load() || o.w.closing.Load() { // a scheduled restart may coincide with the final stop
+	hasNoMachine := o.burnt.Load() && !o.isReplaced.Load()
+	if o.run != nil || hasNoMachine || o.w.closing.Load() { // a scheduled restart may coincide with the final stop
 		o.mu.Unlock()
 		return
 	}

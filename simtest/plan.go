@@ -93,6 +93,7 @@ const (
 	EvHang     Kind = "hang"      // A's disk hangs
 	EvThaw     Kind = "thaw"      // A's disk responds again
 	EvLoseDisk Kind = "lose-disk" // A's disk is destroyed; after Span a new node with its name replaces it
+	EvDestroy  Kind = "destroy"   // A's machine is destroyed, and recovered after the faults; see onlyCandidatePlan for the layout
 
 	EvFailOver     Kind = "failover"      // A's users continue on their replicas; Way "perhaps": if that is possible within a minute
 	EvAutoFailover Kind = "auto-failover" // A has automatic failover for Span, with a delay of one minute
@@ -177,6 +178,9 @@ var faultKinds = []Kind{EvCut, EvSlow, EvLossy, EvKill, EvCrashAt, EvStop, EvFai
 
 // RandomPlan returns the plan for a seed. If nodes is 0, the seed selects the number of offices.
 func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
+	if seed >= firstOnlyCandidateSeed {
+		return onlyCandidatePlan(seed, nodes, length)
+	}
 	if seed >= firstIncidentSeed {
 		return incidentPlan(seed, nodes, length)
 	}

@@ -8,38 +8,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/mesh"
 )
-
-// recoverOffice runs a recovery at an office to its end, confirming a promotion if the plan has one. When the recovery asks
-// for the new machine, it starts the office with that name and joins it.
-func (w *World) recoverOffice(at string, r apitypes.RecoveryRequest) (result apitypes.Recovery, err error) {
-	node := w.Office(at).API()
-	w.Until("the lost office is unreachable", time.Minute, func() bool {
-		result, err = api.PlanRecovery.Call(Ctx(), node, r)
-		return !result.IsRehearsal
-	})
-	r.Promote = result.NeedsPromotion
-	if err := api.Recover.Do(Ctx(), node, r); err != nil {
-		return result, err
-	}
-	hasJoined := false
-	w.Until("the recovery has ended", 30*time.Minute, func() bool {
-		result, err = api.RecoveryStatus.Call(Ctx(), node)
-		if words := strings.Fields(result.JoinCommand); len(words) > 0 && !hasJoined {
-			o := w.Office(r.NewMachine)
-			if !o.Up() {
-				o.Start()
-			}
-			join := apitypes.JoinRequest{Target: words[2], At: w.Office(at).Addr.String() + ":44337"}
-			if hasJoined = o.Status().State == string(mesh.Fresh) && api.Join.Do(Ctx(), o.API(), join) == nil; hasJoined {
-				o.apart.Store(false)
-			}
-		}
-		return err != nil || !result.Running
-	})
-	return result, err
-}
 
 // wantRecovery recovers an office and compares each mailbox, as "user office source messages".
 func (a replicaAdmin) wantRecovery(at string, r apitypes.RecoveryRequest, want ...string) apitypes.Recovery {

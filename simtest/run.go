@@ -153,7 +153,8 @@ type player struct {
 	r  *Result
 	wg sync.WaitGroup // load and faults in progress
 
-	features *featureLoad
+	features    *featureLoad
+	destruction *destruction // nil unless the plan has an EvDestroy
 
 	mu              sync.Mutex
 	writes          map[string]uint64    // successfully created aliases, with the generation at the time of the request
@@ -187,7 +188,7 @@ func (x *player) play() {
 	if p.Replicas {
 		w.TurnOnReplicas()
 	}
-	w.turnOnCopies()
+	x.prepareDestruction(w.turnOnCopies())
 	w.resetTraffic()
 	x.before = w.resourceUsage()
 	w.note("the fault phase begins: %v", p.Kinds)
@@ -214,6 +215,7 @@ func (x *player) play() {
 	time.Sleep(time.Until(begin.Add(p.Length)))
 	x.endFaults()
 	unwatch()
+	x.recoverDestroyed()
 	x.checkRecovery()
 	w.stopReading()
 	_, busy := w.traffic()
@@ -405,6 +407,8 @@ func (x *player) do(e Event) {
 		w.ThawDisk(o.Name)
 	case EvLoseDisk:
 		x.run(e.Do, func() { x.loseDisk(o, e.Span) })
+	case EvDestroy:
+		x.run(e.Do, x.destroy)
 	default:
 		x.doFailoverEvent(o, e)
 	}

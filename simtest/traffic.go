@@ -99,7 +99,8 @@ func (x *player) checkTraffic(length time.Duration, idleRate float64) {
 	for kind, n := range x.r.Faults {
 		switch kind {
 		case EvMail, EvProbe, EvBook, EvFreeBusy, EvUse:
-		case EvFailOver, EvAutoFailover, EvMoveBack, EvRestore, EvLoseDisk, EvRevoke, EvJoin, EvPromote, EvHold: // copies start afresh
+		case EvFailOver, EvAutoFailover, EvMoveBack, EvRestore, EvLoseDisk, EvDestroy, EvRevoke, EvJoin, EvPromote, EvHold:
+			// Copies start afresh.
 			moves, faults = moves+n, faults+n
 		default:
 			faults += n

@@ -250,8 +250,8 @@ func TestAReleaseRunsEveryGroupOnceAndRepeatsOnlyWhatAFixNeeds(t *testing.T) {
 	}
 
 	frozen, _ := os.ReadFile(frozenFile)
-	if !strings.HasSuffix(string(frozen), "800029\n1.6 200000070-200000139 800030-800059 310000030-310000059\n") {
-		t.Errorf("1.6 must have one line with the next 130 seeds:\n%s", frozen)
+	if !strings.HasSuffix(string(frozen), "800029\n1.6 200000070-200000139 800030-800059 310000030-310000059 510000060-510000119\n") {
+		t.Errorf("1.6 must have one line with the next 190 seeds:\n%s", frozen)
 	}
 }
 

@@ -11,8 +11,9 @@ import (
 const frozenFile = ".ci/frozen"
 
 // seedRanges are those of the first frozen release. Each later one continues them. The first range has the features, the
-// second adds changes of membership, and the third has the features with failovers; see "Faults" in simtest/DESIGN.md.
-var seedRanges = []struct{ first, count int }{{200_000_000, 70}, {800_000, 30}, {310_000_000, 30}}
+// second adds changes of membership, the third has the features with failovers, and the fourth destroys a machine of a
+// company with one candidate; see "Faults" in simtest/DESIGN.md.
+var seedRanges = []struct{ first, count int }{{200_000_000, 70}, {800_000, 30}, {310_000_000, 30}, {510_000_000, 60}}
 
 // freeze marks the features of the next release as complete, so that no earlier pass counts for it. A release that is
 // frozen again keeps its seeds, because new ones could hide a failure.

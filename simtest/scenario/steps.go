@@ -52,6 +52,8 @@ func (c *checker) step(i int, s Step) {
 		c.names("step.others", i, s.Others)
 		oneOf(c, "step.way", i, simtest.Feature(s.Way), simtest.Features())
 		oneOf(c, "step.number", i, s.Number, []int{0, 1, 2})
+	case simtest.EvDestroy:
+		c.destruction(i)
 	case simtest.EvKill, simtest.EvCrashAt:
 		if !powerCutWay.MatchString(s.Way) {
 			c.bad("step.way", i, "%q: expected what the disk and the index lose, such as \"2 0\"", s.Way)
@@ -73,6 +75,23 @@ func (c *checker) step(i int, s Step) {
 	}
 	if s.At > c.s.Length {
 		c.bad("step.at", i, "%v is after the end of the scenario at %v", s.At, c.s.Length)
+	}
+}
+
+// destruction checks that the company is one that the run can recover.
+func (c *checker) destruction(i int) {
+	s := c.s
+	var branches Names
+	for _, o := range s.Office {
+		if o.BranchOnly {
+			branches = append(branches, o.Name)
+		}
+	}
+	if len(branches) != len(s.Office)-1 || !s.Replicas || !slices.Contains(branches, s.Backups) {
+		c.bad("step.do", i, "requires a single master candidate, replicas, and backups at a branch")
+	}
+	if slices.ContainsFunc(s.Step[:i], func(earlier Step) bool { return earlier.Do == s.Step[i].Do }) {
+		c.bad("step.do", i, "only one machine can be destroyed")
 	}
 }
 

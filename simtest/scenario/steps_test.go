@@ -24,7 +24,7 @@ func describe(p simtest.Plan) string {
 }
 
 func TestAPrintedPlanIsTheSamePlan(t *testing.T) {
-	for _, first := range []uint64{1, 600, 10_000, 1_000_000, simtest.FirstFeatureSeed} {
+	for _, first := range []uint64{1, 600, 10_000, 1_000_000, simtest.FirstFeatureSeed, 500_000_000} {
 		for seed := first; seed < first+20; seed++ {
 			p := simtest.RandomPlan(seed, 0, 2*time.Minute)
 			s, problems := Parse(Format(p))
@@ -60,6 +60,7 @@ func TestMistakesWithFeaturesAreNamed(t *testing.T) {
 		"[[event]]\nprovider = \"renumber\"\nfor = \"1h\"":       "only with \"drop-sessions\"",
 		"[[office]]\nname = \"cloud\"\nrelay = true\nusers = 2":  "stores nothing",
 		"[[step]]\ndo = \"explode\"":                             "expected a step",
+		"[[step]]\ndo = \"destroy\"\noffices = \"hq\"":           "requires a single master candidate",
 		"[[step]]\ndo = \"stop\"":                                "also requires \"offices\"",
 		"[[step]]\ndo = \"kill\"\noffices = \"hq\"\nway = \"9\"": "such as \"2 0\"",
 	} {
