@@ -8,15 +8,19 @@ import (
 )
 
 // BenchmarkDeliveryBetweenOffices compares the rate at which mail reaches another office with that of the latest release.
-// The two companies take turns, and the result is the ratio of the medians.
 func BenchmarkDeliveryBetweenOffices(b *testing.B) {
 	offices := []string{"hq", "plzen"}
 	before := upWith(b, latestRelease(b).program(b), offices, "--random-ports", "--no-meetings")
 	now := Up(b, offices...)
+	compareDeliveryRates(b, before, now, 6, func(m *Mesh) float64 { return m.measureDeliveryRate(250) })
+}
+
+// compareDeliveryRates has two companies take two turns each in every round, and reports the ratio of their medians.
+func compareDeliveryRates(b *testing.B, before, now *Mesh, rounds int, measure func(*Mesh) float64) {
 	rates := map[*Mesh][]float64{}
 	for b.Loop() {
-		for _, m := range slices.Repeat([]*Mesh{before, now, now, before}, 6) {
-			rates[m] = append(rates[m], m.measureDeliveryRate())
+		for _, m := range slices.Repeat([]*Mesh{before, now, now, before}, rounds) {
+			rates[m] = append(rates[m], measure(m))
 		}
 	}
 
@@ -28,9 +32,9 @@ func BenchmarkDeliveryBetweenOffices(b *testing.B) {
 	b.ReportMetric(median(now)/median(before), "now/release")
 }
 
-// measureDeliveryRate returns the messages per second that eight sessions at hq deliver to plzen.
-func (m *Mesh) measureDeliveryRate() float64 {
-	const sessions, each = 8, 250
+// measureDeliveryRate returns the messages per second that eight sessions at hq deliver to plzen, if each sends that many.
+func (m *Mesh) measureDeliveryRate(each int) float64 {
+	const sessions = 8
 	to := m.User("plzen", 0).Address
 	began := time.Now()
 	var wg sync.WaitGroup
@@ -54,7 +58,7 @@ func (m *Mesh) measureDeliveryRate() float64 {
 
 	for {
 		if s, err := m.Status("hq"); err != nil || s.QueuedMessages == 0 {
-			return sessions * each / time.Since(began).Seconds()
+			return float64(sessions*each) / time.Since(began).Seconds()
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
