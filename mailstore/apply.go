@@ -190,7 +190,9 @@ func (mb *Mailbox) applyExpunge(r *expungeRecord, res *result, b *batch) error {
 			return !ok || f.msgs[i].flags&bitDeleted == 0
 		})
 	}
-	if r.Day != 0 {
+	if r.IsHeld {
+		f.holdDeleted(uids, r.Day, b)
+	} else if r.Day != 0 {
 		if err := f.keepDeleted(uids, r.Day, b); err != nil {
 			return err
 		}

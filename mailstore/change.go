@@ -247,9 +247,11 @@ func (f *Folder) expungeUIDs(ctx context.Context, uids []UID, force bool) ([]UID
 
 // expunge returns the records that remove uids, which stay recoverable unless day is 0. mb.mu is held.
 func (f *Folder) expunge(uids []UID, force bool, day uint32, res *result) (entries []log.Entry, acts []*recordEffect) {
+	isHeld := day != 0 && f.mb.s.isHeld(f.mb.id)
 	for part := range slices.Chunk(uids, perRecord) {
 		entries = append(entries, log.Entry{Kind: log.KindExpunge, Meta: encode(&expungeRecord{
 			Version: recordVersion, Mailbox: f.mb.id, Folder: f.id, ModSeq: f.reserveMod(), UIDs: packUIDs(part), Force: force, Day: day,
+			IsHeld: isHeld,
 		})})
 		acts = append(acts, &recordEffect{folders: [2]*Folder{f}, result: res})
 	}

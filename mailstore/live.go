@@ -22,7 +22,8 @@ func (s *Store) Live(mark func(seq uint64, size int64)) error {
 	s.erased.Lock() // waits for the recoveries that began by an earlier date
 	s.erased.isPending.Store(false)
 	s.erased.Unlock()
-	return s.scanKept(nil, func(key []byte, m *msg) {
+
+	visit := func(key []byte, m *msg) {
 		if key[1] == 'G' {
 			s.erased.isPending.Store(true)
 		}
@@ -30,7 +31,12 @@ func (s *Store) Live(mark func(seq uint64, size int64)) error {
 			mark(m.seq, 0)
 		}
 		mark(m.bodySeq(), m.size)
-	})
+	}
+	err := s.scanKept(nil, visit)
+	for m, since := range s.opt.Held() {
+		err = errors.Join(err, s.scanHeld(m, since, visit))
+	}
+	return err
 }
 
 // scanKept calls visit for the rows of the existing and the recoverable messages of a mailbox, or of all mailboxes for nil. It

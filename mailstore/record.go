@@ -107,6 +107,8 @@ type expungeRecord struct {
 	// Forget holds the keys of deleted messages that can no longer be restored. Folder is then 0,
 	// which does not exist, so older versions skip the record.
 	Forget [][]byte `cbor:"8,keyasint,omitempty"`
+	// IsHeld keeps the rows of expired messages. It is recorded because a replay cannot ask Options.Held.
+	IsHeld bool `cbor:"9,keyasint,omitempty"`
 }
 
 // copyRecord is KindCopy. The nth of UIDs gets the UID First + n in To, even if earlier ones no longer exist.

@@ -43,6 +43,8 @@ type Options struct {
 	KeepDeleted int
 	// MayErase reports whether a recoverable message may be given up early. record is its DeletedMessage.Record. Nil: always.
 	MayErase func(m mesh.MailboxID, record uint64) bool
+	// Held returns the mailboxes whose deleted messages do not expire by themselves, and since when; see held.go. Nil: none.
+	Held func() map[mesh.MailboxID]time.Time
 }
 
 // Store holds the mailboxes of this node. It is safe for concurrent use.
@@ -103,6 +105,9 @@ func New(j *journal.Journal, opt Options) *Store {
 	}
 	if opt.MayErase == nil {
 		opt.MayErase = func(mesh.MailboxID, uint64) bool { return true }
+	}
+	if opt.Held == nil {
+		opt.Held = func() map[mesh.MailboxID]time.Time { return nil }
 	}
 	s := &Store{
 		j: j, opt: opt, stored: func(Stored) {}, changed: func(mesh.MailboxID, Event) {},

@@ -230,3 +230,43 @@ func TestLegalHoldOutlastsThePurgeOfItsUser(t *testing.T) {
 		}
 	})
 }
+
+func TestLegalHoldKeepsExpiredMailUntilItIsCopied(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		s, plzen := &lifecycle{t: t, w: w}, w.Office("plzen")
+		s.must(w.addUser("hq", "anna", "plzen"))
+		w.Until("all offices know Anna", time.Minute, w.Equal)
+		anna := plzen.mailbox("anna@" + Domain)
+		s.file("plzen", "anna", "INBOX", "copied", time.Now(), true)
+		s.putOnHold("anna", apitypes.HoldActive)
+		plzen.Fill(tooFullForAnyCopy)
+		s.file("plzen", "anna", "Drafts", "not-copied", time.Now(), true)
+
+		for day := range 18 { // expiry distrusts a clock that jumps, but counts a day for which the offices were off
+			w.Stop(two...)
+			for _, o := range w.Offices {
+				o.Clock(time.Duration(day+1) * 24 * time.Hour)
+			}
+			w.Start(two...)
+			time.Sleep(10 * time.Second)
+		}
+		s.awaitHoldState("anna", apitypes.HoldIncomplete)
+		s.must(api.ReclaimDisk.Do(Ctx(), s.admin(), apitypes.ReclaimRequest{})) // this compacts the log
+		time.Sleep(time.Minute)
+		if count := s.recoverable("plzen", anna); count != 0 {
+			t.Errorf("Anna can tell that she is on hold, because she can recover %d expired messages", count)
+		}
+
+		s.must(api.MoveMailbox.Do(Ctx(), s.admin(), apitypes.MoveRequest{User: "anna@" + Domain, To: "hq"}))
+		w.Until("Anna has moved", 5*time.Minute, func() bool { return w.homeOf(t, "anna") == "hq" && w.Equal() })
+		plzen.Fill(-1)
+		s.awaitHoldState("anna", apitypes.HoldActive)
+		s.wantExported("anna", "copied", "not-copied")
+
+		box, err := w.Office("hq").process().node.Mail().Mailbox(anna)
+		s.must(err)
+		if left, err := box.Retained(); err != nil || len(left) > 0 {
+			t.Errorf("%d expired messages are left after the copy: %v", len(left), err)
+		}
+	})
+}

@@ -48,7 +48,13 @@ func (x *change) forgetDeleted() error {
 }
 
 // Deleted returns the objects that a user deleted recently and does not have now, most recent first.
-func (s *Store) Deleted(m mesh.MailboxID, kind Kind) (all []Deleted, err error) {
+func (s *Store) Deleted(m mesh.MailboxID, kind Kind) ([]Deleted, error) {
+	all, err := s.Retained(m, kind)
+	return slices.DeleteFunc(all, func(d Deleted) bool { return s.d.TrustedNow().Sub(d.At) > KeptFor }), err
+}
+
+// Retained is like Deleted, but includes the expired objects that are still stored.
+func (s *Store) Retained(m mesh.MailboxID, kind Kind) (all []Deleted, err error) {
 	cs, err := s.Collections(m)
 	if err != nil {
 		return nil, err
@@ -63,7 +69,7 @@ func (s *Store) Deleted(m mesh.MailboxID, kind Kind) (all []Deleted, err error) 
 		}
 	}
 	err = scan(s.d.Rows, in(m).deleted(""), func(_ string, d Deleted) bool {
-		if d.Kind == kind && s.d.TrustedNow().Sub(d.At) <= KeptFor {
+		if d.Kind == kind {
 			all = append(all, d)
 		}
 		return true

@@ -188,7 +188,7 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	if p.Rows, err = d.Rows.AppendNames(nil, d.RowPrefixes(m)...); err != nil {
 		return err
 	}
-	deleted, err := mb.Deleted()
+	deleted, err := mb.Retained()
 	if err != nil {
 		return err
 	}

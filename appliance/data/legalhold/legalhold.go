@@ -27,7 +27,7 @@ var holdsKey = setting.Key[[]hold]{Name: "archive.list.", Codec: setting.JSON[[]
 	Label: setting.Label{Name: "legal holds", IsSecondary: true, IsConfidential: true}}
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(holdsKey)
+var Declared = setting.Declare(holdsKey, sinceRow)
 
 type hold struct {
 	Mailbox mesh.MailboxID `json:"mailbox"`

@@ -82,14 +82,14 @@ func (s *Service) copyMailbox(ctx context.Context, h hold, known *progress) (dam
 		return p.copyCollections(ctx)
 	}
 	err := run(false)
-	if errors.Is(err, errNoSpace) { // deleted items cannot wait for space, because they expire
+	if errors.Is(err, errNoSpace) { // deleted items come first, because their space can be freed once they are copied
 		err = cmp.Or(run(true), err)
 	}
 
 	if now, isLocal := s.termOf(h); !isLocal || now != known.term { // a mailbox that has moved away looks empty
 		return 0, errNotReady
 	}
-	return damaged, err
+	return damaged, cmp.Or(err, mail.ReleaseExpired(ctx, h.Mailbox))
 }
 
 // copyMail lists the mailbox until a round finds nothing new, because a message that is moved during one may be in no listing.
@@ -135,9 +135,10 @@ func (p *pass) copyFolder(ctx context.Context, box *mailstore.Mailbox, name stri
 	return nil
 }
 
-// copyRecoverable reads the store directly, so it includes the messages that an administrator has removed and users cannot recover.
+// copyRecoverable reads the store directly, so it includes the messages that users cannot recover: those that an administrator
+// has removed, and expired ones.
 func (p *pass) copyRecoverable(ctx context.Context, box *mailstore.Mailbox) error {
-	deleted, err := box.Deleted()
+	deleted, err := box.Retained()
 	if err != nil {
 		return err
 	}
@@ -146,8 +147,13 @@ func (p *pass) copyRecoverable(ctx context.Context, box *mailstore.Mailbox) erro
 		info := d.Info
 		info.Record = d.Record()
 		info.Flags = d.SystemFlags()
+		isDamagedInFolder := p.damaged[info.Record]
 		if err := p.copyMessage(ctx, info, archive.Held{Folder: d.Folder, IsDeleted: true}, d.Message); err != nil {
 			return err
+		}
+		if p.damaged[info.Record] && !isDamagedInFolder && d.IsExpired() { // it was compacted before this office knew of the hold
+			delete(p.damaged, info.Record)
+			p.records[info.Record] = true
 		}
 	}
 	return nil
@@ -237,7 +243,7 @@ func (p *pass) copyCollections(ctx context.Context) error {
 	}
 
 	for _, kind := range []calendars.Kind{calendars.Calendar, calendars.Contacts} {
-		deleted, err := store.Deleted(p.mailbox, kind)
+		deleted, err := store.Retained(p.mailbox, kind)
 		if err != nil {
 			return err
 		}

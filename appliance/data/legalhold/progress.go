@@ -163,6 +163,9 @@ func (s *Service) leaving(_ context.Context, office mesh.NodeID) (string, error)
 
 // copyDue is the step of the task. It makes the passes that are due.
 func (s *Service) copyDue(ctx context.Context) (next time.Duration, failure error) {
+	if err := s.saveSince(ctx); err != nil {
+		s.h.Log.Warn("cannot store the start of the oldest legal hold", "err", err)
+	}
 	holds := s.beginTerms()
 	if len(holds) == 0 {
 		return task.UntilWoken, nil

@@ -56,9 +56,10 @@ func MailOptions(now, trustedNow func() time.Time) mailstore.Options {
 
 // Hooks connect the store to the rest of the node.
 type Hooks struct {
-	// Quota, MayErase, Home, FullChanged and Renamed are documented in mailstore.Options.
+	// Quota, MayErase, Held, Home, FullChanged and Renamed are documented in mailstore.Options.
 	Quota       func(mesh.MailboxID) int64
 	MayErase    func(mesh.MailboxID, uint64) bool
+	Held        func() map[mesh.MailboxID]time.Time
 	Home        func(mesh.MailboxID) (mesh.NodeID, uint64)
 	FullChanged func()
 	Renamed     func(ctx context.Context, m mesh.MailboxID, from, to string)
@@ -91,6 +92,7 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	mailOpts.Self, mailOpts.Quota, mailOpts.Home = h.Offices.Self(), hooks.Quota, hooks.Home
 	mailOpts.FullChanged, mailOpts.Renamed = hooks.FullChanged, hooks.Renamed
 	mailOpts.MayErase = hooks.MayErase
+	mailOpts.Held = hooks.Held
 	s.Mail = mailstore.New(s.Journal, mailOpts)
 	defer func() {
 		if err != nil {

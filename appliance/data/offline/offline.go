@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clock"
+	"posthouse/appliance/data/legalhold"
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/restore"
 	"posthouse/appliance/mailflow/archiving"
@@ -122,7 +123,11 @@ func Compact(ctx context.Context, dataDir string) (t journal.Tidied, err error) 
 	if err := guard.Load(o.Rows); err != nil {
 		return t, err
 	}
-	o.trustedNow = guard.Now
+	expiry, err := legalhold.ExpiryTime(o.Rows, guard.Now())
+	if err != nil {
+		return t, fmt.Errorf("read the start of the legal holds: %w", err)
+	}
+	o.trustedNow = func() time.Time { return expiry }
 	if t, err = o.Tidy(ctx, journal.TidyOptions{Force: true}); err != nil {
 		return t, fmt.Errorf("compact the store: %w", err)
 	}
