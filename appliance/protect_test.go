@@ -3,6 +3,7 @@ package appliance
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 
 func TestSkippedStepIsADeclinedProtection(t *testing.T) {
 	c := newConsoleTest(t)
+	c.check(api.ChangeChecklistStep.Do(c.ctx, c.node, apitypes.StepChange{Name: apitypes.StepBackup, Reopen: true}))
 	c.check(api.ChangeChecklistStep.Do(c.ctx, c.node, apitypes.StepChange{Name: apitypes.StepBackup}))
 	choices, err := api.ProtectionChoices.Call(c.ctx, c.node)
 	c.check(err)
@@ -28,6 +30,7 @@ func TestPartProtectTheCompany(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(folder) })
 	c, b := newConsoleTest(t), browsertest.Start(t)
+	c.check(api.ChangeChecklistStep.Do(c.ctx, c.node, apitypes.StepChange{Name: apitypes.StepBackup, Reopen: true}))
 	audit := func(name string) {
 		t.Helper()
 		if dir := os.Getenv("PICTURES"); dir != "" {
@@ -54,7 +57,6 @@ func TestPartProtectTheCompany(t *testing.T) {
 	// The filter fails without rspamd. Alone, that is an error.
 	b.AllowErrors("409")
 	b.Click("#filter [name=on]")
-	b.Click("#archive [name=on]")
 	b.ClickText("button", "Turn on the selected")
 	b.WaitText("[role=alert]", "Not turned on: Spam and virus filter. rspamd is not responding at hq.")
 	audit("protect-failed")
@@ -64,8 +66,11 @@ func TestPartProtectTheCompany(t *testing.T) {
 	b.Click("#filter [name=on]")
 	b.Click("#backups [name=on]")
 	b.Fill("[name=folder]", folder)
+	b.Click("#archive [name=on]")
+	b.Press("Shift+Tab")
+	b.Type("10") // selects the period
 	b.ClickText("button", "Turn on the selected")
-	b.WaitText(".key-sheet pre", "AGE-SECRET-KEY-")
+	key := b.WaitText(".key-sheet pre", "AGE-SECRET-KEY-")
 	b.WaitVisible("#fingerprint")
 	b.WaitText(".key-sheet", "that each office mounts at "+folder)
 	b.WaitText(".key-sheet [role=alert]", "Not turned on: Spam and virus filter.")
@@ -74,7 +79,11 @@ func TestPartProtectTheCompany(t *testing.T) {
 	b.ClickText("button", "Continue")
 	b.WaitText("#backups .pill", "on, but")
 	b.WaitText("#archive .pill", "on and working")
+	b.Fill("#backups [name=key]", regexp.MustCompile(`AGE-SECRET-KEY-[0-9A-Z]{59}`).FindString(key)+"\n")
 	b.WaitGone("[action='/act/protect-key']")
+	if archive, err := api.Archive.Call(c.ctx, c.node); err != nil || archive.Days != 3660 {
+		t.Errorf("the archive keeps mail for %d days (%v)", archive.Days, err)
+	}
 
 	b.ClickText("#filter button", "Decline")
 	b.WaitText("#filter .pill", "off and declined")

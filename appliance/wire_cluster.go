@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/restore"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
@@ -51,7 +52,8 @@ func meshPart(n *Node, announcements membership.Announcements) Part {
 		Disk: n.diskWatch, Internet: &n.sending.Line, Queue: n.queueAdmin, Repairs: n.mailboxes.Repairs, Switchover: n.switchover,
 		Parts:         &n.parts, // a pointer, because the list is still being built
 		Announcements: announcements,
-		FirstSettings: firstSettings, OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin, AnnounceRestart: restartPlans(n).Announce,
+		FirstSettings: firstSettings, Fingerprint: restore.Fingerprint,
+		OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin, AnnounceRestart: restartPlans(n).Announce,
 	})
 	return n.cluster.Members.Part()
 }
@@ -83,15 +85,18 @@ func chooseIdentity(n *Node) error {
 }
 
 // firstSettings implements membership.Deps.FirstSettings.
-func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
-	values := map[string]string{}
+func firstSettings(r apitypes.InitRequest) (values map[string]string, backupKey string, err error) {
+	values = map[string]string{}
 	part.TimeZoneSetting.MustPut(values, r.TimeZone)
 	part.LanguageSetting.MustPut(values, r.Language)
 	login.AdminNetworksSetting.MustPut(values, r.AdminsFrom)
 
-	_, err := apitypes.ParseAdminNetworks(r.AdminsFrom)
-	return values, cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language),
-		protect.PutDefaults(values, r))
+	_, err = apitypes.ParseAdminNetworks(r.AdminsFrom)
+	if err := cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language)); err != nil {
+		return nil, "", err
+	}
+	backupKey, err = protect.PutDefaults(values, r)
+	return values, backupKey, err
 }
 
 // publicationKinds maps each kind of publication to the offices that may read it.

@@ -16,6 +16,8 @@ type quickStartReader struct {
 	*customer
 	manual  string               // the quick start, and the page about the Internet that it leads through
 	console *browsertest.Browser // at hq
+
+	backupKey string // from the setup page
 }
 
 func testQuickStart(c *customer) {
@@ -98,6 +100,7 @@ func (r *quickStartReader) setUpFirstOffice() {
 	b.Fill("[name=password]", customerPassword)
 	b.Fill("[name=again]", customerPassword)
 	r.click(b, "button", "Create")
+	r.backupKey = find(r.t, b.WaitText(".key-sheet pre", "AGE-SECRET-KEY-"), `(AGE-SECRET-KEY-[0-9A-Z]{59})`)
 
 	b.ClickText("a", "Sign in")
 	b.Fill("[name=name]", "anna")
@@ -189,10 +192,14 @@ func (r *quickStartReader) addUser(o *office) {
 func (r *quickStartReader) protect() {
 	b := r.console
 	r.open("Replicas and backups", "Protect the company")
+	b.Fill("#backups [name=key]", r.backupKey)
+	r.click(b, "button", "Confirm the key")
+	b.WaitGone("#backups [name=key]")
+	b.WaitText("#backups .pill", "on")
+	b.Click("#archive [name=on]")
+	b.Press("Shift+Tab")
+	b.Type("10") // selects the period
 	r.click(b, "button", "Turn on the selected")
-	b.WaitText("h1", "Backup key")
-	b.Click("input[type=checkbox]")
-	b.ClickText("button", "Continue")
 	b.WaitText("main", "Nothing is left to decide here")
 	r.savePicture(b, "protect")
 	r.logStep("the company is protected")

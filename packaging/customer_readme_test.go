@@ -154,9 +154,13 @@ var (
 	passwordQuestion = regexp.MustCompile(`(?i)(password|again)[^\n]*: $`)
 	yesNoQuestion    = regexp.MustCompile(`\(yes\b[^\n]*\) $`)
 	defaultQuestion  = regexp.MustCompile(`\[\w+\]: $`)
+	keyQuestion      = regexp.MustCompile(`(?i)backup key[^\n]*: $`)
+	periodQuestion   = regexp.MustCompile(`or forever\) $`)
+	shownKeyPattern  = regexp.MustCompile(`AGE-SECRET-KEY-[0-9A-Z]{59}`)
 )
 
-// runInTerminal runs a command line in a terminal and returns its output. It enters customerPassword, and accepts each proposal.
+// runInTerminal runs a command line in a terminal and returns its output. It enters customerPassword and the backup key, and
+// accepts each proposal.
 func (m *machine) runInTerminal(command string) string {
 	m.t.Helper()
 	cmd := m.command(inTerminal(command)...)
@@ -164,7 +168,7 @@ func (m *machine) runInTerminal(command string) string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	screen := &answeringScreen{keyboard: keyboard}
+	screen := &answeringScreen{keyboard: keyboard, backupKey: &m.backupKey}
 	cmd.Stdout, cmd.Stderr = screen, screen
 	err = cmd.Run()
 	out := strings.ReplaceAll(screen.text.String(), "\r", "")
@@ -176,13 +180,23 @@ func (m *machine) runInTerminal(command string) string {
 
 // answeringScreen collects a command's output, and types an answer whenever it ends with a question.
 type answeringScreen struct {
-	text     strings.Builder
-	keyboard io.Writer
+	text      strings.Builder
+	keyboard  io.Writer
+	backupKey *string
 }
 
 func (s *answeringScreen) Write(b []byte) (n int, err error) {
 	s.text.Write(b)
-	switch text := s.text.String(); {
+	text := s.text.String()
+	if key := shownKeyPattern.FindString(text); key != "" {
+		*s.backupKey = key
+	}
+
+	switch {
+	case keyQuestion.MatchString(text):
+		_, err = io.WriteString(s.keyboard, *s.backupKey+"\n")
+	case periodQuestion.MatchString(text):
+		_, err = io.WriteString(s.keyboard, "10y\n")
 	case yesNoQuestion.MatchString(text):
 		_, err = io.WriteString(s.keyboard, "yes\n")
 	case defaultQuestion.MatchString(text):

@@ -49,7 +49,7 @@ func prepareDisaster(c *customer) *disaster {
 		key:         find(c.t, c.printed, `(AGE-SECRET-KEY-\S+)`),
 		fingerprint: find(c.t, c.printed, `Fingerprint: (\S+)`),
 	}
-	keeper := find(c.t, c.printed, `The backups are at the office (\w+)`)
+	keeper := find(c.t, c.printed, `Location: (\w+)`)
 	d.keeper = c.offices[slices.IndexFunc(c.offices, func(o *office) bool { return o.name == keeper })]
 
 	d.eva = c.setUpClient(c.hq).at(c.elsewhere)

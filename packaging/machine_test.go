@@ -27,6 +27,8 @@ type machine struct {
 	shared string // the directory at /srv/dist
 	boots  int
 	ended  chan struct{} // closed when the current boot has ended
+
+	backupKey string // the last one that its terminal has shown
 }
 
 // waitTimeout bounds operations that take seconds on an idle host.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"posthouse/appliance/admin/protect"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
@@ -67,12 +68,10 @@ whether internal mail is archived, run the command again.`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			r.On = true
 			if keep != "" {
-				k := 0
-				unit := map[byte]int{'d': 1, 'y': 366}[keep[len(keep)-1]]
-				if _, err := fmt.Sscanf(keep[:len(keep)-1]+" ", "%d ", &k); err != nil || unit == 0 || k <= 0 {
+				var ok bool
+				if r.Days, ok = protect.ParseArchivePeriod(keep); !ok {
 					return &ExitError{exUsage, fmt.Errorf("--keep %q: expected years or days, such as 10y or 90d", keep)}
 				}
-				r.Days = k * unit
 			}
 			s, err := api.ChangeArchive.Call(c.Context(), n, r)
 			if err != nil {

@@ -13,7 +13,8 @@ import (
 func (a *app) confirmBackupKey() *cobra.Command {
 	return &cobra.Command{Use: "confirm-key", Short: "Check that your backup key opens new backups", Args: usage(cobra.NoArgs),
 		Long: `Prompts for the backup key and compares it with the one for which backups are encrypted.
-The key is not stored. Run the command at a master candidate.
+The key is not stored. Run the command at a master candidate. An alert remains until each
+new key has been confirmed.
 
 The thief of a master candidate can replace the key. After a theft report, an alert lasts
 until you confirm the key, or create a new one with posthouse backup on --new-key.`,

@@ -46,7 +46,11 @@ func (a *app) init() *cobra.Command {
 	c := &cobra.Command{Use: "init DOMAIN", Short: "Set up a new company with this machine as its first office",
 		Long: `Sets up a new company with the mail domain DOMAIN. This office becomes the master and
 sends the company's mail to the Internet. The administrator also becomes the first user.
-To add more offices afterward, announce each with posthouse office expect.`,
+To add more offices afterward, announce each with posthouse office expect.
+
+Replicas start by themselves when there is a second office. So do backups, with the key that
+the command shows on a terminal. Elsewhere it creates no key, which would reach a log, and
+an alert remains until you turn on or decline backups with posthouse protect.`,
 		Example: "  posthouse init company.com --admin anna", Args: usage(cobra.ExactArgs(1)),
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r.Domain = args[0]
@@ -64,6 +68,7 @@ To add more offices afterward, announce each with posthouse office expect.`,
 					return err
 				}
 			}
+			r.CreatesBackupKey = isTerminal(a.In) && isTerminal(a.Out)
 			got, err := api.Init.Call(c.Context(), n, r)
 			if err != nil {
 				return err
@@ -84,6 +89,13 @@ To add more offices afterward, announce each with posthouse office expect.`,
 					"Before you add an office, change the host name: posthouse office set %s --host HOST\n", got.Host, got.Node)
 			}
 			fmt.Fprintf(a.Out, "Next, open \"Connect to the Internet\" at https://%s/internet\n", got.Host)
+			if got.BackupKey != "" {
+				fmt.Fprintln(a.Out)
+				a.printBackupKey(apitypes.Backup{Key: got.BackupKey, Fingerprint: got.Fingerprint})
+				fmt.Fprintln(a.Out, "When you have stored the key, type it back: posthouse backup confirm-key")
+			} else if !slices.Contains(r.Decline, apitypes.ProtectBackups) {
+				fmt.Fprintln(a.Out, "Backups are off, because their key is shown only on a terminal. To turn them on: posthouse protect")
+			}
 			return awaitHostName(c.Context(), n)
 		})}
 	c.Flags().StringVar(&r.AdminName, "admin", "admin", "name of the first administrator and of the first mailbox")

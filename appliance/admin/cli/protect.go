@@ -22,6 +22,7 @@ type protectRun struct {
 
 	turnOn, decline []string
 	backupTo        string
+	archivePeriod   string
 	isKeyStored     bool
 
 	result protectResult
@@ -54,10 +55,15 @@ for it; --on tries anyway. If one cannot be turned on, the others still are, and
 code is not 0.
 
 New backups come with a key, which is shown only once; with --json, as backup_key. Store
-it off-site, and confirm that with --key-stored.`,
+it off-site, and type it back with posthouse backup confirm-key. A script may use
+--key-stored instead. If nobody has confirmed the key from the company's setup, a script
+gets a new one, even if backups have started by themselves.
+
+--yes and --on keep archived mail forever, unless --archive-keep gives a period.`,
 		Example: `  posthouse protect
   posthouse protect --yes --decline archive
   posthouse protect --on backups --backup-to /mnt/backup
+  posthouse protect --on archive --archive-keep 10y
   posthouse protect --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			r.node = n
@@ -67,12 +73,13 @@ it off-site, and confirm that with --key-stored.`,
 	c.Flags().StringSliceVar(&r.turnOn, "on", nil, "turn on these `protections`, even if declined: filter, replicas, backups, archive")
 	c.Flags().StringSliceVar(&r.decline, "decline", nil, "leave these `protections` off, and do not ask about them again")
 	c.Flags().StringVar(&r.backupTo, "backup-to", "", "store new backups at this `OFFICE|/FOLDER` instead of the proposed office")
-	c.Flags().BoolVar(&r.isKeyStored, "key-stored", false, "confirm that the backup key is stored")
+	c.Flags().StringVar(&r.archivePeriod, "archive-keep", "", "retention `period` of a new archive, such as 10y, 90d or forever")
+	c.Flags().BoolVar(&r.isKeyStored, "key-stored", false, "confirm that the backup key is stored; a terminal asks for the key")
 	return a.listing(c)
 }
 
 func (r *protectRun) run(ctx context.Context) error {
-	if err := r.checkNames(); err != nil {
+	if err := r.checkFlags(); err != nil {
 		return err
 	}
 	if err := r.loadPlan(ctx); err != nil {
@@ -84,7 +91,7 @@ func (r *protectRun) run(ctx context.Context) error {
 	switch {
 	case hasOrders:
 		err = r.obeyFlags(ctx)
-	case isTerminal(r.In) && !r.json:
+	case r.isInteractive():
 		err = r.interview(ctx)
 	default:
 		return r.printPlan()
@@ -102,7 +109,13 @@ func (r *protectRun) run(ctx context.Context) error {
 	return &ExitError{exitCode(r.firstFailure), nil}
 }
 
-func (r *protectRun) checkNames() error {
+// isInteractive reports whether a person runs the command, as opposed to a script.
+func (r *protectRun) isInteractive() bool { return isTerminal(r.In) && !r.json }
+
+func (r *protectRun) checkFlags() error {
+	if _, ok := protect.ParseArchivePeriod(r.archivePeriod); !ok && r.archivePeriod != "" {
+		return &ExitError{exUsage, fmt.Errorf("--archive-keep %q: expected years or days, such as 10y or 90d, or forever", r.archivePeriod)}
+	}
 	for _, name := range slices.Concat(r.turnOn, r.decline) {
 		if err := protect.CheckName(name); err != nil {
 			return err
@@ -129,10 +142,7 @@ func (r *protectRun) planned(name string) apitypes.PlannedProtection {
 // obeyFlags declines first, because a declined protection leaves its disk space to the others.
 func (r *protectRun) obeyFlags(ctx context.Context) error {
 	if r.isKeyStored {
-		if r.planned(apitypes.ProtectBackups).State != apitypes.ProtectionOn {
-			return &ExitError{exUsage, errors.New("backups are off, so there is no key yet; add --key-stored after you have stored it")}
-		}
-		if err := protect.ConfirmKey(ctx, r.node); err != nil {
+		if err := r.confirmKeyStored(ctx); err != nil {
 			return err
 		}
 	}
@@ -150,7 +160,10 @@ func (r *protectRun) obeyFlags(ctx context.Context) error {
 		switch {
 		case slices.Contains(r.turnOn, p.Name):
 			r.enable(ctx, p.Name)
-		case !r.sure || !p.IsUndecided() || slices.Contains(r.decline, p.Name):
+		case !r.sure || slices.Contains(r.decline, p.Name):
+		case p.State == apitypes.ProtectionOn:
+			r.enable(ctx, p.Name) // a script may still need the backup key
+		case !p.IsUndecided():
 		case isBlocked:
 			r.report(p.Name, protect.Refusal(obstacle))
 		default:
@@ -160,9 +173,34 @@ func (r *protectRun) obeyFlags(ctx context.Context) error {
 	return nil
 }
 
+// confirmKeyStored implements --key-stored. A script has received the key itself, so its word is enough.
+func (r *protectRun) confirmKeyStored(ctx context.Context) error {
+	backups := r.planned(apitypes.ProtectBackups)
+	switch {
+	case r.isInteractive() && r.isKeyUnconfirmed():
+		return r.askForKey(ctx)
+	case backups.IsAutomatic:
+		return &ExitError{exUsage, errors.New("backups have not started yet; to confirm their key, run posthouse backup confirm-key")}
+	case backups.State != apitypes.ProtectionOn:
+		return &ExitError{exUsage, errors.New("backups are off, so there is no key yet; add --key-stored after you have stored it")}
+	}
+	return api.ChangeChecklistStep.Do(ctx, r.node, apitypes.StepChange{Name: apitypes.StepBackupKey})
+}
+
+func (r *protectRun) isKeyUnconfirmed() bool {
+	backups := r.planned(apitypes.ProtectBackups)
+	return r.result.IsKeyUnconfirmed || backups.IsAutomatic && backups.IsSetupKeyUnconfirmed
+}
+
 // enable turns on a protection, and prints a new backup key at once.
 func (r *protectRun) enable(ctx context.Context, name string) {
-	sheet, err := protect.TurnOn(ctx, r.node, name, r.result.BackupTo)
+	o := protect.Options{BackupTo: r.result.BackupTo, NeedsKey: !r.isInteractive()}
+	if r.planned(name).State == apitypes.ProtectionOn { // the plan then has the present location
+		o.BackupTo = cmp.Or(r.backupTo, o.BackupTo)
+	}
+	o.ArchiveDays, _ = protect.ParseArchivePeriod(r.archivePeriod) // no period is the same as forever
+
+	sheet, err := protect.TurnOn(ctx, r.node, name, o)
 	r.report(name, err)
 	if sheet.Key == "" {
 		return
@@ -189,8 +227,8 @@ func (r *protectRun) report(name string, err error) {
 
 // interview asks about each undecided protection, and about a backup key that is not known to be stored.
 func (r *protectRun) interview(ctx context.Context) error {
-	if r.result.IsKeyUnconfirmed {
-		if err := r.askAboutKey(ctx); err != nil {
+	if r.isKeyUnconfirmed() {
+		if err := r.askForKey(ctx); err != nil {
 			return err
 		}
 	}
@@ -215,6 +253,11 @@ func (r *protectRun) askAbout(ctx context.Context, name string) error {
 	case answer == "no":
 		r.report(name, api.DeclineProtection.Do(ctx, r.node, apitypes.ProtectionRefusal{Name: name}))
 		return r.loadPlan(ctx) // the others have more room now
+	case name == apitypes.ProtectArchive:
+		if err := r.askArchivePeriod(); err != nil {
+			return err
+		}
+		fallthrough
 	case name != apitypes.ProtectBackups:
 		r.enable(ctx, name)
 		return nil
@@ -225,7 +268,7 @@ func (r *protectRun) askAbout(ctx context.Context, name string) error {
 	}
 	r.enable(ctx, name)
 	if r.result.BackupKey != "" {
-		if err := r.askAboutKey(ctx); err != nil {
+		if err := r.askForKey(ctx); err != nil {
 			return err
 		}
 	}
@@ -256,12 +299,32 @@ func (r *protectRun) askBackupLocation(ctx context.Context) error {
 	}
 }
 
-func (r *protectRun) askAboutKey(ctx context.Context) error {
-	answer, err := r.choose("Have you printed or saved the backup key? (yes, or later)", "yes", "later", "no")
-	if err != nil || answer != "yes" {
-		return err
+// askArchivePeriod asks until it has a valid period. It proposes none, because nothing can be erased from the archive earlier.
+func (r *protectRun) askArchivePeriod() error {
+	for {
+		if _, ok := protect.ParseArchivePeriod(r.archivePeriod); ok {
+			return nil
+		}
+		typed, err := r.ask("Keep archived mail for how long? (such as 10y or 90d, or forever) ")
+		if err != nil {
+			return err
+		}
+		r.archivePeriod = strings.ToLower(strings.TrimSpace(typed))
 	}
-	return protect.ConfirmKey(ctx, r.node)
+}
+
+// askForKey asks until the administrator types the backup key back, or nothing.
+func (r *protectRun) askForKey(ctx context.Context) error {
+	for {
+		typed, err := r.secret("Type the backup key from its sheet, or press Enter to do that later: ")
+		if err != nil || strings.TrimSpace(typed) == "" {
+			return err
+		}
+		if err = api.ConfirmBackupKey.Do(ctx, r.node, apitypes.BackupKeyConfirmation{Key: typed}); err == nil {
+			return nil
+		}
+		fmt.Fprintln(r.Err, multiline(err.Error()))
+	}
 }
 
 // choose asks until the answer is one of the given words, or the first letter of one.

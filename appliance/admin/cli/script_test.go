@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -48,7 +49,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 			"accounted": accounted, "until": until, "as": as, "asks": asks, "interact": interact, "press": press, "judge": judge,
 			"disk": disk, "signin": signInAsUser, "provider": startProvider, "ssosignin": signInThroughProvider,
 			"holdimap": holdIMAP, "phone": addPhone(t), "damage": damageLog,
-			"oldserver": startOldServer, "inbox": changeInbox, "monitor": startMonitor,
+			"oldserver": startOldServer, "inbox": changeInbox, "monitor": startMonitor, "terminal": runOnTerminal,
 		},
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("NO_COLOR", "1")
@@ -97,6 +98,25 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	barrier(ts)
 	checkAudit(ts, start)
+}
+
+// runOnTerminal implements "terminal ARGS...": it runs a command that asks nothing, with a terminal as its input and output.
+func runOnTerminal(ts *testscript.TestScript, _ bool, args []string) {
+	terminal, person := openTerminal(ts)
+	defer person.Close()
+	shown := make(chan []byte)
+	go func() {
+		text, _ := io.ReadAll(person) // it fails when the terminal is closed
+		shown <- text
+	}()
+
+	code := Main(context.Background(), "1.2.3", append(args, "--socket", ts.Getenv("POSTHOUSE_SOCKET")),
+		Streams{In: terminal, Out: terminal, Err: terminal})
+	terminal.Close()
+	ts.Stdout().Write(<-shown)
+	if code != 0 {
+		ts.Fatalf("the command exited with %d", code)
+	}
 }
 
 // await NAME STATE [WORD] waits until the node says that it is in that state,

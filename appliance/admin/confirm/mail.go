@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup"
 )
 
 // ChangeArchive returns the confirmation for api.ChangeArchive. Confirmation is required if less
@@ -83,6 +84,10 @@ func (b *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) api
 			WithAction("Create new key")
 		q.IsIrreversible = true
 		return q
+	case backup.IsSetupKeyUnconfirmed(b.h.Company.State()):
+		return apitypes.Confirmf("Nobody has confirmed the backup key from the company's setup, so a new key will replace it, " +
+			"and all mail will be backed up again. To keep that key, cancel and confirm it first: posthouse backup confirm-key.").
+			WithAction("Create new key")
 	}
 	return apitypes.Confirmation{}
 }

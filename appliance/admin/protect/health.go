@@ -79,7 +79,7 @@ func (p *assessment) checkHealth(reported statuses, offices []office, isKeyUncon
 		p.checkFilter(reported.filter)
 		unreachable = reported.filter.Unreachable
 	case apitypes.ProtectReplicas:
-		unreachable = p.checkReplicas(reported.replicas, offices)
+		unreachable = p.checkReplicas(reported.replicas, offices, reported.backups.On)
 	case apitypes.ProtectBackups:
 		p.checkBackups(reported.backups, now)
 		p.checkBackupStorage(reported.backups.Bucket, reported.copies, isKeyUnconfirmed)
@@ -100,6 +100,9 @@ func (p *assessment) checkHealth(reported statuses, offices []office, isKeyUncon
 // checkAlerts covers what a status does not show, such as damaged files that a drill has found.
 func (p *assessment) checkAlerts(conditions []alerts.Condition) {
 	for _, c := range conditions {
+		if c.Name == alerts.BackupKeyUnstored { // checkBackupStorage has reported it
+			continue
+		}
 		if strings.HasPrefix(c.Name, alertPrefixes[p.Name]) && c.SeverityName != alerts.SeverityNotice.String() {
 			p.lower(apitypes.ProtectionFailing, findingf("%v", c.TextPhrase()).WithNext("%v", c.NextPhrase()))
 		}
@@ -127,7 +130,7 @@ func (p *assessment) checkFilter(filter apitypes.CompanyFilter) {
 }
 
 // checkReplicas returns the offices that did not report on their replicas.
-func (p *assessment) checkReplicas(list apitypes.Replicas, offices []office) (unreachable []string) {
+func (p *assessment) checkReplicas(list apitypes.Replicas, offices []office, hasBackups bool) (unreachable []string) {
 	if p.IsUnavailable {
 		p.lower(apitypes.ProtectionStarting, findingf("Replicas need a second office."))
 		return nil
@@ -139,7 +142,11 @@ func (p *assessment) checkReplicas(list apitypes.Replicas, offices []office) (un
 		case o.State == apitypes.ReplicasHomeDown, o.State == apitypes.ReplicasUnknown:
 			unreachable = append(unreachable, o.Office)
 		case o.State == apitypes.ReplicasUnplaced && !hasOtherCandidate(offices, o.Office):
-			p.lower(apitypes.ProtectionPartial, onlyCandidate(o.Office))
+			if hasBackups {
+				p.note(onlyCandidate(o.Office))
+			} else {
+				p.lower(apitypes.ProtectionPartial, onlyCandidate(o.Office))
+			}
 		case o.State == apitypes.ReplicasCopying && o.Error == "":
 			p.lower(apitypes.ProtectionStarting, findingf("The first copy of the mailboxes at the office %s is not complete yet.", o.Office))
 		default:
@@ -190,7 +197,7 @@ func (p *assessment) checkBackupStorage(bucket *apitypes.BucketStatus, copies ap
 	}
 	if isKeyUnconfirmed {
 		p.lower(apitypes.ProtectionPartial, findingf("Nobody has confirmed that the backup key is stored. Nothing can be restored without it.").
-			WithNext("If you have the key, run: posthouse protect --key-stored. To replace a lost key, run posthouse backup on with --new-key."))
+			WithNext("Enter the key from its sheet: posthouse backup confirm-key. To replace a lost key, run posthouse backup on with --new-key."))
 	}
 }
 

@@ -29,6 +29,8 @@ func TestOnlyAVerifiedProtectionIsWorking(t *testing.T) {
 	alert := func(name, severity string) statuses {
 		return statuses{node: apitypes.Status{Conditions: []alerts.Condition{{Name: name, SeverityName: severity, Text: "The alert."}}}}
 	}
+	onlyCandidateWithBackups := replicas("hq", apitypes.ReplicasUnplaced)
+	onlyCandidateWithBackups.backups.On = true
 
 	for i, tc := range []struct {
 		name         string
@@ -54,6 +56,8 @@ func TestOnlyAVerifiedProtectionIsWorking(t *testing.T) {
 		{"backups", statuses{backups: apitypes.Backup{Bucket: &apitypes.BucketStatus{Error: "403"}}}, "failing", "bucket"},
 		{"backups", statuses{copies: apitypes.Protection{Offices: []apitypes.OfficeProtection{{IsBackupLocal: true}}}}, "partial", "own machine"},
 		{"backups", alert(alerts.BackupDamaged, "warning"), "failing", "!The alert."},
+		{"backups", alert(alerts.BackupKeyUnstored, "warning"), "working", ""},
+		{"replicas", onlyCandidateWithBackups, "working", "only master candidate"},
 		{"archive", alert(alerts.BackupDamaged, "warning"), "working", ""},
 		{"replicas", alert(alerts.ReplicaUnplaced, "notice"), "working", ""},
 		{"archive", archive(apitypes.OfficeArchive{Waiting: 1, Until: now}), "working", ""},

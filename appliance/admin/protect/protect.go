@@ -3,12 +3,15 @@
 //
 // It stores none of their settings. The admin console and the command line call TurnOn, which uses each feature's own
 // operation. A declined protection is a skipped step of the "Getting started" checklist.
+//
+// A new company has replicas and backups unless it declines them. The master starts its backups when an office can store them.
 package protect
 
 import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/alerts"
@@ -18,8 +21,11 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
+	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // Deps holds the dependencies of a Service.
@@ -34,18 +40,24 @@ type Deps struct {
 	StepMark func(step string) setting.Key[string]
 	// Usage returns the disk usage of the offices that respond.
 	Usage func(context.Context) (map[mesh.NodeID]replicas.Usage, error)
+	// StartBackups is backup.Backups.StartWaiting.
+	StartBackups func(ctx context.Context, office string) error
 }
 
 // Service reports on the recommended protections. It is safe for concurrent use.
 type Service struct {
 	h part.Host
 	d Deps
+
+	wake         task.Signal
+	blockedSince time.Time                        // only startBackups uses it
+	obstacle     atomic.Pointer[apitypes.Finding] // why backups have not started, or nil
 }
 
 // New returns the Service of this node. It starts no goroutines.
 func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d} }
 
-// Part returns the operations, and the notice that the filter is off.
+// Part returns the operations, the alerts about undecided protections, and the task that starts backups.
 func (s *Service) Part() part.Part {
 	return part.Part{
 		Name: "protect",
@@ -55,6 +67,13 @@ func (s *Service) Part() part.Part {
 			api.DeclineProtection.Handle(api.NoResult(s.decline)),
 		},
 		Conditions: s.conditions,
+		Tasks:      []task.Task{{Name: "automatic start of backups", AtMaster: true, Wake: &s.wake, Step: s.startBackups}},
+		OnPeerUp:   func(mesh.NodeID) { s.wake.Notify() },
+		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Values|domain.Nodes) != 0 {
+				s.wake.Notify()
+			}
+		},
 	}
 }
 
@@ -69,7 +88,7 @@ func Purpose(name string) *phrase.Message {
 		return phrase.New("Makes an encrypted backup of each office every night, and keeps earlier days as restore points. " +
 			"You get a backup key, which you must store.")
 	}
-	return phrase.New("Keeps every new message for audits, even if users delete it, until you set a retention period.")
+	return phrase.New("Keeps every new message for audits, even if users delete it, for the period that you choose.")
 }
 
 // Status returns the label for a protection's state and health.
@@ -77,8 +96,12 @@ func Status(p apitypes.PlannedProtection) *phrase.Message {
 	switch {
 	case p.State == apitypes.ProtectionDeclined:
 		return phrase.New("off and declined")
+	case p.IsAutomatic:
+		return phrase.New("off until another office can store them")
 	case p.State != apitypes.ProtectionOn:
 		return phrase.New("off")
+	case p.IsUnavailable:
+		return phrase.New("on, and waiting for a second office")
 	case p.Health == apitypes.ProtectionWorking:
 		return phrase.New("on and working")
 	case p.Health == apitypes.ProtectionPartial:
@@ -113,6 +136,8 @@ func (s *Service) choice(name string) apitypes.ProtectionChoice {
 		c.IsUnavailable = len(placement.Offices(state)) < 2
 	case apitypes.ProtectBackups:
 		isOn = s.d.BackupKey() != ""
+		c.IsAutomatic = backup.IsWaiting(state)
+		c.IsSetupKeyUnconfirmed = backup.IsSetupKeyUnconfirmed(state)
 	case apitypes.ProtectArchive:
 		isOn = s.d.IsArchiveOn()
 	}
@@ -153,6 +178,9 @@ func (s *Service) decline(ctx context.Context, r apitypes.ProtectionRefusal) err
 	case apitypes.ProtectionDeclined:
 		return nil
 	case apitypes.ProtectionOn:
+		if r.Name == apitypes.ProtectReplicas && !hasPlacedReplicas(s.h.Company.State()) { // on by default, and nothing is deleted
+			return api.ChangeReplicas.Do(ctx, s.d.API(), apitypes.ReplicasChange{})
+		}
 		return apitypes.Errorf(apitypes.Conflict, "protect.on", "A protection that is on cannot be declined.").WithNext("Turn it off first.")
 	}
 
@@ -170,12 +198,21 @@ func (s *Service) decline(ctx context.Context, r apitypes.ProtectionRefusal) err
 	return s.h.Company.RecordAudit(ctx, "Declined archiving")
 }
 
-// conditions reports an undecided filter at the offices where an administrator can decide.
+func hasPlacedReplicas(state *domain.Machine) bool {
+	return slices.ContainsFunc(state.Nodes(), func(x *domain.Node) bool { return replicas.PlacementOf(state, x.ID).Office != 0 })
+}
+
+// conditions reports the undecided protections at the offices where an administrator can decide.
 func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 	canDecide := s.h.Lifecycle.CheckStarted() == nil && s.h.Company.State().Founded() && s.h.Company.CheckCanAdminister() == nil
-	if canDecide && s.choice(apitypes.ProtectFilter).IsUndecided() {
+	if !canDecide {
+		return
+	}
+
+	if s.choice(apitypes.ProtectFilter).IsUndecided() {
 		add(alerts.Noticef(alerts.FilterOff, "", "Mail is not checked for spam or viruses, because the filter is off.").
 			WithNext("To turn it on or decline it, run: posthouse protect.").
 			WithSince(now))
 	}
+	s.defaultConditions(func(c alerts.Condition) { add(c.WithSince(now)) })
 }

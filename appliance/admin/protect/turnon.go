@@ -2,22 +2,39 @@ package protect
 
 import (
 	"context"
+	"strconv"
+	"strings"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 )
 
+// Options holds the choices that protections need.
+type Options struct {
+	// BackupTo is the office or folder for backups.
+	BackupTo string
+	// ArchiveDays is the archive's retention period, or 0 for none.
+	ArchiveDays int
+	// NeedsKey replaces an unconfirmed key from the company's setup even if backups have already started with it.
+	NeedsKey bool
+}
+
 // TurnOn turns on a protection through its own operation. It leaves one that is already on alone, so that the feature's other
-// settings stay. backupTo is the office or folder for backups.
+// settings stay.
 //
 // The result has a Key if backups got a new one. It is returned only this once, so the caller must show the key sheet.
-func TurnOn(ctx context.Context, node *api.Client, name, backupTo string) (sheet apitypes.Backup, err error) {
+func TurnOn(ctx context.Context, node *api.Client, name string, o Options) (sheet apitypes.Backup, err error) {
 	if err := CheckName(name); err != nil {
 		return sheet, err
 	}
 	choices, err := api.ProtectionChoices.Call(ctx, node)
-	if err != nil || choices.Of(name).State == apitypes.ProtectionOn {
+	if err != nil {
 		return sheet, err
+	}
+	choice := choices.Of(name)
+	replacesKey := o.NeedsKey && choice.IsSetupKeyUnconfirmed
+	if choice.State == apitypes.ProtectionOn && !replacesKey {
+		return sheet, nil
 	}
 
 	switch name {
@@ -26,25 +43,23 @@ func TurnOn(ctx context.Context, node *api.Client, name, backupTo string) (sheet
 	case apitypes.ProtectReplicas:
 		return sheet, api.ChangeReplicas.Do(ctx, node, apitypes.ReplicasChange{On: true})
 	case apitypes.ProtectArchive:
-		return sheet, api.ChangeArchive.Do(ctx, node, apitypes.ArchiveChange{On: true})
+		return sheet, api.ChangeArchive.Do(ctx, node, apitypes.ArchiveChange{On: true, Days: o.ArchiveDays})
 	}
-	return turnOnBackups(ctx, node, backupTo)
-}
-
-func turnOnBackups(ctx context.Context, node *api.Client, to string) (sheet apitypes.Backup, err error) {
-	if to == "" { // the operation would take that for "off"
+	if o.BackupTo == "" { // the operation would take that for "off"
 		return sheet, Refusal(noBackupLocation())
 	}
-	before, err := api.Backup.Call(ctx, node)
-	if err != nil {
-		return sheet, err
-	}
+	return api.ChangeBackup.Call(ctx, node, apitypes.BackupChange{To: o.BackupTo})
+}
 
-	change := apitypes.BackupChange{To: to}
-	if before.KeyMark == "" { // a company that has had backups has chosen its restore points
-		change.Keep = new(apitypes.ProposedRetention())
+// ParseArchivePeriod returns the days in a period such as "10y" or "90d", or 0 for "forever".
+func ParseArchivePeriod(text string) (days int, ok bool) {
+	if text == "forever" {
+		return 0, true
 	}
-	return api.ChangeBackup.Call(ctx, node, change)
+	number := strings.TrimRight(text, "dy")
+	count, err := strconv.ParseUint(number, 10, 16)
+	days = int(count) * map[string]int{"d": 1, "y": 366}[text[len(number):]]
+	return days, err == nil && days > 0
 }
 
 // Find returns the protection with the given name, or the zero value.
@@ -60,9 +75,4 @@ func Find(plan apitypes.ProtectionPlan, name string) apitypes.PlannedProtection 
 // Refusal returns the error for a protection that stays off because of a failed finding.
 func Refusal(obstacle apitypes.Finding) error {
 	return apitypes.Errorf(apitypes.Conflict, "protect.obstacle", "%v", obstacle.TextPhrase()).WithNext("%v", obstacle.NextPhrase())
-}
-
-// ConfirmKey records that an administrator has stored the current backup key.
-func ConfirmKey(ctx context.Context, node *api.Client) error {
-	return api.ChangeChecklistStep.Do(ctx, node, apitypes.StepChange{Name: apitypes.StepBackupKey})
 }

@@ -17,8 +17,10 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/admin/protect"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
@@ -88,9 +90,22 @@ type founded struct {
 	apitypes.InitResult
 	MailboxPassword string // password of the first mailbox
 	at              time.Time
+	sheet           atomic.Pointer[protect.KeySheet]
 }
 
-// lastPage limits how long the last page can be reloaded, because it shows a password.
+// newFounded moves the backup key from the result to the sheet, which is dropped with the last page: no office may keep that key.
+func newFounded(l *i18n.Language, result apitypes.InitResult, mailboxPassword string) *founded {
+	x := &founded{InitResult: result, MailboxPassword: mailboxPassword, at: time.Now()}
+	x.BackupKey = ""
+	x.sheet.Store(protect.NewKeySheet(l, result.Domain, apitypes.Backup{Key: result.BackupKey, Fingerprint: result.Fingerprint}, x.at))
+	time.AfterFunc(lastPage, func() { x.sheet.Store(nil) })
+	return x
+}
+
+// KeySheet returns the sheet of the backup key, or nil once the last page has expired.
+func (x *founded) KeySheet() *protect.KeySheet { return x.sheet.Load() }
+
+// lastPage limits how long the last page can be reloaded, because it shows a password and the backup key.
 const lastPage = time.Hour
 
 // New parses the page templates and returns a Wizard.
@@ -279,12 +294,12 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 	mailbox = mailbox[:4] + "-" + mailbox[4:8] + "-" + mailbox[8:12] + "-" + mailbox[12:16]
 	got, err := s.d.Node.Init(r.Context(), apitypes.InitRequest{Domain: f["domain"], ClientName: f["client"], AdminName: f["admin"],
 		AdminPassword: password, MailPassword: mailbox, TimeZone: f["zone"], AdminsFrom: from,
-		Language: i18n.FromRequest(r).Code, DisplayName: f["shown"], AdminFullName: f["full-name"]})
+		Language: i18n.FromRequest(r).Code, DisplayName: f["shown"], AdminFullName: f["full-name"], CreatesBackupKey: true})
 	if err != nil {
 		s.foundForm(w, r, err)
 		return
 	}
-	s.Access.found.Store(&founded{InitResult: got, MailboxPassword: mailbox, at: time.Now()})
+	s.Access.found.Store(newFounded(i18n.FromRequest(r), got, mailbox))
 	http.Redirect(w, r, Path+"/done", http.StatusSeeOther)
 }
 

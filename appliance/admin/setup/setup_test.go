@@ -36,7 +36,7 @@ func (n *node) Init(_ context.Context, r apitypes.InitRequest) (apitypes.InitRes
 		return apitypes.InitResult{}, n.fail
 	}
 	n.asked, n.member = append(n.asked, r), true
-	return apitypes.InitResult{Domain: r.Domain, Admin: r.AdminName}, nil
+	return apitypes.InitResult{Domain: r.Domain, Admin: r.AdminName, BackupKey: "AGE-SECRET-KEY-1", Fingerprint: "7XKQ-2M9D"}, nil
 }
 
 func (n *node) ProbeJoinAddress(context.Context, string) (apitypes.JoinEndpoint, error) {
@@ -178,9 +178,14 @@ func TestTheFirstOffice(t *testing.T) {
 		t.Errorf("nobody can open the mailbox that gets the alarms: %q\n%s", r.MailPassword, page)
 	}
 	if diff := cmp.Diff([]any{apitypes.InitRequest{Domain: "company.test", AdminName: "anna", AdminPassword: "correct horse",
-		MailPassword: r.MailPassword, TimeZone: "Europe/Prague", Language: "en", AdminFullName: "Anna Nováková"}},
+		MailPassword: r.MailPassword, TimeZone: "Europe/Prague", Language: "en", AdminFullName: "Anna Nováková", CreatesBackupKey: true}},
 		b.node.asked); diff != "" {
 		t.Error(diff)
+	}
+	for _, want := range []string{"<pre>AGE-SECRET-KEY-1</pre>", ">7XKQ-2M9D<", "The backups will be at another office"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the key sheet lacks %s:\n%s", want, page)
+		}
 	}
 	// It is over: the pages are the node's own, and a stranger who has the code sees no password.
 	if _, page := b.get("/"); !strings.Contains(page, "the node's pages") {

@@ -18,8 +18,8 @@ type firstStep struct {
 	Title, Text  string
 	Button, Link string
 	SkipLabel    string // label of the button that skips the step
-	// ConfirmLabel is the label of the button that marks the step as done. It is set for steps that
-	// Posthouse cannot verify automatically.
+	// ConfirmLabel is the label of the button that leads to the step's confirmation. It is set for steps that
+	// cannot be skipped.
 	ConfirmLabel string
 }
 
@@ -61,8 +61,8 @@ var stepTexts = map[string]firstStep{
 		Text:   "With an entry in each office's local DNS, its users keep their mail while its line is cut.",
 		Button: "Show the entries", Link: localDNSPath},
 	apitypes.StepBackupKey: {Title: "Store the backup key safely",
-		Text:         "The key was shown when backups were turned on. Backups cannot be restored without it.",
-		ConfirmLabel: "I have the key", Button: "Replace lost key…", Link: "/backups"},
+		Text:         "Type the key back from its sheet. Backups cannot be restored without it.",
+		ConfirmLabel: "Confirm the key", Button: "Replace lost key…", Link: "/backups"},
 	apitypes.StepReplicas: {Title: "Keep a current copy at another office",
 		Text:   "With replicas, the users of a lost office continue working at another one.",
 		Button: "Set up replicas", Link: replicasPath},
@@ -143,7 +143,7 @@ func (s *Server) putAside(ctx context.Context, r *http.Request) (done, error) {
 	case c.Name == apitypes.StepFinalImport:
 		d.Message = l.T("Step completed. Keep the old server running for a few more days, because some mail may still arrive there.")
 	case c.Name == apitypes.StepBackupKey:
-		d.Message = l.T("Step completed. You will need the key to restore an office from its backup.")
+		return done{Back: protectPath, Message: l.T("Type the backup key from its sheet.")}, nil
 	case c.Reopen:
 		d.Message = l.T("“%s” is back on the checklist.", l.T(stepTexts[c.Name].Title))
 	}

@@ -59,6 +59,9 @@ type protectBody struct {
 	IsDecided        bool
 }
 
+// ArchiveYears returns the retention periods that the page offers.
+func (protectBody) ArchiveYears() []int { return []int{1, 3, 5, 7, 10} }
+
 func (s *Server) protectPage(ctx context.Context, x *frame, r *http.Request) error {
 	x.Page = "protect"
 	x.Command = "posthouse protect"
@@ -78,8 +81,9 @@ func (s *Server) protectPage(ctx context.Context, x *frame, r *http.Request) err
 			Status:            protect.Status(p),
 			Purpose:           protect.Purpose(p.Name),
 			CanTurnOn:         p.State != apitypes.ProtectionOn && !p.IsUnavailable,
-			IsSelected:        p.IsUndecided() && !isBlocked,
+			IsSelected:        p.IsUndecided() && !isBlocked && p.Name != apitypes.ProtectArchive, // that needs a period
 		}
+		body.IsKeyUnconfirmed = body.IsKeyUnconfirmed || p.IsAutomatic && p.IsSetupKeyUnconfirmed
 		body.Cards = append(body.Cards, card)
 		body.CanTurnOn = body.CanTurnOn || card.CanTurnOn
 		body.IsDecided = body.IsDecided && !p.IsUndecided()
@@ -100,6 +104,10 @@ func (s *Server) turnOnProtections(ctx context.Context, r *http.Request) (done, 
 	if !slices.ContainsFunc(selected, func(name string) bool { return protect.CheckName(name) == nil }) {
 		return d, apitypes.Errorf(apitypes.Usage, "protect.none", "Select at least one protection.")
 	}
+	archiveDays, hasPeriod := protect.ParseArchivePeriod(r.PostFormValue("period"))
+	if slices.Contains(selected, apitypes.ProtectArchive) && !hasPeriod {
+		return d, apitypes.Errorf(apitypes.Usage, "protect.period", "Choose how long the archive keeps mail.")
+	}
 
 	var backups apitypes.Backup
 	var turnedOn, failures []string
@@ -112,7 +120,7 @@ func (s *Server) turnOnProtections(ctx context.Context, r *http.Request) (done, 
 		if name == apitypes.ProtectBackups {
 			backups, err = s.turnOnBackups(ctx, r, cmp.Or(folder, r.PostFormValue("to")), &d)
 		} else {
-			_, err = protect.TurnOn(ctx, s.node, name, "")
+			_, err = protect.TurnOn(ctx, s.node, name, protect.Options{ArchiveDays: archiveDays})
 		}
 
 		title := l.T(string(protectionPlaces[name].Title))
@@ -135,7 +143,7 @@ func (s *Server) turnOnProtections(ctx context.Context, r *http.Request) (done, 
 	if backups.Key == "" {
 		return d, nil
 	}
-	sheet := s.backupKey(r, backups, "/act/protect-key")
+	sheet := s.backupKey(r, backups, "")
 	sheet.Warning = d.Warning
 	return d, sheet
 }
@@ -153,15 +161,15 @@ func (s *Server) turnOnBackups(ctx context.Context, r *http.Request, to string, 
 			return sheet, protect.Refusal(obstacle)
 		}
 	}
-	return protect.TurnOn(ctx, s.node, apitypes.ProtectBackups, to)
+	return protect.TurnOn(ctx, s.node, apitypes.ProtectBackups, protect.Options{BackupTo: to})
 }
 
 func (s *Server) declineProtection(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: protectPath}, api.DeclineProtection.Do(ctx, s.node, apitypes.ProtectionRefusal{Name: r.PostFormValue("name")})
 }
 
-func (s *Server) confirmBackupKey(ctx context.Context, _ *http.Request) (done, error) {
-	return done{Back: protectPath}, protect.ConfirmKey(ctx, s.node)
+func (s *Server) confirmBackupKey(ctx context.Context, r *http.Request) (done, error) {
+	return done{Back: protectPath}, api.ConfirmBackupKey.Do(ctx, s.node, apitypes.BackupKeyConfirmation{Key: r.PostFormValue("key")})
 }
 
 // undecidedProtections returns the titles of the protections that are neither on nor declined, for the template

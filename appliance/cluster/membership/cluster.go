@@ -158,8 +158,11 @@ type Deps struct {
 		Inherit(*part.Succession) error
 	}
 
-	// FirstSettings validates the settings of a new company and returns them as domain.Settings.Values.
-	FirstSettings func(apitypes.InitRequest) (map[string]string, error)
+	// FirstSettings validates the settings of a new company and returns them as domain.Settings.Values, with the secret half
+	// of the backup key if it has created one.
+	FirstSettings func(apitypes.InitRequest) (values map[string]string, backupKey string, err error)
+	// Fingerprint returns the code for the key sheet; see restore.Fingerprint.
+	Fingerprint func(*domain.Machine) string
 	// OnIndirectRoute is called when a node becomes reachable through a third one.
 	OnIndirectRoute func(mesh.NodeID)
 	// Restart replaces the node with a new one that has the intent, which may be empty, as Members.Resumed.

@@ -43,7 +43,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err != nil {
 		return apitypes.InitResult{}, err
 	}
-	settings, err := cl.d.FirstSettings(r)
+	settings, backupKey, err := cl.d.FirstSettings(r)
 	if err != nil {
 		return apitypes.InitResult{}, err
 	}
@@ -135,8 +135,13 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		cl.Log.Warn("could not issue the certificate for mail clients", "err", err)
 	}
 	cl.Log.Info("mesh created", "domain", r.Domain)
-	return apitypes.InitResult{Node: cl.Config.Name, Host: host, Domain: r.Domain, Admin: first.Name, User: address,
-		ClientName: cl.state.Settings().ClientName, CA: string(cl.state.Authority()), LocalURL: ms.localURL()}, nil
+	out := apitypes.InitResult{Node: cl.Config.Name, Host: host, Domain: r.Domain, Admin: first.Name, User: address,
+		ClientName: cl.state.Settings().ClientName, CA: string(cl.state.Authority()), LocalURL: ms.localURL()}
+	if backupKey != "" {
+		out.BackupKey = backupKey
+		out.Fingerprint = cl.d.Fingerprint(cl.state)
+	}
+	return out, nil
 }
 
 // localURL returns the admin console's URL by this machine's IP address, or "".

@@ -45,6 +45,16 @@ const (
 	MailboxOwnerless = "disk.ownerless"
 )
 
+// Copies that a company has unless it declines them. Package admin/protect raises these alerts.
+const (
+	// ReplicasUndecided reports that replicas are off in a company with several offices, and that no administrator has declined them.
+	ReplicasUndecided = "protect.replicas"
+	// BackupsUndecided reports that backups are off and will not start by themselves, and that no administrator has declined them.
+	BackupsUndecided = "protect.backups"
+	// BackupsBlocked reports that the backups of a new company cannot start, although it has a second office.
+	BackupsBlocked = "protect.blocked"
+)
+
 // WebhookFailing reports that this office has been unable to post alerts to the webhook for five minutes. Package
 // monitor/webhook raises it.
 const WebhookFailing = "webhook.failing"
@@ -398,6 +408,8 @@ const (
 	BackupHeld = "backup.held"
 	// BackupKeyUnconfirmed reports that no administrator has confirmed or replaced the backup key since the theft of a master candidate.
 	BackupKeyUnconfirmed = "backup.key-unconfirmed"
+	// BackupKeyUnstored reports that no administrator has typed the current backup key back, so it may be lost.
+	BackupKeyUnstored = "backup.key-unstored"
 	// BackupKeyReplaced reports that the backup key was replaced.
 	BackupKeyReplaced = "backup.key-replaced"
 	// BucketBehind reports that backups cannot be copied to the S3 bucket, or that it lacks a recent one.

@@ -10,8 +10,8 @@ var (
 	OfficeBackup = newRead[apitypes.OfficeBackup]("backup/here", companyAdmin)
 	// ChangeBackup turns backups on or off, sets their destination, or replaces the backup key.
 	ChangeBackup = newOp[apitypes.BackupChange, apitypes.Backup]("backup/change", companyAdmin, partlyDestructive)
-	// ConfirmBackupKey fails unless the given key opens new backups. Success ends the alert that follows the theft of a master
-	// candidate. The key is not stored.
+	// ConfirmBackupKey fails unless the given key opens new backups. Success ends the alerts that follow a new key and the
+	// theft of a master candidate. The key is not stored.
 	ConfirmBackupKey = newOp[apitypes.BackupKeyConfirmation, None]("backup/confirm-key", companyAdmin, harmless)
 	// BackUpNow starts a backup of this office, or of all reachable offices.
 	BackUpNow = newOp[apitypes.BackupRequest, None]("backup/now", companyAdmin, harmless)

@@ -44,6 +44,11 @@ type ProtectionChoice struct {
 	State string `json:"state"`
 	// IsUnavailable is true if the protection would have no effect yet, as with replicas in a company with one office.
 	IsUnavailable bool `json:"unavailable,omitempty"`
+	// IsAutomatic is true for backups that are off, but start by themselves when another office can store them.
+	IsAutomatic bool `json:"automatic,omitempty"`
+	// IsSetupKeyUnconfirmed is true for backups whose key was created with the company and has not been confirmed.
+	// The operation backup/change replaces such a key, and returns the new one.
+	IsSetupKeyUnconfirmed bool `json:"setup_key_unconfirmed,omitempty"`
 }
 
 // IsUndecided reports whether the protection is available, but neither on nor declined.
@@ -90,7 +95,7 @@ type ProtectionPlan struct {
 	// BackupTo is where backups go, or would go. It is omitted if there is no other office and no folder was named.
 	BackupTo string `json:"backup_to,omitempty"`
 	// IsKeyUnconfirmed is true if backups are on, and no administrator has confirmed that the backup key is stored.
-	// To confirm that, call steps/aside with the name "key".
+	// To confirm that, call backup/confirm-key with the key.
 	IsKeyUnconfirmed bool `json:"key_unconfirmed,omitempty"`
 }
 

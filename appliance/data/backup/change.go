@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
-	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
 
@@ -20,12 +20,13 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	if _, err := b.Company.Update(ctx, func() (_ domain.Body, err error) {
 		change := &domain.SetSettings{Values: map[string]string{}}
 		putPlace(change.Values, "")
-		if err = b.planBucket(r, change); err == nil {
-			secret, err = b.planChange(r, change.Values)
+		if err := b.planBucket(r, change); err != nil {
+			return nil, err
 		}
-		if err == nil {
-			err = b.planConfirmation(change, settingKey.Get(setting.Pending(change.Values)))
+		if err := b.planChange(r, change.Values); err != nil {
+			return nil, err
 		}
+		secret, err = b.planKey(r, change)
 		return change, err
 	}); err != nil {
 		return out, err
@@ -38,11 +39,11 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	return out, err
 }
 
-// planChange adds the settings that r changes to v, and returns the secret half of a new key, if there is one.
-func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secret string, err error) {
+// planChange adds the place and the restore points that r asks for to v. To turn backups off is to decline them.
+func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) error {
 	if filepath.IsAbs(r.To) {
 		if err := checkFolder(r.To, b.Config.DataDir); err != nil && !b.isRelay() { // each office reports a missing disk
-			return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
+			return &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
 				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
 		}
 		putPlace(v, filepath.Clean(r.To))
@@ -50,32 +51,52 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 	} else if r.To != "" && !apitypes.IsBucketURL(r.To) {
 		x, ok := b.state.NodeByName(r.To)
 		if !ok || !x.Member() {
-			return "", apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.To)
+			return apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.To)
 		}
 		if err := placement.Check(b.state, x.ID); err != nil {
-			return "", err
+			return err
 		}
 		if len(placement.Offices(b.state)) < 2 {
-			return "", &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.alone",
+			return &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.alone",
 				Text:     "There is no other office to store a backup yet.",
 				NextStep: "Add a second office first: posthouse office expect NAME --from ADDRESS."}
 		}
 		putPlace(v, x.ID.String())
 	}
-	if r.Keep != nil {
-		if err := r.Keep.Check(); err != nil {
-			return "", err
-		}
-		if *r.Keep != b.retention() {
-			settingKeep.MustPut(v, r.Keep.String())
-		}
+
+	declined := part.DeclineMark(apitypes.ProtectBackups)
+	if r.To == "" {
+		declined.MustPut(v, part.Declined)
+	} else {
+		declined.Remove(v)
 	}
-	if r.To != "" && (r.NewKey || settingKey.Get(b.state) == "") {
-		var public string
-		if secret, public, err = NewKey(); err != nil {
-			return "", err
-		}
-		settingKey.MustPut(v, public)
+
+	if r.Keep == nil && r.To != "" && !settingKeep.IsStored(b.state) {
+		r.Keep = new(apitypes.ProposedRetention())
 	}
-	return secret, nil
+	if r.Keep == nil {
+		return nil
+	}
+	settingKeep.MustPut(v, r.Keep.String())
+	return r.Keep.Check()
+}
+
+// planKey adds the key for the backups that r turns on to a command, and returns its secret half if the key is new.
+func (b *Backups) planKey(r apitypes.BackupChange, command *domain.SetSettings) (secret string, err error) {
+	if r.To == "" {
+		return "", nil
+	}
+	public := currentKey(b.state)
+	if public != "" && !r.NewKey && !IsSetupKeyUnconfirmed(b.state) {
+		if !settingKey.IsStored(b.state) {
+			settingKey.MustPut(command.Values, public)
+		}
+		return "", nil
+	}
+
+	if secret, public, err = NewKey(); err != nil {
+		return "", err
+	}
+	settingKey.MustPut(command.Values, public)
+	return secret, b.planConfirmation(command, public)
 }

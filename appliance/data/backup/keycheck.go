@@ -5,6 +5,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh/domain"
 )
@@ -29,12 +30,17 @@ func (b *Backups) lacksConfirmation() bool {
 	return theft != 0 && keyConfirmation.Version(b.state) <= theft
 }
 
-// planConfirmation adds to a command that a key is the company's own, if a theft has put that in doubt. public may be empty.
+// planConfirmation adds to a command that a key is the company's own, if a theft has put that in doubt.
 func (b *Backups) planConfirmation(command *domain.SetSettings, public string) error {
-	if public == "" || !b.lacksConfirmation() {
+	if !b.lacksConfirmation() {
 		return nil
 	}
 	return keyConfirmation.SealInto(command, b.state, []byte(public))
+}
+
+// isKeyStored reports whether an administrator has confirmed the current key.
+func isKeyStored(state setting.State) bool {
+	return part.StepMark(apitypes.StepBackupKey).Get(state) == currentKey(state)
 }
 
 // confirmKey implements api.ConfirmBackupKey. It compares public keys, and stores nothing secret.
@@ -44,11 +50,14 @@ func (b *Backups) confirmKey(ctx context.Context, r apitypes.BackupKeyConfirmati
 	}
 
 	_, err := b.Company.Update(ctx, func() (domain.Body, error) {
-		public := settingKey.Get(b.state)
-		if err := compareKeys(r.Key, public); err != nil || !b.lacksConfirmation() {
+		public := currentKey(b.state)
+		if err := compareKeys(r.Key, public); err != nil {
 			return nil, err
 		}
-		command := new(domain.SetSettings)
+		if isKeyStored(b.state) && !b.lacksConfirmation() {
+			return nil, nil
+		}
+		command := part.StepMark(apitypes.StepBackupKey).Command(public)
 		return command, b.planConfirmation(command, public)
 	})
 	return err
@@ -72,10 +81,24 @@ func compareKeys(secret, public string) error {
 	return nil
 }
 
-// keyConditions warns at a master candidate while backups are made with an unconfirmed key.
+// keyConditions reports at a master candidate that backups are made, or will be made, with a key that nobody has confirmed.
 func (b *Backups) keyConditions(add func(alerts.Condition)) {
-	if b.PublicKey() != "" && b.Offices.IsCandidate(b.Offices.Self()) && b.IsKeyUnconfirmed() {
+	isOn := b.PublicKey() != ""
+	if !b.Offices.IsCandidate(b.Offices.Self()) || !isOn && !IsWaiting(b.state) {
+		return
+	}
+
+	switch {
+	case b.IsKeyUnconfirmed():
 		add(alerts.Warningf(alerts.BackupKeyUnconfirmed, "", apitypes.UnconfirmedBackupKeyText).WithNext(apitypes.UnconfirmedBackupKeyAdvice))
+	case !isKeyStored(b.state):
+		c := alerts.Noticef(alerts.BackupKeyUnstored, "",
+			"Nobody has confirmed that the backup key is stored. Nothing can be restored without it.").
+			WithNext("Enter the key from its sheet: posthouse backup confirm-key. To replace a lost key, run posthouse backup on with --new-key.")
+		if IsSetupKeyUnconfirmed(b.state) { // unlike any other key, it was shown to someone who had not asked for it
+			c.Severity = alerts.SeverityWarning
+		}
+		add(c)
 	}
 }
 

@@ -28,7 +28,7 @@ var (
 
 // Declared lists what the package stores in the domain state.
 var Declared = setting.Declare(settingTo, settingToOld, settingFolder, settingKey, settingKeep, bucketSetting, credentialsSecret,
-	budgetSetting, compressionSetting, lockSetting, keyConfirmation, settingRestored)
+	budgetSetting, compressionSetting, lockSetting, keyConfirmation, settingRestored, setupKey)
 
 // placeOf returns where backups are stored, or "" if they are off.
 func placeOf(state setting.State) string {

@@ -7,6 +7,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/metrics"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -42,6 +43,8 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	}
 	place := replicas.PlacementOf(state, self).Office
 	switch {
+	case len(placement.Offices(state)) < 2: // copyConditions reports what is at risk
+		return
 	case !hasOtherCandidate(state, self):
 		c := alerts.Noticef(alerts.ReplicaUnplaced, "",
 			"The users at the office %s have no replica, because there is no other master candidate.", name).

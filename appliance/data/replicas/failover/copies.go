@@ -84,11 +84,17 @@ func (s *Service) copyConditions(now time.Time, add func(alerts.Condition)) {
 			names = append(names, x.Name)
 		}
 	}
-	if len(names) > 0 {
-		add(alerts.Noticef(alerts.NoCopy, "", "Mail has no copy on another machine at these offices: %s.", apitypes.FormatList(names)).
-			WithNext("Turn on replicas, or back up to another machine. To accept the risk, run: posthouse office accept-risk OFFICE.").
-			WithSince(now))
+	if len(names) == 0 {
+		return
 	}
+
+	c := alerts.Noticef(alerts.NoCopy, "", "Mail has no copy on another machine at these offices: %s.", apitypes.FormatList(names)).
+		WithNext("Turn on replicas, or back up to another machine. To accept the risk, run: posthouse office accept-risk OFFICE.")
+	if replicas.IsEnabled(state) {
+		c = c.WithNext("Add a master candidate, or back up to another machine. To accept the risk, run: posthouse office accept-risk %s.",
+			names[0])
+	}
+	add(c.WithSince(now))
 }
 
 // checkFolder publishes whether the backup folder is on this machine. It looks again later, because mounts can change.

@@ -152,8 +152,8 @@ func (s *Service) areReplicasReady() bool {
 // isDrillDue reports whether the monthly drill should start now.
 func (s *Service) isDrillDue() bool {
 	state, self, now := s.Company.State(), s.Offices.Self(), s.Company.Now()
-	isEnabled := replicas.IsEnabled(state)
-	if now.Hour() != drillHour || !isEnabled && !s.HasBackups() { // the hour differs if the clock has jumped
+	hasReplicas := replicas.IsEnabled(state) && replicas.PlacementOf(state, self).Office != 0
+	if now.Hour() != drillHour || !hasReplicas && !s.HasBackups() { // the hour differs if the clock has jumped
 		return false
 	}
 	if !s.areReplicasReady() {
@@ -161,7 +161,7 @@ func (s *Service) isDrillDue() bool {
 	}
 	last := s.reportOf(self).Drill
 	if last == nil {
-		return isEnabled || now.Day() == firstBackupDrillDay
+		return hasReplicas || now.Day() == firstBackupDrillDay
 	}
 	interval := drillInterval
 	if len(last.Problems) > 0 {
@@ -196,7 +196,9 @@ func (s *Service) drill(ctx context.Context) error {
 		}
 		r.Drill = bounded(d)
 	})
-	if _, hosted := state.UserCount(self); err != nil || !replicas.IsEnabled(state) || hosted == 0 && len(d.Problems) == 0 {
+	_, hosted := state.UserCount(self)
+	hasNews := hasReplicas && hosted > 0 || len(d.Problems) > 0
+	if err != nil || !replicas.IsEnabled(state) || !hasNews {
 		return err
 	}
 	return s.mailReport(ctx, d)

@@ -41,13 +41,14 @@ func (s *Service) confirmChange(_ context.Context, r apitypes.ReplicasChange) (q
 	return q, nil
 }
 
-// change implements api.ChangeReplicas. The placement is part of the same command.
+// change implements api.ChangeReplicas. The placement is part of the same command. To turn replicas off is to decline them.
 func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list apitypes.Replicas, err error) {
 	if err := s.Company.CheckCanAdminister(); err != nil {
 		return list, err
 	}
 	state := s.Company.State()
-	if r.On == replicas.IsEnabled(state) {
+	declined := part.DeclineMark(apitypes.ProtectReplicas)
+	if r.On == replicas.IsEnabled(state) && (r.On || declined.IsStored(state)) {
 		return s.list(ctx)
 	}
 	values := map[string]string{}
@@ -59,7 +60,9 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 		}
 		values = assign(s.sites(v), nil)
 		replicas.EnabledKey.MustPut(values, "on")
+		declined.Remove(values)
 	} else {
+		declined.MustPut(values, part.Declined)
 		for _, key := range placementKeys(state) {
 			key.Remove(values)
 		}
