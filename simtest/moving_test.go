@@ -108,7 +108,7 @@ func TestMailboxSurvivesPowerCutAtEveryStepOfMove(t *testing.T) {
 		validity, before := w.uids(t, who)
 		other := map[string]string{"plzen": "praha", "praha": "plzen"}
 		begin := func() (from string) {
-			w.Until("it moves", time.Minute, func() bool { // a move that the crashed office began may still continue
+			w.Until("it moves", time.Minute, func() bool {
 				from = w.homeOf(t, who)
 				_, err := api.MoveMailbox.Call(Ctx(), w.Office("hq").API(), apitypes.MoveRequest{User: who + "@" + Domain, To: other[from]})
 				return err == nil
@@ -127,6 +127,7 @@ func TestMailboxSurvivesPowerCutAtEveryStepOfMove(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			w.Start(dies)
 			w.Until("all mail is there", 5*time.Minute, func() bool { return w.got(who, "old", 20) && w.got(who, fmt.Sprint("during ", k), 1) })
+			w.Until("the move has ended", 5*time.Minute, func() bool { m := w.lastMove(t, from); return m.State == "" || m.IsFinished() })
 			t.Logf("%s lost its power %v after the lock: the mailbox of %s is at %s", dies, after, from, w.homeOf(t, who))
 			w.sameUIDs(t, who, validity, before)
 		}

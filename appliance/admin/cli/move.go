@@ -20,7 +20,8 @@ func (a *app) move() *cobra.Command {
 		Long: `Moves mailboxes to another office, including folders, flags, calendars, contacts and
 rules. Mail clients do not need to download anything again. Users can keep working; the
 mailbox is locked only briefly at the end. Before that final step, you can use --cancel
-to stop the move and leave the mailbox where it was.
+to stop the move and leave the mailbox where it was. A move continues by itself after an
+office has restarted.
 
 Without arguments, shows the progress of all moves. With --json, the state of a move is
 one of these values:
@@ -76,22 +77,20 @@ func (a *app) moveAll(ctx context.Context, n *api.Client, people []string, to st
 			mine = append(mine, m)
 		}
 	}
+	watcher := moveWatcher{}
 	for said := ""; len(mine) > 0; {
 		if !mesh.Sleep(ctx, 200*time.Millisecond) {
 			return errors.New("the move continues in the background; to see its progress: posthouse move")
 		}
 		all, err := api.Moves.Call(ctx, n)
-		if err != nil {
+		if err != nil && !errors.Is(err, api.ErrNoResponse) {
 			return err
 		}
+		mine, err = watcher.update(mine, all, time.Now())
+		bad = errors.Join(bad, err)
+
 		over, now, why := 0, "", ""
 		for i := range mine {
-			if k := slices.IndexFunc(all, func(m apitypes.Move) bool {
-				return m.User == mine[i].User &&
-					m.StartedAt.Equal(mine[i].StartedAt)
-			}); k >= 0 {
-				mine[i] = all[k]
-			}
 			if now = mine[i].DescribeProgress(); mine[i].IsFinished() {
 				over++
 			} else if mine[i].Error != "" {
@@ -122,6 +121,36 @@ func (a *app) moveAll(ctx context.Context, n *api.Client, people []string, to st
 		break
 	}
 	return bad
+}
+
+// unlistedLimit is how long a move may be missing from the list, as it is while its office restarts.
+const unlistedLimit = 5 * time.Minute
+
+// moveWatcher holds since when the move of each user has been missing from the list.
+type moveWatcher map[string]time.Time
+
+// update returns the current state of the moves in mine. It drops those that all has lacked for too long, and names them in the error.
+func (w moveWatcher) update(mine, all []apitypes.Move, now time.Time) (current []apitypes.Move, err error) {
+	for _, m := range mine {
+		i := slices.IndexFunc(all, func(x apitypes.Move) bool { return x.User == m.User && x.StartedAt.Equal(m.StartedAt) })
+		switch {
+		case i >= 0:
+			m = all[i]
+			delete(w, m.User)
+		case m.IsFinished():
+		case w[m.User].IsZero():
+			w[m.User] = now
+			m = apitypes.Move{User: m.User, From: m.From, To: m.To, StartedAt: m.StartedAt, State: apitypes.MoveQueued}
+			m.Error = fmt.Sprintf("The office %s does not report the move.", m.From)
+		case now.Sub(w[m.User]) > unlistedLimit:
+			err = errors.Join(err, apitypes.Errorf(apitypes.Unavailable, "move.unlisted",
+				"The office %s no longer reports the move of %s. When it is online, run posthouse move, and repeat the move if it is not listed.",
+				m.From, m.User))
+			continue
+		}
+		current = append(current, m)
+	}
+	return current, err
 }
 
 func (a *app) printMoves(ms []apitypes.Move) error {

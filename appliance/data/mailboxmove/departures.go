@@ -29,6 +29,7 @@ import (
 
 const (
 	movesAtOnce = 2
+	maxQueued   = 1000
 	moveRounds  = 8                // maximum number of rounds on each stream before the mailbox is held
 	moveSmall   = 1 << 20          // bytes; a smaller round is the last one in the background
 	moveShort   = time.Second      // a shorter round is followed by the last one
@@ -40,15 +41,16 @@ const (
 var results = laststatus.Recent[mesh.MailboxID, apitypes.Move]{Name: "moves", Limit: 500, Lifetime: 30 * 24 * time.Hour}
 
 type moveJob struct {
-	user    mesh.ID
-	box     mesh.MailboxID
-	to      *domain.Node
-	stopped context.Context
-	cancel  context.CancelFunc
-	is      apitypes.Move // guarded by Mover.mu
+	box       mesh.MailboxID
+	to        mesh.NodeID
+	accepted  acceptedMove // only the goroutine that performs the move may use its Version
+	isResumed bool         // the move was accepted before this office started
+	stopped   context.Context
+	cancel    context.CancelFunc
+	is        apitypes.Move // guarded by Mover.mu
 }
 
-func (v *Mover) start(_ context.Context, r apitypes.MoveRequest) (apitypes.Move, error) {
+func (v *Mover) start(ctx context.Context, r apitypes.MoveRequest) (apitypes.Move, error) {
 	if err := v.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.Move{}, err
 	}
@@ -69,41 +71,78 @@ func (v *Mover) start(_ context.Context, r apitypes.MoveRequest) (apitypes.Move,
 	case !to.Member():
 		return apitypes.Move{}, apitypes.Errorf(apitypes.Usage, "move.gone", "%s is no longer part of the company.", to.Name)
 	}
+	return v.accept(ctx, u, to)
+}
+
+// accept stores a move and queues it.
+func (v *Mover) accept(ctx context.Context, u *domain.User, to *domain.Node) (apitypes.Move, error) {
+	v.accepting.Lock()
+	defer v.accepting.Unlock()
+	if err := v.checkCanQueue(u); err != nil {
+		return apitypes.Move{}, err
+	}
+
+	epoch, err := v.Store.Rows().Epoch()
+	if err != nil {
+		return apitypes.Move{}, err
+	}
+	now := v.Company.Now()
+	j := newJob(acceptedMove{
+		Mailbox: u.Mailbox, To: to.ID, Version: u.HomeVersion, Epoch: epoch,
+		Address: u.Address, FromName: v.Offices.Name(), ToName: to.Name, StartNanos: now.UnixNano(),
+	})
+	j.is.StartedAt = now // in the company's time zone
+
+	// A canceled write may still be stored, and a restart would then begin a move that was reported as failed.
+	if err := v.put(context.WithoutCancel(ctx), j.accepted.key(), &j.accepted); err != nil {
+		return apitypes.Move{}, fmt.Errorf("store the move of %s: %w", u.Address, err)
+	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if j := v.jobs[u.Mailbox]; j != nil && !j.is.IsFinished() {
-		return apitypes.Move{}, apitypes.Errorf(apitypes.Conflict, "move.running", "%s is already being moved to %s.", u.Address, j.is.To)
-	}
-	is := apitypes.Move{User: u.Address, From: v.Offices.Name(), To: to.Name, State: apitypes.MoveQueued, StartedAt: v.Company.Now()}
-	j := &moveJob{user: u.ID, box: u.Mailbox, to: to, is: is}
-	j.stopped, j.cancel = context.WithCancel(context.Background())
-	select {
-	case v.begin <- j:
-	default:
-		return apitypes.Move{}, apitypes.Errorf(apitypes.Unavailable, "move.many", "Too many mailbox moves are queued.")
-	}
 	v.jobs[u.Mailbox] = j
 	results.Delete(v.LastStatus, u.Mailbox)
+	v.begin <- j // checkCanQueue has found room
 	return j.is, nil
 }
 
-func (v *Mover) stop(_ context.Context, user string) error {
+func (v *Mover) checkCanQueue(u *domain.User) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if j := v.jobs[u.Mailbox]; j != nil && !j.is.IsFinished() {
+		return apitypes.Errorf(apitypes.Conflict, "move.running", "%s is already being moved to %s.", u.Address, j.is.To)
+	}
+	if len(v.begin) >= maxQueued {
+		return apitypes.Errorf(apitypes.Unavailable, "move.many", "Too many mailbox moves are queued.")
+	}
+	return nil
+}
+
+func (v *Mover) stop(ctx context.Context, user string) error {
 	u, ok := v.Company.State().Login(user)
 	if !ok {
 		return apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", user)
 	}
+	j, err := v.cancelJob(u)
+	if err != nil {
+		return err
+	}
+	return v.forgetAccepted(ctx, j)
+}
+
+func (v *Mover) cancelJob(u *domain.User) (*moveJob, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	j := v.jobs[u.Mailbox]
 	if j == nil || j.is.IsFinished() || j.is.IsOldMail {
-		return apitypes.Errorf(apitypes.Conflict, "move.none", "%s is not being moved to another office.", u.Address)
+		return nil, apitypes.Errorf(apitypes.Conflict, "move.none", "%s is not being moved to another office.", u.Address)
 	}
 	if j.is.State == apitypes.MoveSwitching {
-		return apitypes.Errorf(apitypes.Conflict, "move.late", "The move of %s to %s is finishing and can no longer be canceled.",
+		return nil, apitypes.Errorf(apitypes.Conflict, "move.late", "The move of %s to %s is finishing and can no longer be canceled.",
 			u.Address, j.is.To)
 	}
 	j.cancel()
-	return nil
+	return j, nil
 }
 
 func (v *Mover) here(context.Context) ([]apitypes.Move, error) {
@@ -152,14 +191,15 @@ func (v *Mover) run(ctx context.Context) error {
 
 func (v *Mover) do(ctx context.Context, j *moveJob) {
 	defer j.cancel()
-	ctx, stop := v.watchStalls(ctx, "user", j.is.User, "to", j.to.Name)
+	ctx, stop := v.watchStalls(ctx, "user", j.is.User, "to", j.is.To)
 	defer stop()
 	began := time.Now()
 	copying, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(j.stopped, cancel)()
-	moved, err := false, error(nil)
-	for wait := time.Second; ; wait = min(2*wait, moveRetry) {
+	moved := j.isResumed && v.awaitOutcome(copying, j)
+	var err error
+	for wait := time.Second; !moved && copying.Err() == nil; wait = min(2*wait, moveRetry) {
 		v.set(j, func(m *apitypes.Move) { m.State = apitypes.MoveCopying })
 		err = panics.Catch(v.Log, "mailbox move", func() (err error) { moved, err = v.try(ctx, copying, j); return err })
 		if moved || copying.Err() != nil || isPermanent(err) {
@@ -167,7 +207,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 		}
 		v.Log.Warn("mailbox copy failed, retrying", "user", j.is.User, "to", j.is.To, "err", err)
 		v.set(j, func(m *apitypes.Move) {
-			if m.Error = apitypes.FormatSentence(err.Error()); !v.Offices.IsOnline(j.to.ID) {
+			if m.Error = apitypes.FormatSentence(err.Error()); !v.Offices.IsOnline(j.to) {
 				m.Error = m.To + " is unreachable."
 			}
 		})
@@ -175,8 +215,15 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 		setPhase(ctx, "wait to retry")
 		mesh.Sleep(copying, wait)
 	}
+
+	if ctx.Err() != nil && !moved && j.stopped.Err() == nil {
+		return // the move resumes when the office starts again
+	}
+	if err := v.forgetAccepted(ctx, j); err != nil && ctx.Err() == nil {
+		v.Log.Warn("cannot record the end of a mailbox move", "user", j.is.User, "err", err)
+	}
+
 	v.set(j, func(m *apitypes.Move) {
-		isUndecided := !moved && ctx.Err() != nil && m.State == apitypes.MoveSwitching // settleAll may yet complete it
 		m.Duration, m.Error = time.Since(began), ""
 		switch {
 		case moved:
@@ -184,18 +231,13 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 		case j.stopped.Err() != nil:
 			m.State = apitypes.MoveCanceled
 		default:
-			m.State, m.Error = apitypes.MoveFailed, "Posthouse is stopping."
-			if err != nil && ctx.Err() == nil {
-				m.Error = apitypes.FormatSentence(err.Error())
-				if final := new(move.Refusal); errors.As(err, &final) {
-					m.Error = apitypes.FormatSentence(m.To + " rejected the mailbox: " + final.Text)
-				}
+			m.State, m.Error = apitypes.MoveFailed, apitypes.FormatSentence(err.Error())
+			if final := new(move.Refusal); errors.As(err, &final) {
+				m.Error = apitypes.FormatSentence(m.To + " rejected the mailbox: " + final.Text)
 			}
 		}
 
-		if !isUndecided {
-			results.Put(v.LastStatus, v.Company.Now(), j.box, *m)
-		}
+		results.Put(v.LastStatus, v.Company.Now(), j.box, *m)
 		v.ended = append(v.ended, *m)
 		v.Log.Info("mailbox move finished", "user", m.User, "to", m.To, "state", string(m.State),
 			"messages", m.Messages, "bytes", m.Bytes, "took", m.Duration, "locked", m.ReadOnlyDuration, "err", m.Error)
@@ -205,7 +247,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	for !moved && limited.Err() == nil { // the nightly cleanup removes any leftovers there
-		if _, err := v.request(limited, j.to.ID, moveQuestion{Kind: askDrop, Mailbox: j.box}); err == nil {
+		if _, err := v.request(limited, j.to, moveQuestion{Kind: askDrop, Mailbox: j.box}); err == nil {
 			break
 		}
 		mesh.Sleep(limited, 200*time.Millisecond)
@@ -275,9 +317,9 @@ func (v *Mover) report(ctx context.Context) {
 // try copies the mailbox in the background, catches up on a stream that neither yields nor is capped, and switches the
 // home. copying is done when the move is canceled.
 func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err error) {
-	u, ok := v.Company.State().User(j.user)
-	if !ok || u.Home != v.Offices.Self() || u.Deleted != 0 {
-		return false, apitypes.Errorf(apitypes.Conflict, "move.gone", "The user is no longer hosted at this office.")
+	u, err := v.beginAttempt(copying, j)
+	if err != nil {
+		return false, err
 	}
 	if v.Store.Mail().Held(j.box) {
 		return false, errors.New("the outcome of the mailbox's previous move is not known yet")
@@ -302,7 +344,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if err := v.copyInBackground(copying, u, j.to, round); err != nil {
 		return false, err
 	}
-	s, err := v.dial(copying, j.to.ID, link.Bulk)
+	s, err := v.dial(copying, j.to, link.Bulk)
 	if err != nil {
 		return false, err
 	}
@@ -329,8 +371,11 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if err := v.current(copying); err != nil {
 		return false, err
 	}
+	if _, err := v.checkWanted(&j.accepted); err != nil { // the copy may have taken days
+		return false, err
+	}
 	setPhase(ctx, "transfer the outbox")
-	resume, err := v.Outbox.Drain(copying, j.box, j.to.ID, reply.Epoch)
+	resume, err := v.Outbox.Drain(copying, j.box, j.to, reply.Epoch)
 	if err != nil {
 		return false, err
 	}
@@ -350,8 +395,8 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 
 // copyInBackground performs rounds on a stream of class link.Copy until little is left. It returns once the destination
 // has released the copy, so that another stream can continue it.
-func (v *Mover) copyInBackground(ctx context.Context, u *domain.User, to *domain.Node, round func(*move.Conn) (int64, error)) error {
-	s, err := v.dial(ctx, to.ID, link.Copy)
+func (v *Mover) copyInBackground(ctx context.Context, u *domain.User, to mesh.NodeID, round func(*move.Conn) (int64, error)) error {
+	s, err := v.dial(ctx, to, link.Copy)
 	if err != nil {
 		return err
 	}
@@ -384,6 +429,9 @@ func offerCopy(s *link.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
 	if err := errors.Join(c.Write(&moveQuestion{Kind: askCopy, Mailbox: u.Mailbox, Version: u.HomeVersion}), c.Read(&a)); err != nil {
 		return nil, nil, err
 	}
+	if a.Error == startingText {
+		return nil, nil, errors.New("the destination is starting")
+	}
 	if a.Error != "" {
 		return nil, nil, &move.Refusal{Text: a.Error}
 	}
@@ -399,7 +447,7 @@ func (v *Mover) switchHome(
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer endWith(limited, s)()
-	d := departure{To: j.to.ID, Version: u.HomeVersion}
+	d := departure{To: j.to, Version: u.HomeVersion}
 	if err = v.hold(limited, j.box); err == nil {
 		if err = v.note(limited, j.box, &d); err == nil { // writes that began before the hold are in the log now
 			err = panics.Catch(v.Log, "mailbox move", func() error { // the mailbox must not stay held
@@ -412,7 +460,7 @@ func (v *Mover) switchHome(
 		// From here on, only the domain state determines the mailbox's home.
 		d.Proposed = true
 		if err = v.note(limited, j.box, &d); err == nil {
-			if err = v.point(limited, &domain.SetHome{User: u.ID, Home: j.to.ID, IfVersion: u.HomeVersion}); err != nil {
+			if err = v.point(limited, &domain.SetHome{User: u.ID, Home: j.to, IfVersion: u.HomeVersion}); err != nil {
 				v.Log.Warn("new home office was not confirmed", "user", u.Address, "err", err)
 			}
 		}

@@ -1,5 +1,5 @@
 // Package mailboxmove transfers mailboxes between offices. It moves a mailbox to another office
-// (departures.go, arrivals.go), merges a user's former mailbox into the current one (oldmail.go, formerhome.go,
+// (accepted.go, departures.go, arrivals.go), merges a user's former mailbox into the current one (oldmail.go, formerhome.go,
 // twin.go), and keeps the mailboxes of deleted users when an office is removed (handover.go).
 //
 // It neither delivers messages (transport/relay) nor reads backups (package restore).
@@ -103,8 +103,9 @@ type Mover struct {
 	leftovers     sync.Map // the departures of mailboxes that have moved away, but could not be removed
 	leftoverAdded task.Signal
 
-	coming  iolock.Mutex // held while a copy becomes the mailbox, or is removed
-	merging iolock.Mutex // held while an old mailbox is received
+	accepting iolock.Mutex // held while a move is stored and queued
+	coming    iolock.Mutex // held while a copy becomes the mailbox, or is removed
+	merging   iolock.Mutex // held while an old mailbox is received
 
 	mu    sync.Mutex
 	jobs  map[mesh.MailboxID]*moveJob // the latest move of each mailbox
@@ -120,7 +121,7 @@ type Mover struct {
 // New creates the service that moves mailboxes. Call Open before any mailbox is served.
 func New(h part.Host, deps Deps) *Mover {
 	return &Mover{Host: h, Deps: deps,
-		begin: make(chan *moveJob, 1000), handovers: make(chan *handover, 1), losses: map[mesh.MailboxID]oldLoss{},
+		begin: make(chan *moveJob, maxQueued), handovers: make(chan *handover, 1), losses: map[mesh.MailboxID]oldLoss{},
 		jobs: map[mesh.MailboxID]*moveJob{}, came: map[mesh.MailboxID]Arrival{}, takes: map[mesh.MailboxID]*reception{}}
 }
 

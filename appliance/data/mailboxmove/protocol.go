@@ -17,6 +17,9 @@ import (
 
 const service = "move/1"
 
+// startingText is the only moveReply.Error after which a move is attempted again. Release 1.6 sends it too.
+const startingText = "the office is starting"
+
 // The kinds of requests about a mailbox.
 const (
 	askCopy     = "copy"     // receive a copy, in rounds on the same stream
@@ -120,7 +123,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 		return err
 	}
 	if err := v.Lifecycle.CheckStarted(); err != nil {
-		return errors.Join(err, c.Write(&moveReply{Error: "the office is starting"}))
+		return errors.Join(err, c.Write(&moveReply{Error: startingText}))
 	}
 	if (q.Kind == askTwinMailbox || q.Kind == askTwinQueue) && v.Offices.IsCandidate(s.Peer()) {
 		return v.takeFromTwin(ctx, s, q)

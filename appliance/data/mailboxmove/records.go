@@ -45,7 +45,7 @@ func (v *Mover) Open(ctx context.Context) (err error) {
 			err = errors.Join(err, v.hold(ctx, m))
 		}
 	}
-	return err
+	return errors.Join(err, v.loadAccepted(out))
 }
 
 func (v *Mover) departures() (map[mesh.MailboxID]departure, error) {
