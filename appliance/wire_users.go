@@ -53,6 +53,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
 			return n.mailboxes.Usage(ctx, u)
 		},
+		MailboxEpoch:      func(ctx context.Context, u *domain.User) uint32 { return n.mailboxes.Epoch(ctx, u) },
 		IsClockDisputed:   func(ctx context.Context) bool { return clocks.IsDisputed(ctx, n.host("clocks")) },
 		CheckRehome:       replicaChecks{n}.CheckRehome,
 		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
@@ -185,6 +186,7 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 				return n.connections.Add(connections.Connection{Protocol: connections.IncomingSMTP, Client: client}, disconnect)
 			}},
 		IMAP: imapd.Deps{Mailbox: n.mailAccess.Local().Mailbox, Shared: n.sharing.IMAPMailboxes,
+			EpochOffset: func(m mesh.MailboxID, loginName string) uint32 { return accounts.EpochOffset(n.state, m, loginName) },
 			Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: foldershares.IsColleague,
 				SharedFolders: n.folderShares.SharedFolders, ShareFolder: n.folderShares.ShareFolder},
 			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.record.NodeID, Rows: n.store.Rows, Location: mailaccess.SubscriptionRows}},

@@ -239,6 +239,9 @@ func SameFolder(a, b uint32) bool { return FolderNumber(a) == FolderNumber(b) }
 // FolderNumber returns the part of a UIDVALIDITY that stays the same when the store is renewed.
 func FolderNumber(validity uint32) uint32 { return validity % renewStep }
 
+// ValiditiesPerEpoch is the difference between a folder's UIDVALIDITYs in successive epochs.
+const ValiditiesPerEpoch = renewStep
+
 // Folders lists all folders by name, with INBOX first. A subscribed name without a folder is listed with NoSelect.
 func (mb *Mailbox) Folders() []FolderInfo {
 	mb.mu.Lock()

@@ -91,8 +91,11 @@ type Deps struct {
 	// IsMember reports whether a user has full access to a shared mailbox, and therefore to its private events and tasks.
 	// If it is nil, only owners have.
 	IsMember func(mailbox, user mesh.MailboxID) bool
-	Now      func() time.Time
-	Log      *slog.Logger
+	// AddressVersion returns a number that distinguishes a mailbox from those that had its address before, or 0 if there were
+	// none. It may be nil.
+	AddressVersion func(mesh.MailboxID) uint32
+	Now            func() time.Time
+	Log            *slog.Logger
 }
 
 // Server handles CalDAV and CardDAV requests. It is safe for concurrent use.
@@ -108,6 +111,9 @@ func New(d Deps) *Server {
 	}
 	if d.IsMember == nil {
 		d.IsMember = func(_, _ mesh.MailboxID) bool { return false }
+	}
+	if d.AddressVersion == nil {
+		d.AddressVersion = func(mesh.MailboxID) uint32 { return 0 }
 	}
 	if d.Log == nil {
 		d.Log = slog.New(slog.DiscardHandler)

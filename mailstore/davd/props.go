@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/mailstore/calendars"
+	"posthouse/mesh"
 )
 
 func (r *resource) contentType() string {
@@ -241,10 +242,19 @@ func (s *Server) revision(r *resource) string {
 		return ""
 	}
 	generation, _ := s.d.Store.Generation(r.owner) // after an error, the client synchronizes in full
+	generation = s.addressPrefix(r.owner) + generation
 	if r.hidesPrivate {
 		return fmt.Sprintf("%s-%d%s", generation, r.col.Rev, redactedSuffix)
 	}
 	return fmt.Sprintf("%s-%d", generation, r.col.Rev)
+}
+
+// addressPrefix begins the revisions of a mailbox whose address was reused, because URLs contain only the address.
+func (s *Server) addressPrefix(m mesh.MailboxID) string {
+	if version := s.d.AddressVersion(m); version != 0 {
+		return fmt.Sprintf("a%d.", version)
+	}
+	return ""
 }
 
 // response returns a d:response with the properties that want names, including the missing ones. If more is not nil, it is tried

@@ -182,7 +182,8 @@ func (s *Server) syncCollection(me Principal, t *resource, body, want *element, 
 			return stale
 		}
 		isValid := strings.HasPrefix(now, generation+"-")
-		if !isValid && t.kind != company {
+		generation, isOfMailbox := strings.CutPrefix(generation, s.addressPrefix(t.owner))
+		if !isValid && isOfMailbox && t.kind != company {
 			if isValid, err = s.d.Store.IsInherited(t.owner, t.id, generation, n); err != nil {
 				return err
 			}

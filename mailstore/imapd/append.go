@@ -49,6 +49,7 @@ func (s *session) append(c *command) error {
 	}
 	switch {
 	case err == nil:
+		validity = s.clientValidity(x, validity)
 		c.code = imap.ResponseCode(appendSet(fmt.Appendf(nil, "APPENDUID %d ", validity), uids)) // RFC 4315 section 3
 		return nil
 	case errors.Is(err, mailstore.ErrNoFolder):

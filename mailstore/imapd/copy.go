@@ -58,7 +58,8 @@ func (s *session) copy(c *command) error {
 		return err
 	}
 	var result mailstore.CopyResult
-	if x, _ := s.sharedAt(dest); x != nil || s.shared != nil {
+	x, _ := s.sharedAt(dest)
+	if x != nil || s.shared != nil {
 		result, err = s.copyShared(set, c.byUID, dest, isMove)
 	} else {
 		result, err = s.copyOwn(set, dest, isMove)
@@ -66,7 +67,7 @@ func (s *session) copy(c *command) error {
 	if err != nil || len(result.Source) == 0 {
 		return err
 	}
-	code := appendSet(fmt.Appendf(nil, "COPYUID %d ", result.UIDValidity), result.Source)
+	code := appendSet(fmt.Appendf(nil, "COPYUID %d ", s.clientValidity(x, result.UIDValidity)), result.Source)
 	code = appendSet(append(code, ' '), result.Dest)
 	if !isMove {
 		c.code = imap.ResponseCode(code)

@@ -77,6 +77,9 @@ type Deps struct {
 	Mailbox func(mesh.MailboxID) (*access.Mailbox, error)
 	// Shared, if not nil, lists the shared mailboxes of a user (Account.User).
 	Shared func(user string) []Shared
+	// EpochOffset, if not nil, returns the number of epochs by which clients see a mailbox's UIDVALIDITYs raised, because
+	// other mailboxes have had its address. loginName is Account.LoginName, or "" for a shared mailbox.
+	EpochOffset func(m mesh.MailboxID, loginName string) uint32
 	// Subscriptions stores which of those folders users have hidden; nil: they cannot hide any.
 	Subscriptions Subscriptions
 	// Sharing backs the ACL extension; nil: it is not offered.

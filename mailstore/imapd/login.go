@@ -142,6 +142,9 @@ func (s *session) openAccount(acc Account) error {
 	}
 	s.uncount()
 	s.mb, s.readOnly, s.answers, s.loginName = mb, acc.ReadOnly, acc.Answers, acc.LoginName
+	if acc.LoginName != "" { // a session for Shared.Dial reports stored values, which the client's session raises
+		s.validityOffset = s.srv.validityOffset(acc.Mailbox, acc.LoginName)
+	}
 	if acc.Grants != nil {
 		s.granted = mb.WithGrants(acc.Grants)
 	}

@@ -69,12 +69,14 @@ func (s *session) selectShared(x *Shared, inner string, sel selection) (readOnly
 		line = []byte("EXAMINE ")
 	}
 	line = appendFolder(line, inner, s.usesUTF8())
-	if sel.resync != nil {
+	if sel.resync != nil && sel.resync.validity != 0 { // removing the offset may have left 0
 		line = fmt.Appendf(line, " (QRESYNC %s)", sel.resync)
 	}
 	err = f.do(string(line), s.forwardExcept(func(response []byte) bool {
 		if rest, ok := bytes.CutPrefix(response, []byte("* OK [UIDVALIDITY ")); ok {
 			fmt.Sscanf(string(rest), "%d", &f.validity)
+			s.writeValidity(x, f.validity)
+			return true
 		}
 		f.readOnly = f.readOnly || bytes.HasPrefix(response, []byte("* OK [PERMANENTFLAGS ()]"))
 		// If the home ends now, only the SELECT fails, and the client stays connected.

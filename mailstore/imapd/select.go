@@ -44,7 +44,11 @@ func (s *session) selectFolder(c *command) error {
 	}
 	s.enabled.condstore = s.enabled.condstore || sel.condstore
 	var readOnly bool
-	if x, inner := s.sharedAt(sel.name); x != nil {
+	x, inner := s.sharedAt(sel.name)
+	if sel.resync != nil {
+		sel.resync.validity -= s.validityOffsetOf(x)
+	}
+	if x != nil {
 		readOnly, err = s.selectShared(x, inner, sel)
 	} else {
 		readOnly, err = s.selectOwn(sel)
@@ -77,7 +81,7 @@ func (s *session) selectOwn(sel selection) (readOnly bool, err error) {
 			s.conn.printf("* OK [UNSEEN %d] First unseen message", v.firstUnseen)
 		}
 	}
-	s.conn.printf("* OK [UIDVALIDITY %d] UIDs valid", v.status.UIDValidity)
+	s.writeValidity(nil, v.status.UIDValidity)
 	s.conn.printf("* OK [UIDNEXT %d] Predicted next UID", v.status.UIDNext)
 	s.writeFolderFlags()
 	// RFC 7162 section 3.1.2 requires this only once CONDSTORE is enabled, but Thunderbird does not use

@@ -37,6 +37,8 @@ type session struct {
 	loginName string                 // Account.LoginName
 	untrack   func()                 // from Account.Track, or nil
 
+	validityOffset uint32 // added to the UIDVALIDITYs of the own folders; see Deps.EpochOffset
+
 	folderName atomic.Pointer[string] // of the selected folder, or nil
 
 	enabled extensions

@@ -16,6 +16,7 @@ var statusItemNames = []string{
 type folderStatus struct {
 	mailstore.Status
 	deletedBytes int64
+	shared       *Shared // nil for one of the user's own folders
 }
 
 func (p *parser) statusItems() (items []string) {
@@ -87,6 +88,7 @@ func (s *session) sharedStatus(x *Shared, inner string, items []string) (folderS
 
 // statusOf returns the status of a shared folder under the name that the client uses.
 func (s *session) statusOf(x *Shared, f *access.Folder, items []string) (st folderStatus, err error) {
+	st.shared = x
 	st.Status = mailstore.Status{Name: x.nameOf(f), UIDValidity: f.UIDValidity, UIDNext: f.UIDNext, Messages: uint32(f.Messages),
 		Unseen: uint32(f.Unread), Deleted: uint32(f.Deleted), Size: f.Size, HighestModSeq: f.ModSeq}
 	if f.Deleted > 0 && slices.Contains(items, "DELETED-STORAGE") {
@@ -116,6 +118,7 @@ func (s *session) sharedDeletedBytes(x *Shared, f *access.Folder) (total int64, 
 }
 
 func (s *session) writeStatus(st folderStatus, items []string) error {
+	st.UIDValidity = s.clientValidity(st.shared, st.UIDValidity)
 	values := [...]uint64{ // like statusItemNames
 		uint64(st.Messages), uint64(st.UIDNext), uint64(st.UIDValidity), uint64(st.Unseen), uint64(st.Deleted), uint64(st.Size),
 		uint64(s.srv.maxMessage()), uint64(st.deletedBytes), 0, uint64(st.HighestModSeq),

@@ -19,4 +19,6 @@ type MailboxUsage struct {
 	Bytes int64 `json:"bytes"`
 	// Messages is the number of messages. It is omitted if the number is unknown.
 	Messages *int64 `json:"messages,omitempty"`
+	// Epoch is the epoch of the mailbox's UIDVALIDITYs. It is omitted if it is unknown.
+	Epoch *uint32 `json:"epoch,omitempty"`
 }

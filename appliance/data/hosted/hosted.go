@@ -109,15 +109,25 @@ func (ms *Mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error
 
 // epochs returns an upper bound on the UIDVALIDITY epochs that a new mailbox may have used at earlier homes, which may have
 // been rolled back. Each home may have added a few of its own, and a revocation may have kept a rollback from being counted.
+// A rollback counts once for each version, because an earlier home added its store's epoch to such a bound.
 func (ms *Mailboxes) epochs(version uint64) uint32 {
 	epochs := 4 * (version - 1)
 	for _, x := range ms.state.Nodes() {
-		epochs += x.Incarnation * mailstore.EpochsPerRollback
+		epochs += version * x.Incarnation * mailstore.EpochsPerRollback
 		if x.Revoked && version > 1 {
 			epochs += mailstore.EpochsPerRollback
 		}
 	}
 	return uint32(epochs)
+}
+
+// Epoch returns the UIDVALIDITY epoch of a user's mailbox. If the home office does not report it, the result is an upper bound.
+func (ms *Mailboxes) Epoch(ctx context.Context, u *domain.User) uint32 {
+	if usage, ok := ms.Usage(ctx, u); ok && usage.Epoch != nil {
+		return *usage.Epoch
+	}
+	const uncounted = 4 * mailstore.EpochsPerRollback // for the reverts and restores that no incarnation counts
+	return ms.epochs(u.HomeVersion+1) + uncounted
 }
 
 // create creates the mailboxes of those of the users who are local, and reports whether any failed.

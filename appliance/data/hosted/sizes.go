@@ -90,5 +90,5 @@ func (ms *Mailboxes) localUsage(_ context.Context, address string) (apitypes.Mai
 		return apitypes.MailboxUsage{}, fmt.Errorf("open the mailbox of %s: %w", address, err)
 	}
 	messages, bytes := box.Usage()
-	return apitypes.MailboxUsage{Bytes: bytes, Messages: &messages}, nil
+	return apitypes.MailboxUsage{Bytes: bytes, Messages: &messages, Epoch: new(box.Epoch())}, nil
 }

@@ -24,7 +24,7 @@ import (
 // Declared lists what the package stores in the domain state.
 var Declared = setting.Declare(roles, AdministratorAttribute, PushDevices, decisionAttribute, defaultsKey, RSAKeyExchange, GroupScope,
 	CatchAll, lastDayAttribute, chosenAttribute, answerAttribute, SetupLinkAttribute, ListAttribute, DeleteDateAttribute, FailoverAttribute,
-	SecuredAttribute,
+	SecuredAttribute, releasedKey,
 	deletedOfficesKey, ownedGroupsAttribute, roomType, roomCapacity, roomHorizon, roomGroup, HiddenAttribute, ShowEventTitlesAttribute,
 	JobTitleAttribute, PhoneAttribute, MobileAttribute, LocationAttribute, ConvertingAddressKey, StolenPasswordAttribute)
 
@@ -56,6 +56,8 @@ type Deps struct {
 	// MailboxUsage returns the size of one user's mailbox, or false if its home office does not
 	// respond.
 	MailboxUsage func(context.Context, *domain.User) (apitypes.MailboxUsage, bool)
+	// MailboxEpoch returns at least the UIDVALIDITY epoch of a user's mailbox. If it is nil, former addresses are not recorded.
+	MailboxEpoch func(context.Context, *domain.User) uint32
 	// AuthenticateAdmin checks an administrator's password.
 	AuthenticateAdmin func(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error)
 	// IsMailboxPassword reports whether password is the user's mailbox password.

@@ -40,6 +40,9 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 	if len(claimed) == 0 && !changesAddresses || acc.h.Company.CheckCanAdminister() != nil {
 		return propose(ctx, body)
 	}
+	if err := acc.recordReleases(ctx, body, claimed); err != nil {
+		return domain.Result{}, err
+	}
 	bound := map[string]binding.Binding{}
 	if changesAddresses {
 		acc.rewriteAddresses(func(address string, _ bool) string {
