@@ -2,6 +2,7 @@ package mailstore
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 
 	"posthouse/mailstore/log"
@@ -77,6 +78,16 @@ func (mb *Mailbox) JumpAhead(ctx context.Context, extent *Position) error {
 func (p *Position) IsUntouched(folder uint32, m *Info) bool {
 	from := p.Folder(folder)
 	return m.UID < from.UIDNext && m.ModSeq == from.ModSeq+modSeqJump
+}
+
+// HadDeleted reports whether a message was already deleted when JumpAhead was called with the extent p.
+func (p *Position) HadDeleted(d *DeletedMessage) bool {
+	folder := binary.BigEndian.Uint32([]byte(d.Key[4:8])) // see deletedKey
+	i, ok := p.find(folder)
+	if !ok {
+		return folder <= p.Counter
+	}
+	return d.Info.UID < p.Folders[i].UIDNext && d.mod <= p.Folders[i].ModSeq
 }
 
 // Behind returns the folders whose mod-sequence at p is lower than in its Extent. An interrupted round adds messages first,

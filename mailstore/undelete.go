@@ -30,6 +30,7 @@ type DeletedMessage struct {
 	Folder   string    // its former folder; "" if that was deleted too
 	Info     Info      // without flags
 	flags    bits
+	mod      ModSeq // its last one in the folder, or 0 if it was deleted at another office
 	keywords []string
 	ref      log.Ref
 	mb       *Mailbox
@@ -131,7 +132,7 @@ func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 		bad = m.parse(UID(binary.BigEndian.Uint32(k[26:])), v)
 		out = append(out, DeletedMessage{Key: string(k[18:]), Day: time.Unix(int64(deletedDay(k))*24*3600, 0).UTC(),
 			Folder: names[binary.BigEndian.Uint32(k[22:])],
-			Info:   Info{UID: m.uid, Size: m.size, Received: time.Unix(m.received, 0).UTC()}, flags: m.flags, ref: m.ref(), mb: mb,
+			Info:   Info{UID: m.uid, Size: m.size, Received: time.Unix(m.received, 0).UTC()}, flags: m.flags, mod: m.mod, ref: m.ref(), mb: mb,
 			keywords: tables[binary.BigEndian.Uint32(k[22:])].words(m.flags)})
 		return bad == nil
 	})

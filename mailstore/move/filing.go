@@ -64,8 +64,9 @@ type filingAnswer struct {
 
 // shortSum returns the start of a message's SHA-256, which tells apart messages of one date and size. It is 0 if the message
 // is unreadable.
-func shortSum(f *mailstore.Folder, uid mailstore.UID) uint64 {
-	m, err := f.Message(uid)
+func shortSum(f *mailstore.Folder, uid mailstore.UID) uint64 { return shortSumOf(f.Message(uid)) }
+
+func shortSumOf(m *mailstore.Message, err error) uint64 {
 	if err != nil {
 		return 0
 	}

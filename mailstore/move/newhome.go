@@ -23,6 +23,8 @@ type Handover struct {
 	IsReversed bool
 	// AcceptsFiling lets the former home change the messages that are untouched since JumpAhead at Position.
 	AcceptsFiling bool
+	// FolderNames, if not nil, has the names of the folders at Position by ID. The filing then renames and removes folders too.
+	FolderNames map[uint32]string
 	// IsRenamed, if not nil, reports whether the mailbox has had a message under another ID.
 	IsRenamed func(transport.MessageID) bool
 	// Key is the row that records the progress of all attempts, and Space its argument to rows.Store.Update.
@@ -90,6 +92,8 @@ type handoverReceiver struct {
 	plan     handoverPlan
 	have     mailstore.Copies
 	progress handoverProgress
+	// base and theirs are the folders at the takeover and at the former home. Both are empty unless folders follow the filing.
+	base, theirs folderTree
 }
 
 // AcceptHandover stores what HandOver sends. It skips each message that the mailbox has or had, which it
@@ -137,7 +141,7 @@ func (r *handoverReceiver) run(ctx context.Context, c *Conn) error {
 	})
 }
 
-// start loads the progress of earlier attempts and creates the former home's new folders.
+// start loads the progress of earlier attempts, renames folders, and creates the former home's new ones.
 func (r *handoverReceiver) start(ctx context.Context) error {
 	mayFile := r.AcceptsFiling && !r.plan.IsDiverged
 	if len(r.plan.Folders) > mailstore.MaxFolders || r.plan.HasFiling && !mayFile {
@@ -156,6 +160,9 @@ func (r *handoverReceiver) start(ctx context.Context) error {
 		return fmt.Errorf("read the progress of the handover: %w", err)
 	}
 	if err := errors.Join(r.countPending(), r.have.AddAll(r.box), r.have.AddDeleted(r.box)); err != nil {
+		return err
+	}
+	if err := r.startFolderChanges(ctx); err != nil {
 		return err
 	}
 	for _, f := range r.plan.Folders {
@@ -208,7 +215,8 @@ func (r *handoverReceiver) folder(ctx context.Context, old handoverFolder) (*mai
 			return f, nil
 		}
 	}
-	if f, err := r.box.Folder(old.Name); err == nil {
+	name := r.localName(old.Name)
+	if f, err := r.box.Folder(name); err == nil {
 		return f, nil
 	}
 	use := old.Use
@@ -220,7 +228,7 @@ func (r *handoverReceiver) folder(ctx context.Context, old handoverFolder) (*mai
 			return r.box.Folder(f.Name)
 		}
 	}
-	f, err := r.box.EnsureFolder(ctx, old.Name, use)
+	f, err := r.box.EnsureFolder(ctx, name, use)
 	if errors.Is(err, mailstore.ErrTooMany) {
 		return r.box.Folder("INBOX")
 	}

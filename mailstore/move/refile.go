@@ -52,6 +52,7 @@ type refiler struct {
 	byContent map[content][]*localCopy           // has the stamps that were needed
 	resent    map[transport.MessageID]*localCopy // nil until it is needed
 	reported  []*localCopy
+	unmatched map[content]placement // of messages that are in no folder here
 
 	lastGone, lastFlagged uidRange
 	heldBytes             int
@@ -88,6 +89,7 @@ func (f *refiler) list() error {
 	f.byFolder = map[uint32][]*localCopy{}
 	f.byStamp = map[stamp][]*localCopy{}
 	f.byContent = map[content][]*localCopy{}
+	f.unmatched = map[content]placement{}
 	for id, folder := range f.box.NumberedFolders() {
 		_, infos, err := folder.List()
 		if err != nil && !errors.Is(err, mailstore.ErrNoFolder) { // removed meanwhile
@@ -120,16 +122,17 @@ func (f *refiler) note(b *filingBatch) error {
 		return err
 	}
 	for _, p := range b.Placed {
-		c := f.find(&p)
-		if c == nil {
-			continue
-		}
 		if err := f.hold(p.Flags); err != nil {
 			return err
 		}
-		f.report(c)
-		if p.Folder != 0 && !hasDeleted(p.Flags) {
-			c.placed = append(c.placed, p)
+		isInFolder := p.Folder != 0 && !hasDeleted(p.Flags)
+		if c := f.find(&p); c != nil {
+			f.report(c)
+			if isInFolder {
+				c.placed = append(c.placed, p)
+			}
+		} else if isInFolder {
+			f.unmatched[content{stamp{p.Received, p.Size}, p.Sum}] = p
 		}
 	}
 	return nil
@@ -256,7 +259,7 @@ func (f *refiler) copiesOf(c *localCopy) []*localCopy {
 	return f.withContent(c.stamp(), c.sum)
 }
 
-// apply changes the reported messages, and records that the filing is complete.
+// apply changes the reported messages and the folders, and records that the filing is complete.
 func (f *refiler) apply(ctx context.Context) error {
 	var messages [][]mailstore.RefileStep
 	steps := 0
@@ -291,8 +294,53 @@ func (f *refiler) apply(ctx context.Context) error {
 	if err := f.write(ctx, messages); err != nil {
 		return err
 	}
+
+	if err := f.recoverDeleted(ctx); err != nil {
+		return err
+	}
+	if err := f.finishFolderChanges(ctx); err != nil {
+		return err
+	}
 	f.progress.IsFiled = true
 	return f.save(ctx)
+}
+
+// recoverDeleted recovers the messages that were deleted before the takeover, and that the former home has in a folder again.
+func (f *refiler) recoverDeleted(ctx context.Context) error {
+	if len(f.unmatched) == 0 {
+		return nil
+	}
+	deleted, err := f.box.Deleted()
+	if err != nil {
+		return err
+	}
+	isWanted := map[stamp]bool{}
+	for c := range f.unmatched {
+		isWanted[c.stamp] = true
+	}
+
+	byFolder := map[uint32][]mailstore.DeletedMessage{}
+	for _, d := range deleted {
+		s := stamp{d.Info.Received.Unix(), d.Info.Size}
+		if !isWanted[s] || !f.Position.HadDeleted(&d) {
+			continue
+		}
+		if p, ok := f.unmatched[content{s, shortSumOf(d.Message())}]; ok {
+			byFolder[p.Folder] = append(byFolder[p.Folder], d)
+		}
+	}
+	for id, messages := range byFolder {
+		folders, err := f.folders(ctx, []uint32{id})
+		if err != nil {
+			return err
+		}
+		recovered, err := folders[0].Restore(ctx, messages)
+		if err != nil {
+			return err
+		}
+		f.progress.Filing.Refiled += recovered
+	}
+	return nil
 }
 
 // planMessage returns the steps that make the copies of a message match the former home, or nil if they do already.
