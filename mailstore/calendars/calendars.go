@@ -289,6 +289,7 @@ func New(d Deps) *Store {
 //	cal/M/d/NUMBER                Deleted: a recently deleted object
 //	cal/M/d/m-HASH OF KEY         Deleted: removed by a Migration, or replaced by an Import
 //	cal/M/v/HOME VERSION          Baseline: the revisions at that takeover
+//	cal/M/settings/HOME VERSION   the digests of the facts at that takeover
 //	cal/M/e                       empty: M had been restored before a takeover
 //	calsend/M/TIME/ID             Mail to send
 //	calletter/M/TIME/HASH         letter: a text for several recipients

@@ -24,7 +24,8 @@ type Handover struct {
 	IsDiverged bool
 	// IsReversed means that the former home is the one that took over, and so has the Baseline.
 	IsReversed bool
-	// AcceptsDeletions lets the former home delete the objects that have not changed here, unless IsDiverged is set.
+	// AcceptsDeletions lets the former home delete objects, and change and remove collections, if they have not changed here and
+	// IsDiverged is not set.
 	AcceptsDeletions bool
 }
 
@@ -73,7 +74,7 @@ type handover struct {
 // AcceptHandover merges the rows of a mailbox's former home after a failover. It applies the events and contacts
 // that only that office added or changed. If both offices changed one, the former home's version becomes a copy
 // as in RestoreLost. One that was deleted here stays deleted, and the former home's changes to it go to the
-// deleted items. The former home's changes to collections and shares are ignored. No scheduling messages are sent.
+// deleted items. The former home can withdraw shares, delegates and links, but not add any. No scheduling messages are sent.
 //
 // A handover that has finished may be repeated, because its confirmation can be lost. It then overwrites nothing:
 // any further change to an existing object becomes a copy.
@@ -104,6 +105,10 @@ func (s *Store) AcceptHandover(
 		s.d.Changed(m)
 		err = cmp.Or(err, s.RequestComparison(ctx, m))
 	}()
+	outdated, err := h.mergeSettings(ctx)
+	if err != nil {
+		return result, fmt.Errorf("hand over the shares and settings of collections: %w", err)
+	}
 	for _, c := range collections {
 		if err := h.mergeCollection(ctx, c); err != nil {
 			return result, fmt.Errorf("hand over collection %.200q: %w", c.ID, err)
@@ -115,6 +120,9 @@ func (s *Store) AcceptHandover(
 			if err := h.applyDeletions(ctx, c); err != nil {
 				return result, fmt.Errorf("hand over the deletions in collection %.200q: %w", c.ID, err)
 			}
+		}
+		if err := h.dropRemoved(ctx, outdated); err != nil {
+			return result, fmt.Errorf("hand over the removal of collections: %w", err)
 		}
 	}
 	if err := h.update(ctx, m, func(t *rows.Tx) error {

@@ -3,6 +3,9 @@ package calendars
 import (
 	"cmp"
 	"context"
+	"errors"
+
+	"posthouse/mailstore/rows"
 )
 
 // itemID identifies an event or a contact, whichever collection it is in.
@@ -28,6 +31,40 @@ func (h *handover) applyDeletions(ctx context.Context, old Collection) error {
 		return failure == nil && h.deletions < maxKept
 	})
 	return cmp.Or(err, failure)
+}
+
+// dropRemoved removes the collections that the former home has removed, given the result of mergeSettings. One stays if it was renamed
+// here, or has an object that cannot go to the deleted items.
+func (h *handover) dropRemoved(ctx context.Context, outdated []fact) error {
+	m := h.p.Mailbox
+	for _, f := range outdated {
+		_, theirErr := h.collection(h.from, m, f.collection)
+		if f.kind != factName || f.collection == DefaultCalendar || !errors.Is(theirErr, ErrNoCollection) {
+			continue
+		}
+		c, err := h.Collection(m, f.collection)
+		switch {
+		case err != nil:
+		case c.Feed != nil:
+			err = h.Drop(ctx, m, c.ID)
+		case c.Kind != Inbox && c.Objects <= maxKept-h.deletions:
+			err = cmp.Or(h.applyDeletions(ctx, c), h.dropIfEmpty(ctx, c.ID))
+		}
+		if err != nil && !errors.Is(err, ErrNoCollection) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *handover) dropIfEmpty(ctx context.Context, id string) error {
+	return h.update(ctx, h.p.Mailbox, func(t *rows.Tx) error {
+		c, err := h.collection(t, h.p.Mailbox, id)
+		if err == nil && c.Objects == 0 {
+			_, err = h.dropSome(t, h.p.Mailbox, id)
+		}
+		return err
+	})
 }
 
 // applyDeletion sends no cancellations or replies, because the former home has queued them.

@@ -44,6 +44,7 @@ func (s *Store) TakeOver(ctx context.Context, m mesh.MailboxID, version uint64, 
 			return true
 		})
 		put(t, in(m).baseline(version), baseline)
+		s.recordFacts(t, m, version)
 		return err
 	})
 	if err != nil {
