@@ -241,10 +241,19 @@ func (l list) version() int { return l.Version }
 
 // read reads a JSON row. It returns the zero value if the row is missing, and on an error.
 func read[T interface{ version() int }](s *Store, key string) (T, error) {
-	var none T
 	b, err := s.row(key)
-	if err != nil || b == nil {
+	if err != nil {
+		var none T
 		return none, err
+	}
+	return decode[T](key, b)
+}
+
+// decode is like read for the row's value b.
+func decode[T interface{ version() int }](key string, b []byte) (T, error) {
+	var none T
+	if b == nil {
+		return none, nil
 	}
 	var x T // not before, because it is allocated on the heap
 	if err := json.Unmarshal(b, &x); err != nil {

@@ -171,38 +171,41 @@ func (s *Store) AutoReply(m mesh.MailboxID) (AutoReply, error) {
 
 // SetAutoReply replaces a user's automatic reply. After a change, every sender gets it again.
 func (s *Store) SetAutoReply(ctx context.Context, m mesh.MailboxID, r AutoReply) error {
-	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
-		was, err := s.AutoReply(m)
-		if err != nil {
-			return err
-		}
-		if was == (AutoReply{}) && r == was.TurnedOff() {
-			return nil
-		}
+	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error { return s.putAutoReply(t, m, r) })
+}
 
-		general, err := s.Get(m)
-		if err != nil {
-			return err
-		}
-		public := r.publicPart()
-		general.Vacation = public.Text
-		general.Until = public.Until
+// putAutoReply requires that t has not changed the row set.
+func (s *Store) putAutoReply(t *rows.Tx, m mesh.MailboxID, r AutoReply) error {
+	was, err := s.AutoReply(m)
+	if err != nil {
+		return err
+	}
+	if was == (AutoReply{}) && r == was.TurnedOff() {
+		return nil
+	}
 
-		generalValue, generalErr := cbor.Marshal(&general)
-		awayValue, awayErr := json.Marshal(awayRow{Version: 1, From: public.From})
-		replyValue, replyErr := json.Marshal(replyRow{Version: 1, AutoReply: r})
-		if err := errors.Join(generalErr, awayErr, replyErr); err != nil {
-			return err
-		}
+	general, err := s.Get(m)
+	if err != nil {
+		return err
+	}
+	public := r.publicPart()
+	general.Vacation = public.Text
+	general.Until = public.Until
 
-		// Empty rows are stored too, because a restore would fill a missing one with an earlier reply.
-		t.Put(setKey(m), generalValue)
-		t.Put(awayKey(m), awayValue)
-		t.Put(replyKey(m), replyValue)
+	generalValue, generalErr := cbor.Marshal(&general)
+	awayValue, awayErr := json.Marshal(awayRow{Version: 1, From: public.From})
+	replyValue, replyErr := json.Marshal(replyRow{Version: 1, AutoReply: r})
+	if err := errors.Join(generalErr, awayErr, replyErr); err != nil {
+		return err
+	}
 
-		if r == was {
-			return nil
-		}
-		return forgetReplies(t, m)
-	})
+	// Empty rows are stored too, because a restore would fill a missing one with an earlier reply.
+	t.Put(setKey(m), generalValue)
+	t.Put(awayKey(m), awayValue)
+	t.Put(replyKey(m), replyValue)
+
+	if r == was {
+		return nil
+	}
+	return forgetReplies(t, m)
 }

@@ -49,6 +49,13 @@ type Record struct {
 	Behind []mailstore.FolderPosition `cbor:"8,keyasint,omitempty"`
 	// RevokedKeys is the length of the domain.Node.RevokedKeys of From, which grows when a revoked office rejoins.
 	RevokedKeys int `cbor:"9,keyasint,omitempty"`
+	// FolderNames has the names of the replica's folders by ID. It is nil if 1.6 took over, which records none of the following
+	// fields, and no baseline of the settings.
+	FolderNames map[uint32]string `cbor:"10,keyasint,omitempty"`
+	// CredVersion is the user's domain.User.CredVersion at the takeover.
+	CredVersion uint64 `cbor:"11,keyasint,omitempty"`
+	// IsUnderReview means that the account had been secured against an intruder, and its review was still open.
+	IsUnderReview bool `cbor:"12,keyasint,omitempty"`
 }
 
 // RowPrefix returns the key prefix under which a mailbox's takeover records are stored.

@@ -26,7 +26,7 @@ import (
 // This file has the new home's side of a former home's return after a failover. See appliance/data/DESIGN.md,
 // "The former home returns".
 
-// formerHomeRows are the progress of a former home's handover, and under rows/ the digests of the rows at a takeover.
+// formerHomeRows are the progress of a former home's handover, and under rows/ the settings, or their digests, at a takeover.
 var formerHomeRows = setting.MailboxRow{Name: "handover/"}
 
 // Declared lists what the package stores.
@@ -59,6 +59,16 @@ type separation struct {
 	isReversed bool
 	// filing is the result of decideFiling, or "" if that was not called.
 	filing apitypes.FilingOutcome
+	// trustsSettings is the result of mayChangeSettings, or false if that was not called.
+	trustsSettings bool
+}
+
+// mayChangeSettings reports whether the former home may change a user's settings beyond ending a forwarding. That office may not
+// have known that an intruder was locked out, or that the user has left. Call decideFiling first.
+func (s *separation) mayChangeSettings(u *domain.User) bool {
+	hasBaseline := s.FolderNames != nil
+	isSameAccess := u.CredVersion == s.CredVersion && !s.IsUnderReview && !u.Disabled
+	return s.filing == apitypes.FilingKept && hasBaseline && isSameAccess
 }
 
 // decideFiling returns whether the former home's flag changes, moves and deletions may be applied. records are all takeovers of
@@ -146,7 +156,7 @@ func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore
 
 	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{IsRenamed: isRenamed,
 		Position: split.Position, IsReversed: split.isReversed, AcceptsFiling: split.filing == apitypes.FilingKept,
-		Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
+		Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m), FolderNames: split.FolderNames,
 		Finish: func(old rows.Reader, mail move.HandoverResult) error {
 			if err := v.mergeRows(ctx, m, old, split, mail.IsDiverged); err != nil {
 				return err
@@ -183,8 +193,17 @@ func (v *Mover) mergeCalendars(ctx context.Context, m mesh.MailboxID, old rows.R
 func (v *Mover) notifyHandover(
 	ctx context.Context, m mesh.MailboxID, record *takeover.Record, mail move.HandoverResult, items calendars.HandoverResult,
 ) error {
-	u, ok := v.Company.State().UserByMailbox(m)
+	merged, err := getBaseline(v.Store.Rows(), baselineKey(m, record.Version))
+	if err != nil {
+		return err
+	}
 	added := describeHandover(mail, items)
+	if merged.HadSettings {
+		added += "Settings were changed at that office. Check your rules and automatic reply. " +
+			"If you set up forwarding there, set it up again.\n"
+	}
+
+	u, ok := v.Company.State().UserByMailbox(m)
 	if !ok || u.Deleted != 0 || added == "" {
 		return nil
 	}

@@ -101,6 +101,27 @@ func TestDecideFiling(t *testing.T) {
 	}
 }
 
+func TestMayChangeSettings(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*separation, *domain.User)
+		want   bool
+	}{
+		"nothing has happened": {func(*separation, *domain.User) {}, true},
+		"revoked":              {func(s *separation, _ *domain.User) { s.filing = apitypes.FilingRevoked }, false},
+		"1.6 took over":        {func(s *separation, _ *domain.User) { s.FolderNames = nil }, false},
+		"secured before":       {func(s *separation, _ *domain.User) { s.IsUnderReview = true }, false},
+		"new password":         {func(_ *separation, u *domain.User) { u.CredVersion++ }, false},
+		"disabled":             {func(_ *separation, u *domain.User) { u.Disabled = true }, false},
+	} {
+		record := takeover.Record{FolderNames: map[uint32]string{1: "INBOX"}, CredVersion: 3}
+		split, u := &separation{Record: record, filing: apitypes.FilingKept}, &domain.User{CredVersion: 3}
+		test.change(split, u)
+		if got := split.mayChangeSettings(u); got != test.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
 func TestReportSaysWhatBecameOfTheFiling(t *testing.T) {
 	for _, test := range []struct {
 		offer  apitypes.FilingOutcome

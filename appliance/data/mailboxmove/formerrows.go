@@ -27,6 +27,10 @@ type rowBaseline struct {
 	Digests map[string]uint64 `cbor:"1,keyasint,omitempty"`
 	// IsMerged replaces Digests once the changes are applied, so that a repeated handover does not undo later ones.
 	IsMerged bool `cbor:"2,keyasint,omitempty"`
+	// Values has the rows of the rules with NeedsBase, keyed like Digests.
+	Values map[string][]byte `cbor:"3,keyasint,omitempty"`
+	// HadSettings goes with IsMerged. It means that the former home had changed such a row.
+	HadSettings bool `cbor:"4,keyasint,omitempty"`
 }
 
 // maxRuleBytes bounds the rows in a baseline and the changes of a handover. It exceeds what the features' own limits allow.
@@ -67,13 +71,23 @@ func (v *Mover) recordRows(ctx context.Context, m mesh.MailboxID, record *takeov
 	space, key := part.SettingsRows(m), baselineKey(m, record.Version)
 	return v.Store.Rows().Update(ctx, space, func(t *rows.Tx) error {
 		digests, size := map[string]uint64{}, digestBytes("") // for the header
+		values := map[string][]byte{}
 		for _, rule := range v.HandoverRules() {
 			if err := t.Scan(rule.Prefix(m), func(key string, value []byte) bool {
-				size += digestBytes(key[len(space):])
-				if size < maxRuleBytes { // what a stolen office has replicated must not prevent the takeover
-					digests[key[len(space):]] = digestOf(value)
+				name := key[len(space):]
+				size += digestBytes(name)
+				if rule.NeedsBase {
+					size += digestBytes(name) + len(value)
 				}
-				return size < maxRuleBytes
+				if size >= maxRuleBytes { // what a stolen office has replicated must not prevent the takeover
+					return false
+				}
+
+				digests[name] = digestOf(value)
+				if rule.NeedsBase {
+					values[name] = bytes.Clone(value)
+				}
+				return true
 			}); err != nil {
 				return err
 			}
@@ -82,7 +96,7 @@ func (v *Mover) recordRows(ctx context.Context, m mesh.MailboxID, record *takeov
 			return err
 		}
 		t.Removal() // a failover must also work on a full disk
-		return putBaseline(t, key, rowBaseline{Digests: digests})
+		return putBaseline(t, key, rowBaseline{Digests: digests, Values: values})
 	})
 }
 
@@ -102,39 +116,45 @@ func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader
 		return err
 	}
 
+	origin := part.RowChange{
+		From:            split.From,
+		IsFromCandidate: v.Offices.IsCandidate(split.From),
+		IsTrusted:       split.trustsSettings && !isDiverged,
+		Mailbox:         m,
+	}
 	for _, rule := range rules {
 		if !rule.IsLarge {
 			continue
 		}
-		changes, err := base.findChanges(v.Store.Rows(), old, m, rule.Prefix(m), isDiverged)
+		changes, err := base.findChanges(v.Store.Rows(), old, origin, rule.Prefix(m), isDiverged)
 		if err != nil {
 			return err
 		}
-		if err := v.applySeparately(ctx, rule, changes, split.From); err != nil {
+		if err := v.applySeparately(ctx, rule, changes); err != nil {
 			return err
 		}
 	}
 
 	changed := make([][]string, len(rules))
 	err = v.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+		merged := rowBaseline{IsMerged: true}
 		size := 0
 		for i, rule := range rules {
 			if rule.IsLarge {
 				continue
 			}
-			changes, err := base.findChanges(t, old, m, rule.Prefix(m), isDiverged)
+			changes, err := base.findChanges(t, old, origin, rule.Prefix(m), isDiverged)
 			if err != nil {
 				return err
 			}
 			for _, c := range changes {
 				if !bytes.Equal(c.Theirs, c.Ours) { // without a baseline, every row is among the changes
 					size += len(c.Key) + len(c.Theirs)
+					merged.HadSettings = merged.HadSettings || rule.NeedsBase
 				}
 				if size > maxRuleBytes {
 					return errors.New("the former home office sent more changed settings than a mailbox can have")
 				}
-				c.From = split.From
-				c.IsFromCandidate = v.Offices.IsCandidate(split.From)
 				if err := rule.Apply(t, c); err != nil {
 					return err
 				}
@@ -145,7 +165,7 @@ func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader
 				}
 			}
 		}
-		return putBaseline(t, key, rowBaseline{IsMerged: true})
+		return putBaseline(t, key, merged)
 	})
 	for i, rule := range rules {
 		if err == nil && rule.Finish != nil && len(changed[i]) > 0 {
@@ -156,7 +176,7 @@ func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader
 }
 
 // applySeparately passes each change to a rule in a transaction of its own.
-func (v *Mover) applySeparately(ctx context.Context, rule part.HandoverRule, changes []part.RowChange, formerHome mesh.NodeID) error {
+func (v *Mover) applySeparately(ctx context.Context, rule part.HandoverRule, changes []part.RowChange) error {
 	for _, c := range changes {
 		err := v.Store.Rows().Update(ctx, part.SettingsRows(c.Mailbox), func(t *rows.Tx) error {
 			current, err := t.Get(c.Key)
@@ -165,8 +185,6 @@ func (v *Mover) applySeparately(ctx context.Context, rule part.HandoverRule, cha
 			}
 			c.IsConflict = c.IsConflict || !bytes.Equal(current, c.Ours)
 			c.Ours = current
-			c.From = formerHome
-			c.IsFromCandidate = v.Offices.IsCandidate(formerHome)
 			return rule.Apply(t, c)
 		})
 		if err != nil {
@@ -177,9 +195,11 @@ func (v *Mover) applySeparately(ctx context.Context, rule part.HandoverRule, cha
 }
 
 // findChanges returns the former home's changes under a prefix, by key. If that office has diverged, as after a restore, a row of
-// the baseline may just be older there, so only new rows count.
-func (b rowBaseline) findChanges(ours, theirs rows.Reader, m mesh.MailboxID, prefix string, isDiverged bool) ([]part.RowChange, error) {
-	space, values := part.SettingsRows(m), map[string][]byte{}
+// the baseline may just be older there, so only new rows count. origin has the fields that all changes share.
+func (b rowBaseline) findChanges(
+	ours, theirs rows.Reader, origin part.RowChange, prefix string, isDiverged bool,
+) ([]part.RowChange, error) {
+	space, values := part.SettingsRows(origin.Mailbox), map[string][]byte{}
 	for name := range b.Digests {
 		if strings.HasPrefix(space+name, prefix) {
 			values[space+name] = nil
@@ -198,7 +218,14 @@ func (b rowBaseline) findChanges(ours, theirs rows.Reader, m mesh.MailboxID, pre
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, part.RowChange{Mailbox: m, Key: key, Theirs: values[key], Ours: current, IsConflict: digestOf(current) != was})
+
+		c := origin
+		c.Key = key
+		c.Base = b.Values[key[len(space):]]
+		c.Theirs = values[key]
+		c.Ours = current
+		c.IsConflict = digestOf(current) != was
+		changes = append(changes, c)
 	}
 	return changes, nil
 }

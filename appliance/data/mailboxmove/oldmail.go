@@ -298,6 +298,7 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 			return refuse(err)
 		}
 		split.filing = split.decideFiling(sender, records)
+		split.trustsSettings = split.mayChangeSettings(u)
 		if err := c.Write(&moveReply{Takeover: &split.Record, Filing: split.filing}); err != nil {
 			return err
 		}

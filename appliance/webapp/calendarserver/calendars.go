@@ -48,6 +48,10 @@ var ClientPaths = []string{
 func (p *Service) Part() part.Part {
 	dav := p.d.Portal.RequireAuth(p.serveDAV)
 	toRoot := http.RedirectHandler(davd.Prefix, http.StatusMovedPermanently) // RFC 6764 section 5
+	hours := part.PreferenceRule(hoursKey)
+	hours.Finish = func(ctx context.Context, m mesh.MailboxID, _ []string) error {
+		return p.calendars.RecomputeBusyTimes(ctx, m)
+	}
 	out := part.Part{
 		Name:     "calendars",
 		Securing: &part.Securing{List: p.listForSecuring, Restore: p.restoreAfterSecuring},
@@ -68,10 +72,11 @@ func (p *Service) Part() part.Part {
 		Calls: []peer.Endpoint{transferProbe.Handle(p.h.Offices, serveTransferProbe),
 			copyStateCall.Handle(p.h.Offices, p.serveCopyState), copyReplyCall.Handle(p.h.Offices, p.serveCopyReply),
 			actionCall.Handle(p.h.Offices, p.serveAction), proposedTimesCall.Handle(p.h.Offices, p.serveProposedTimes)},
-		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m), hoursKey(m)} },
-		References:   p.calendarReferences(),
-		RegisterData: p.openCalendars,
-		OnArrival:    p.arrived,
+		MailboxRows:   func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m), hoursKey(m)} },
+		References:    p.calendarReferences(),
+		RegisterData:  p.openCalendars,
+		OnArrival:     p.arrived,
+		HandoverRules: []part.HandoverRule{hours},
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return p.calendars.TakeOver(ctx, m, r.Version, r.Position.Epoch != 0)
 		},

@@ -108,7 +108,7 @@ func (s *Service) Part() part.Part {
 			Reconcile: func(t *rows.Tx, c part.RowChange) error {
 				return access.MergeLabels(t, c.Mailbox, access.DecodeLabels(c.Theirs), false)
 			},
-		}},
+		}, part.PreferenceRule(sharedFolderRows.Key)},
 	}
 	for path, h := range handlers { // each checks the user itself, and reports a refusal in its own protocol
 		p.Calls = append(p.Calls, peer.Guard(s.h.Offices, path, peer.AnyOffice, h))

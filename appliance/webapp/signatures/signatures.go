@@ -64,8 +64,32 @@ func New(d Deps) (*Service, error) {
 // HandleForm.
 func (s *Service) Part() part.Part {
 	return part.Part{Name: "signatures",
-		Securing:    &part.Securing{List: s.listForSecuring, Restore: s.restoreAfterSecuring},
-		MailboxRows: func(m mesh.MailboxID) []string { return []string{rowPrefix(m)} }}
+		Securing:      &part.Securing{List: s.listForSecuring, Restore: s.restoreAfterSecuring},
+		HandoverRules: []part.HandoverRule{{Prefix: rowPrefix, IsLarge: true, Apply: acceptFromFormerHome}},
+		MailboxRows:   func(m mesh.MailboxID) []string { return []string{rowPrefix(m)} }}
+}
+
+// acceptFromFormerHome implements part.HandoverRule.Apply. It ignores a signature that the page would have refused.
+func acceptFromFormerHome(t *rows.Tx, c part.RowChange) (err error) {
+	if !c.IsTrusted || c.IsConflict {
+		return nil
+	}
+	if c.Theirs == nil {
+		t.Delete(c.Key)
+		return nil
+	}
+
+	var r row
+	if cbor.Unmarshal(c.Theirs, &r) != nil {
+		return nil
+	}
+	if r.HTML, err = clean(r.HTML); err != nil {
+		return nil
+	}
+	if err := putRow(t, c.Mailbox, c.Key, r); !errors.Is(err, errTooManySignatures) {
+		return err
+	}
+	return nil
 }
 
 // Key returns the storage key for the signature of an address. The key stays the same when the
@@ -142,22 +166,24 @@ func (s *Service) Own(user portal.User) (map[string]compose.Signature, error) {
 }
 
 func (s *Service) put(ctx context.Context, m mesh.MailboxID, key string, r row) error {
+	return s.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error { return putRow(t, m, rowPrefix(m)+key, r) })
+}
+
+func putRow(t *rows.Tx, m mesh.MailboxID, rowKey string, r row) error {
 	value, err := cbor.Marshal(r)
 	if err != nil {
 		return err
 	}
-	return s.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
-		count, isNew := 0, true
-		err := t.Scan(rowPrefix(m), func(other string, _ []byte) bool {
-			count, isNew = count+1, isNew && other != rowPrefix(m)+key
-			return true
-		})
-		if isNew && count >= maxSignatures {
-			return errTooManySignatures
-		}
-		t.Put(rowPrefix(m)+key, value)
-		return err
+	count, isNew := 0, true
+	err = t.Scan(rowPrefix(m), func(other string, _ []byte) bool {
+		count, isNew = count+1, isNew && other != rowKey
+		return true
 	})
+	if isNew && count >= maxSignatures {
+		return errTooManySignatures
+	}
+	t.Put(rowKey, value)
+	return err
 }
 
 func (s *Service) remove(ctx context.Context, m mesh.MailboxID, key string) error {

@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/data/replicas/arrival"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -62,6 +63,11 @@ func (r *Replicator) recordTakeover(
 	record.Behind = a.Replica.Position.Behind(&record.Position)
 	if from, ok := r.Company.State().Node(a.From); ok {
 		record.RevokedKeys = len(from.RevokedKeys)
+	}
+	record.FolderNames = mb.FolderNames()
+	if u, ok := r.Company.State().UserByMailbox(m); ok {
+		record.CredVersion = u.CredVersion
+		_, record.IsUnderReview = accounts.SecuringOf(u)
 	}
 
 	// The mailbox's own space is still held.
