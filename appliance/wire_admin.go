@@ -30,7 +30,6 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/listener"
 	"posthouse/appliance/core/metrics"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/webproxy"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/dnscheck"
@@ -255,7 +254,6 @@ func newProtect(n *Node) *protect.Service {
 		IsFilterOn:   n.filter.IsEnabled,
 		IsArchiveOn:  n.archives.IsOn,
 		BackupKey:    n.backups.PublicKey,
-		StepMark:     part.StepMark,
 		Usage:        n.failover.Usage,
 		StartBackups: n.backups.StartWaiting,
 	})

@@ -356,14 +356,16 @@ func oldServerPart(n *Node) (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
+	importer.OnImported(n.backups.BackUpImportedMail)
 	return importer.Part(n.webSignIn.Portal().RequireSessions), nil
 }
 
 // filesPart imports users' data from files and exports it.
 func filesPart(n *Node) (Part, error) {
-	s, err := filetransfer.New(n.host("files"), filetransfer.Deps{Settings: func(u *domain.User) (map[string]any, error) {
+	settings := func(u *domain.User) (map[string]any, error) {
 		return filetransfer.MailSettings(n.mailSettings.Rules(), n.mailSettings.Signatures(), u)
-	}})
+	}
+	s, err := filetransfer.New(n.host("files"), filetransfer.Deps{Settings: settings, OnImported: n.backups.BackUpImportedMail})
 	if err != nil {
 		return Part{}, err
 	}

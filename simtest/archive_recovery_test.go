@@ -82,7 +82,7 @@ func (s archiveStory) restoreMachine(o *Office, files map[string][]byte) {
 	s.w.Until("the node exits to become the office", time.Minute, func() bool { return !s.isRestoring(empty) && !o.Up() })
 	o.waitExited()
 	s.must(backup.Install(o.cfg.DataDir))
-	s.moveStaged(o.disk(), backup.StagingDir(o.cfg.DataDir, id), o.cfg.DataDir)
+	s.must(moveStaged(o.disk(), backup.StagingDir(o.cfg.DataDir, id), o.cfg.DataDir))
 	o.start()
 }
 

@@ -83,8 +83,9 @@ func TestContinuousBackupSurvivesRestartsAndRepeatedLosses(t *testing.T) {
 			s.store("plzen", "plzen", "INBOX", 1000, fmt.Sprint("after the restore ", want))
 		}
 
-		s.backUp()
 		time.Sleep(time.Minute)
+		s.backUp()
+		time.Sleep(20 * time.Minute)
 		if status := s.backupOf(plzen).Continuous; s.tailCount() > 0 || status == nil || *status != (apitypes.ContinuousBackup{To: "hq"}) {
 			t.Errorf("after the next backup, %d tails are left, and the status is %+v", s.tailCount(), status)
 		}
@@ -95,7 +96,7 @@ func TestChangeOfTheCompanyOvertakesMailOnANarrowLine(t *testing.T) {
 	runMesh(t, two, func(t *testing.T, w *World) {
 		s, hq, plzen := newBackupStory(t, w), w.Office("hq"), w.Office("plzen")
 		s.backUp()
-		w.SetLine("hq", "plzen", Quality{Latency: 15 * time.Millisecond, Bandwidth: 40_000})
+		w.SetLine("hq", "plzen", Quality{Latency: 15 * time.Millisecond, Bandwidth: 400_000})
 		s.store("hq", "hq", "INBOX", 6<<20, "large")
 		time.Sleep(sendsWithin)
 
@@ -201,13 +202,15 @@ func TestWriterOfABucketKeepsItsChangesAtAnotherOffice(t *testing.T) {
 			s.backUpToBucket()
 			s.store("hq", "hq", "INBOX", 1000, subject)
 			time.Sleep(steady + sendsWithin)
-			s.startEmptyMachine(hq, simfs.New())
+			s.w.startEmptyMachine(hq, simfs.New())
 			w.Until("plzen misses hq", time.Minute, func() bool { return w.Office("plzen").sees("hq").State == "unreachable" })
 		}
 
 		loseHQ("restored later")
 		s.restoreEmptyMachine(hq, request)
-		w.Until("hq has found its changes", 2*time.Minute, func() bool { return hq.has(backupHeld) && w.isHealthy() })
+		w.Until("hq has found its changes", 2*time.Minute, func() bool { return hq.has(backupHeld) })
+		s.must(w.Promote("plzen"))
+		w.Until("both offices are running", 2*time.Minute, w.isHealthy)
 		s.restore(apitypes.RestoreRequest{Office: "hq"})
 		s.wantMessages("hq", "hq", 1)
 

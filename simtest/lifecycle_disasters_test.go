@@ -244,7 +244,7 @@ func (l *lifecycle) restoreCompany() {
 	restore := func(o *Office) {
 		if !o.Up() {
 			l.note("%s is restored", o.Name)
-			l.startEmptyMachine(o, simfs.New())
+			l.w.startEmptyMachine(o, simfs.New())
 			l.restoreEmptyMachine(o, apitypes.RestoreRequest{From: bucketURL, Bucket: l.disasters.bucket})
 		}
 	}

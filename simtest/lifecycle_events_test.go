@@ -10,10 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/data/backup"
-	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log/simfs"
-	"posthouse/mesh/election"
 )
 
 // lifecycleEvent is something that an administrator does. It updates the model, too.
@@ -357,19 +354,8 @@ func (l *lifecycle) prepareEmptyMachine(o *Office, files map[string][]byte) stri
 		l.must(disk.MkdirAll(dir))
 		disk.Poke(filepath.Join(folder, name), content)
 	}
-	l.startEmptyMachine(o, disk)
+	l.w.startEmptyMachine(o, disk)
 	return folder
-}
-
-// startEmptyMachine replaces an office's machine with one that has the given disk and no company.
-func (l *lifecycle) startEmptyMachine(o *Office, disk *simfs.FS) {
-	o.PowerCut(simfs.LoseAll, DropView)
-	o.waitExited()
-	o.wipe(disk, election.NewMemStorage())
-	l.must(os.RemoveAll(o.cfg.DataDir))
-	o.votesOnDisk = true // a restore writes the election's files
-	o.Start()
-	l.w.Until("the empty machine has started", time.Minute, func() bool { return o.Status().State == "fresh" && o.Status().Code != "" })
 }
 
 // restoreEmptyMachine restores an office from the folder or bucket in r. The backup is verified only if r has a fingerprint.
@@ -381,7 +367,7 @@ func (l *lifecycle) restoreEmptyMachine(o *Office, r apitypes.RestoreRequest) {
 		empty := o.process()
 		l.must(api.Restore.Do(Ctx(), empty.api, r))
 		l.w.Until("the node exits to become the office", time.Minute, func() bool { return !l.isRestoring(empty) && !o.Up() })
-		l.installStaged(o)
+		l.must(o.installStaged())
 		o.start()
 	}()
 	l.w.Until("the restore has ended", 5*time.Minute, func() bool { return o.Status().State == serving && !l.isRestoring(o.process()) })
@@ -415,36 +401,4 @@ func (l *lifecycle) restoreMissingMailboxes(o *Office, folder string) {
 		l.t.Errorf("not restored: %+v", report.Missing)
 	}
 	l.must(api.AcknowledgeAlerts.Do(Ctx(), o.API(), apitypes.AlertAcknowledgment{}))
-}
-
-// installStaged does what "posthouse serve" does between two runs of a node.
-func (l *lifecycle) installStaged(o *Office) {
-	o.waitExited()
-	l.must(backup.Install(o.cfg.DataDir))
-	staging := filepath.Dir(backup.StagingDir(o.cfg.DataDir, 0))
-	staged, err := o.disk().ReadDir(staging)
-	l.must(err)
-	l.moveStaged(o.disk(), filepath.Join(staging, staged[0].Name), o.cfg.DataDir)
-	o.view = &kv.Memory{}
-	o.view.KeepHistory()
-}
-
-// moveStaged does on a simulated disk what backup.Install does with real files.
-func (l *lifecycle) moveStaged(disk *simfs.FS, from, to string) {
-	l.must(disk.MkdirAll(to))
-	for _, dir := range []string{to, from} {
-		files, err := disk.ReadDir(dir)
-		l.must(err)
-		for _, f := range files {
-			path := filepath.Join(dir, f.Name)
-			if dir == from && f.Dir {
-				l.moveStaged(disk, path, filepath.Join(to, f.Name))
-			} else if dir == from {
-				disk.Poke(filepath.Join(to, f.Name), disk.Peek(path))
-			}
-			if !f.Dir {
-				disk.Poke(path, nil)
-			}
-		}
-	}
 }

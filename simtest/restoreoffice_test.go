@@ -37,7 +37,7 @@ func newTransferStory(t *testing.T, w *World, messages int) *transferStory {
 }
 
 func (s *transferStory) replaceHQ() {
-	s.startEmptyMachine(s.hq, simfs.New())
+	s.w.startEmptyMachine(s.hq, simfs.New())
 	s.w.Until("praha misses hq", time.Minute, func() bool { return s.praha.sees("hq").State == "unreachable" })
 }
 

@@ -319,7 +319,7 @@ func TestLostOfficeIsRestoredAsOfADay(t *testing.T) {
 			empty := plzen.process()
 			s.must(api.Restore.Do(Ctx(), empty.api, apitypes.RestoreRequest{From: folder, Key: s.backupKey, AsOf: first, AcceptsUnverified: true}))
 			w.Until("the node exits to become the office", time.Minute, func() bool { return !s.isRestoring(empty) && !plzen.Up() })
-			s.installStaged(plzen)
+			s.must(plzen.installStaged())
 			plzen.start()
 		}()
 		w.Until("the office has the first day's mail", 5*time.Minute, func() bool { return w.messageCount("plzen", "plzen", "Bills") == 1 })

@@ -37,17 +37,6 @@ func (j *Journal) Copy(ctx context.Context, f func(names []string) error) error 
 	return f(names)
 }
 
-// CursorAfter returns the start of the log's tail. Only the function that Copy calls may use it, with its names.
-func (j *Journal) CursorAfter(names []string) log.Cursor { return j.lg.CursorAfter(names) }
-
-// ReadTail is log.Log.ReadTail. It neither begins a segment nor holds up Tidy.
-func (j *Journal) ReadTail(from log.Cursor, maxBytes int64) (log.Tail, error) {
-	return j.lg.ReadTail(from, maxBytes)
-}
-
-// BytesAfter is log.Log.BytesAfter.
-func (j *Journal) BytesAfter(c log.Cursor) int64 { return j.lg.BytesAfter(c) }
-
 // closeSegment returns once all records so far are in complete segments. Only a record can begin the next segment, so it
 // writes an empty one, which every release ignores.
 func (j *Journal) closeSegment(ctx context.Context) error {

@@ -76,6 +76,7 @@ type Journal struct {
 	incompressible  map[uint64]int64  // estimated live bytes of segments that compaction did not shrink; -1: damaged
 
 	pins pins
+	tail tailState
 
 	space    func(full bool)
 	refusals atomic.Uint64 // groups that the log refused because the disk was full
@@ -263,6 +264,7 @@ func (j *Journal) start(ctx context.Context, progress func(done, total uint64)) 
 	progress(max(last, end), end)
 	j.noteDamage(j.lg.Report())
 	j.applied.Store(j.view.Applied())
+	j.tail.lastChange.Store(j.view.Applied())
 	j.marked = max(j.lg.Report().Mark, j.view.Durable())
 	if n > 0 {
 		j.slog.Info("log replayed", "records", n, "took", time.Since(begun))
@@ -321,6 +323,7 @@ func (j *Journal) apply(r log.Record, live bool) error {
 			return fmt.Errorf("apply record %d: %w", r.Seq, err)
 		}
 	}
+	j.noteChange(r)
 	err := j.view.Apply(r.Seq, &b)
 	if mayRelease(r.Kind) {
 		j.hasReleased.Store(true)

@@ -304,7 +304,7 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 	if err := p.collectLive(); err != nil {
 		return err
 	}
-	runs, err := p.runs(ctx, floor)
+	runs, err := p.runs(ctx, p.beforeTail(floor))
 	if err != nil {
 		return err
 	}

@@ -52,8 +52,6 @@ type Tail struct {
 	End       Cursor
 	// IsComplete reports that no synced group follows End.
 	IsComplete bool
-	// HasChanges is false if the extents hold only marks, and empty records that began a segment.
-	HasChanges bool
 }
 
 // Errors of ReadTail. Only a new copy of the log's files helps.
@@ -155,7 +153,6 @@ func (l *Log) ReadTail(from Cursor, maxBytes int64) (Tail, error) {
 	for i, s := range spans {
 		if i > 0 {
 			r.End = s.start()
-			r.HasChanges = true // the cursor must leave a segment before compaction does
 		}
 		if r.End.Offset == wholeSegment {
 			continue
@@ -260,8 +257,6 @@ func (r *tailReader) readGroup(w *walker, g group) error {
 
 	skipBytes := r.End.SentBytes
 	for _, record := range records {
-		isEmpty := record.kind == KindContent && record.metaLen+record.bodyLen == 0
-		r.HasChanges = r.HasChanges || !isEmpty
 		if !record.external || record.kind == KindCheckpoint {
 			continue
 		}

@@ -149,7 +149,7 @@ func TestTailOmitsCheckpoints(t *testing.T) {
 	if tail.SizeBytes > 2048 || len(records) != 1 || records[0].Kind != log.KindContent {
 		t.Errorf("the tail has %d bytes, and the records %+v", tail.SizeBytes, records)
 	}
-	if idle := m.read(t, l, 2<<20); idle.HasChanges || !idle.IsComplete {
+	if idle := m.read(t, l, 2<<20); idle.SizeBytes > 0 || !idle.IsComplete {
 		t.Errorf("the tail of an idle log is %+v", idle)
 	}
 }

@@ -59,6 +59,7 @@ type Store struct {
 	j       *journal.Journal
 	now     func() time.Time
 	watches []watch
+	routine []string // see SetRoutine
 
 	mu       sync.Mutex
 	updating map[string]chan struct{} // updates in progress, by space; closed when they end
@@ -83,6 +84,14 @@ func (s *Store) Watch(prefix string, f func(key string, value []byte)) {
 	s.watches = append(s.watches, watch{prefix, f})
 }
 
+// SetRoutine names the prefixes of the rows whose changes are routine; see journal.Journal.MarkRoutine. It must be called before
+// the journal is started.
+func (s *Store) SetRoutine(prefixes ...string) { s.routine = prefixes }
+
+func (s *Store) isChange(c change) bool {
+	return !slices.ContainsFunc(s.routine, func(prefix string) bool { return strings.HasPrefix(c.Key, prefix) })
+}
+
 // Apply implements journal.Engine.
 func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	var r record
@@ -95,6 +104,9 @@ func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	// Releases before 1.6 log such a transaction, report its failure and stop. Later records do not rely on it.
 	if slices.ContainsFunc(r.Changes, func(c change) bool { return !utf8.ValidString(c.Key) }) {
 		return nil
+	}
+	if !slices.ContainsFunc(r.Changes, s.isChange) {
+		s.j.MarkRoutine(rec.Seq)
 	}
 
 	for _, c := range r.Changes {

@@ -292,10 +292,10 @@ func (r *protectRun) askBackupLocation(ctx context.Context) error {
 			continue
 		}
 		backups := r.planned(apitypes.ProtectBackups)
+		r.printProtection(backups)
 		if _, isBlocked := backups.Obstacle(); !isBlocked {
 			return nil
 		}
-		r.printProtection(backups)
 	}
 }
 

@@ -161,6 +161,9 @@ func (p *assessment) checkBackups(backups apitypes.Backup, now time.Time) {
 	var waiting []string
 	for _, o := range backups.Offices {
 		switch {
+		case o.IsMissing:
+			p.lower(apitypes.ProtectionFailing, findingf("The backup of the office %s is missing.", o.Office).
+				WithNext("For the reason, run: posthouse backup status."))
 		case o.Error != "":
 			p.lower(apitypes.ProtectionFailing, findingf("The last backup of the office %s has failed. %v", o.Office, phrase.For(o.Error)))
 		case o.IsUnknown:
@@ -169,6 +172,9 @@ func (p *assessment) checkBackups(backups apitypes.Backup, now time.Time) {
 			waiting = append(waiting, o.Office)
 		case now.Sub(o.At) > backupOverdue:
 			p.lower(apitypes.ProtectionFailing, findingf("The office %s has missed a nightly backup.", o.Office).
+				WithNext("For the reason, run: posthouse backup status."))
+		case o.Continuous != nil && !o.Continuous.BehindSince.IsZero():
+			p.lower(apitypes.ProtectionPartial, findingf("The continuous backup of the office %s is behind.", o.Office).
 				WithNext("For the reason, run: posthouse backup status."))
 		}
 	}

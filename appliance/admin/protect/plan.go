@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
@@ -68,7 +69,7 @@ func (s *Service) plan(ctx context.Context, r apitypes.ProtectionPlanRequest) (p
 
 	if key := s.d.BackupKey(); key != "" {
 		plan.BackupTo = reported.backups.To
-		plan.IsKeyUnconfirmed = s.d.StepMark(apitypes.StepBackupKey).Get(s.h.Company.State()) != key
+		plan.IsKeyUnconfirmed = part.StepMark(apitypes.StepBackupKey).Get(s.h.Company.State()) != key
 	} else if plan.BackupTo, err = s.placeBackups(offices, r.BackupTo); err != nil {
 		return plan, err
 	}

@@ -20,7 +20,6 @@ import (
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
-	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
@@ -36,8 +35,6 @@ type Deps struct {
 	IsFilterOn, IsArchiveOn func() bool
 	// BackupKey returns the public key that backups are encrypted with, or "" if backups are off.
 	BackupKey func() string
-	// StepMark returns the setting that marks a step of the checklist as skipped; see part.StepMark.
-	StepMark func(step string) setting.Key[string]
 	// Usage returns the disk usage of the offices that respond.
 	Usage func(context.Context) (map[mesh.NodeID]replicas.Usage, error)
 	// StartBackups is backup.Backups.StartWaiting.

@@ -77,7 +77,7 @@ func (s *Server) changeBackups(ctx context.Context, r *http.Request) (done, erro
 	if err != nil || b.Key == "" {
 		return done{Back: backupsPath}, err
 	}
-	return done{}, s.backupKey(r, b, "/act/step-aside")
+	return done{}, s.backupKey(r, b)
 }
 
 func (s *Server) backUpNow(ctx context.Context, _ *http.Request) (done, error) {

@@ -143,7 +143,7 @@ func (s *Server) turnOnProtections(ctx context.Context, r *http.Request) (done, 
 	if backups.Key == "" {
 		return d, nil
 	}
-	sheet := s.backupKey(r, backups, "")
+	sheet := s.backupKey(r, backups)
 	sheet.Warning = d.Warning
 	return d, sheet
 }

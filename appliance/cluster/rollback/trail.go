@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"posthouse/appliance/core/setting"
@@ -107,6 +108,21 @@ func (t *Trail) LastTimeUpTo(limit time.Time) time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// Disown changes all marks, so that every peer sees a fork. A restored office needs that: its backup may have the last mark
+// that it announced, but not what it did afterward.
+func (t *Trail) Disown(ctx context.Context) error {
+	return t.rows().Update(ctx, markRows, func(tx *rows.Tx) error {
+		return tx.Scan(markRows, func(key string, value []byte) bool {
+			if len(value) == markBytes {
+				value = slices.Clone(value)
+				clear(value[8:16])
+				tx.Put(key, value)
+			}
+			return true
+		})
+	})
 }
 
 // Extend returns a mark that is on disk and follows everything that was applied before the call. It writes only if

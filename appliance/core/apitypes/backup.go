@@ -44,6 +44,8 @@ type Backup struct {
 // DescribePlace returns the sentence on the key sheet that says where the backups are.
 func (b Backup) DescribePlace() *phrase.Message {
 	switch {
+	case b.To == "":
+		return phrase.New("The backups will be at another office, once one has joined. To see which, run posthouse backup status.")
 	case b.Bucket != nil && b.Bucket.Region != "":
 		return phrase.New("The backups are in the bucket %s at %s, in the region %s.", b.Bucket.URL, b.Bucket.Endpoint, b.Bucket.Region)
 	case b.Bucket != nil:

@@ -125,6 +125,7 @@ func (b *Backups) sendChanges(ctx context.Context) (time.Duration, error) {
 	if key == "" || dial == nil || !IsContinuous(b.state, b.Offices.Self()) {
 		c.destination, c.followers, c.sender = "", nil, tailSender{}
 		c.next.Store(nil)
+		b.Store.Journal().SpareTail(nil)
 		c.setProgress(func(p *tailProgress) { *p = tailProgress{} })
 		return task.UntilWoken, nil
 	}
@@ -194,6 +195,7 @@ func (b *Backups) sendRound(ctx context.Context) (hasMore bool, err error) {
 		if i == 0 {
 			err = failure
 			c.recordRound(f, isComplete, began)
+			b.Store.Journal().SpareTail(new(f.end().Log))
 		}
 	}
 	return hasMore, err

@@ -5,17 +5,29 @@ import (
 	"posthouse/transport/link"
 )
 
-// Metrics returns the time of this office's last backup, or nothing if backups are off or none is known.
+// Metrics describes this office's backup. It returns nothing if backups are off.
 func (b *Backups) Metrics() []metrics.Metric {
 	b.mu.Lock()
-	last := b.is.At
+	last, isMissing := b.is.At, b.is.IsMissing
 	b.mu.Unlock()
-	if last.IsZero() {
-		return nil
-	}
 	if _, _, isOn := b.target(link.Copy); !isOn {
 		return nil
 	}
-	return []metrics.Metric{{Name: "backup_last_success_timestamp_seconds", Help: "When this office was last backed up.", IsGauge: true,
+	if isMissing {
+		return []metrics.Metric{{Name: "backup_missing", Help: "1 if the backup location has lost this office's backup.", IsGauge: true, Value: 1}}
+	}
+	if last.IsZero() {
+		return nil
+	}
+
+	all := []metrics.Metric{{Name: "backup_last_success_timestamp_seconds", Help: "When this office was last backed up.", IsGauge: true,
 		Value: float64(last.Unix())}}
+	if status := b.continuousStatus(last); status != nil {
+		behind := metrics.Metric{Name: "backup_behind_seconds", Help: "How far the continuous backup is behind; 0 within a minute.", IsGauge: true}
+		if !status.BehindSince.IsZero() {
+			behind.Value = b.Company.Now().Sub(status.BehindSince).Seconds()
+		}
+		all = append(all, behind)
+	}
+	return all
 }

@@ -85,19 +85,20 @@ func (s *tailSender) prepare(f *follower) (*nextPiece, error) {
 	next := &nextPiece{Piece: tail.Piece{Base: f.at.UnixNano()}, after: f.sent}
 	next.after.End = f.end()
 	readAt := s.b.Company.Now()
+	hasMail := s.b.Store.Journal().LastChange() > next.after.End.Log.Seq
 	if err := s.addState(f, next); err != nil {
 		return nil, err
 	}
-
-	changes, err := s.b.Store.Journal().ReadTail(next.after.End.Log, max(s.pieceBytes, minPieceBytes))
-	switch {
-	case err != nil:
-		return nil, err
-	case next.state != nil:
-		next.isLast = changes.IsComplete && !changes.HasChanges
-	case changes.IsComplete && !changes.HasChanges:
+	if next.state == nil && !hasMail {
 		return nil, nil
-	default:
+	}
+
+	next.isLast = !hasMail
+	if next.state == nil {
+		changes, err := s.b.Store.Journal().ReadTail(next.after.End.Log, max(s.pieceBytes, minPieceBytes))
+		if err != nil || len(changes.Extents) == 0 {
+			return nil, err
+		}
 		next.after.LogPieces++
 		next.after.LogBytes += changes.SizeBytes
 		next.after.End.Log = changes.End
@@ -170,7 +171,9 @@ func (s *tailSender) send(ctx context.Context, f *follower, bases []tailBase, la
 			return err
 		}
 		if !f.isConfirmed || offer.Tail != f.sent {
-			f.sent, f.isConfirmed, f.stateVersion = offer.Tail, true, [2]uint64{}
+			if err := s.adopt(f, offer.Tail); err != nil {
+				return err
+			}
 			next, err = s.prepare(f)
 		}
 		if next == nil {
@@ -211,6 +214,15 @@ func (s *tailSender) readOffer(r io.Reader, f *follower, latest time.Time) (offe
 		return offer, errBaseChanged
 	}
 	return offer, nil
+}
+
+// adopt continues from the destination's tail, if that belongs to this log.
+func (s *tailSender) adopt(f *follower, stored tail.State) error {
+	f.sent = stored
+	f.stateVersion = [2]uint64{}
+	_, err := s.b.Store.Journal().ReadTail(f.end().Log, 1)
+	f.isConfirmed = err == nil
+	return err
 }
 
 // write encrypts and sends a piece.
