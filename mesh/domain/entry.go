@@ -26,6 +26,15 @@ func (e Entry) DisabledUser() string {
 	return ""
 }
 
+// UserWithChanged returns the address, as it was then, of the user of whom the command has changed only the given attribute, or "".
+func (e Entry) UserWithChanged(attribute string) string {
+	address, ok := strings.CutPrefix(e.Text, "changed "+attribute+" of user ")
+	if !ok || e.Kind != KindUpdateUser {
+		return ""
+	}
+	return address
+}
+
 // WithdrawsAccess reports whether the command has disabled or deleted the user who had the address then, or set the user's
 // password. An empty address stands for any user.
 func (e Entry) WithdrawsAccess(address string) bool {

@@ -37,6 +37,11 @@ func TestEntriesTellWhoseAccessWasWithdrawn(t *testing.T) {
 			t.Errorf("%s: the users since are %+v", address, since)
 		}
 
+		expect(&UpdateUser{User: user, Attributes: map[string]string{"b": ""}}, false, false)
+		if last, _ := r.m.CommandsSince(r.index - 1); last[0].UserWithChanged("b") != address || last[0].UserWithChanged("a") != "" {
+			t.Errorf("%q has not changed only the attribute b of %s", last[0].Text, address)
+		}
+
 		expect(&SetPassword{User: user}, false, true)
 		expect(&DeleteUser{User: user}, false, true)
 		expect(&DeleteUser{User: user}, false, false) // refused

@@ -70,7 +70,11 @@ the promoted office had no connection to them.
 
 Users created at master candidates are not listed, because they were recovered with their
 mail. At a master candidate, the command also shows what the branch-only offices report:
-their new users, the users who were locked out again, and which have not reported yet.`,
+their new users, the users who were locked out again, and which have not reported yet.
+
+At the promoted office, it also shows the credentials and rights that the discarded changes
+had revoked: those that were revoked again, the users who need a new password, and what is
+valid until you revoke it.`,
 		Example: `  posthouse mesh discarded
   posthouse mesh discarded --dismiss`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
@@ -98,8 +102,13 @@ their new users, the users who were locked out again, and which have not reporte
 
 func (a *app) printBranchReports(ctx context.Context, n *api.Client) error {
 	reports, err := api.BranchReports.Call(ctx, n)
-	var lines []string
+	var lines, revived, reset, withdrawn []string
 	for _, r := range reports {
+		revived = append(revived, r.Revived...)
+		reset = append(reset, r.Reset...)
+		for _, text := range r.Withdrawn {
+			withdrawn = append(withdrawn, fmt.Sprintf("%s (reported by %s)", text, r.Office))
+		}
 		if r.IsAwaited {
 			lines = append(lines, r.Office+" has not reported yet.")
 		}
@@ -113,6 +122,9 @@ func (a *app) printBranchReports(ctx context.Context, n *api.Client) error {
 		}
 	}
 	a.printSection("Branch-only offices:", lines, false)
+	a.printSection("Revoked again:", withdrawn, false)
+	a.printSection("Blocked for review. Check the forwarding, set a new password, and then run posthouse user enable USER:", reset, false)
+	a.printSection("Valid again, until you revoke or change it:", revived, false)
 	return err
 }
 

@@ -134,7 +134,8 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 		fmt.Sprintf("Users, groups and settings are kept as %s %s (change %d).", cl.Config.Name, known, s.Applied),
 		fmt.Sprintf("Later changes made at %s are discarded. When those offices reconnect, posthouse mesh discarded lists the discarded changes.",
 			others),
-		phrase.New("Users who were deleted or disabled there stay locked out. Users added there are restored with their mail, " +
+		phrase.New("Users who were deleted or disabled there stay locked out. Users whose password was changed there are blocked " +
+			"until they get a new one. Users added there are restored with their mail, " +
 			"which you must confirm for a branch-only office.").String(),
 		fmt.Sprintf("%s Currently reachable: %d of %d voting offices.", mail, s.Reached, len(s.Voters)),
 	}}

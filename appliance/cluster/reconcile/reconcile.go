@@ -2,8 +2,9 @@
 // office accepts a manually promoted office as master, it discards the changes that were committed
 // on its own side of the network partition. Users created on that side would be lost along with
 // their mail, so the office proposes creating them again. It also repeats any deletions of users, and disables
-// those who were disabled. No other changes are merged. A branch-only office may propose none of this, so the
-// master candidates ask it for a report.
+// those who were disabled. A branch-only office may propose none of this, so the master candidates ask it for a report.
+// The promoted office also withdraws the credentials and rights that the discarded changes had revoked (revocations.go).
+// No other changes are merged.
 //
 // Package membership notifies the Reconciler before the old state is discarded. Mail delivery consults the
 // Reconciler about addresses and mailboxes that are missing from the replicated company
@@ -27,6 +28,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/iolock"
@@ -47,17 +49,24 @@ type Deps struct {
 	Discarded func(except []mesh.ID) []apitypes.DiscardedChange
 	// IsAdministrator reports whether a user is linked to an administrator account.
 	IsAdministrator func(*domain.User) bool
+	// IsInAccessRules reports whether a client access rule depends on the members of a group.
+	IsInAccessRules func(group mesh.ID) bool
+	// EditCredentials applies a change to an account's credentials.
+	EditCredentials func(context.Context, credentials.Account, credentials.Change) error
+	// LockOut secures a user's account; see accounts.Accounts.LockOut.
+	LockOut func(context.Context, *domain.User) error
 }
 
 // Reconciler repairs the list of users after another office is manually promoted to master. This
 // office then adopts that master's configuration and loses its own recent changes. The Reconciler
 // repeats the lost user creations and deletions. It is safe for concurrent use.
 type Reconciler struct {
-	h       part.Host
-	d       Deps
-	state   *domain.Machine
-	changed task.Signal // the domain state has changed
-	mayAsk  task.Signal // an office may have a report
+	h           part.Host
+	d           Deps
+	state       *domain.Machine
+	changed     task.Signal // the domain state has changed
+	mayAsk      task.Signal // an office may have a report
+	mayWithdraw task.Signal // a revocation may be pending or resolved
 
 	settling iolock.Mutex // held while the pending commands are proposed
 	writing  iolock.Mutex // held during a change, which reaches the file before stored
@@ -75,6 +84,10 @@ type file struct {
 	Reports map[mesh.NodeID]storedReport `json:"reports,omitempty"`
 	// Dismissed is the lineage in which an administrator has stopped waiting for reports.
 	Dismissed mesh.ID `json:"dismissed,omitzero"`
+	// Abandoned holds the grants of the state that this office discarded last, if that had changes of its own.
+	Abandoned *grantList `json:"abandoned,omitempty"`
+	// Baseline is set at an office that has been promoted.
+	Baseline *baseline `json:"baseline,omitempty"`
 }
 
 // AddressConflict is an address that a user did not get back after a manual promotion to master. The
@@ -189,7 +202,7 @@ func (p *Reconciler) Conflicts() []AddressConflict {
 // them. It clears the list that Conflicts returns. It also stops trying to recreate accounts whose
 // home office is not in the mesh, and drops what this office may not repeat, except for new users.
 func (p *Reconciler) Dismiss(ctx context.Context) error {
-	if err := p.dismissReports(ctx); err != nil {
+	if err := errors.Join(p.dismissReports(ctx), p.dismissRevocations()); err != nil {
 		return err
 	}
 	lost := func(w waiting) bool {
@@ -216,14 +229,17 @@ func (p *Reconciler) isMember(id mesh.NodeID) bool {
 // SaveChanges records the user creations and deletions that are about to be lost, so that Run can
 // repeat them. lineage identifies the configuration history being discarded, which the domain state must
 // still hold. Only changes after lastSharedIndex, where the old and new histories diverge, are
-// recorded. Repeated calls have no further effect.
+// recorded. It also records the state's grants for the promoted office. Repeated calls have no further effect.
 func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error {
-	people := p.state.UsersSince(lastSharedIndex)
-	if len(people) == 0 {
+	var abandoned *grantList
+	if index, _ := p.state.Applied(); index > lastSharedIndex {
+		abandoned = p.newGrantList(lastSharedIndex)
+	} else if p.snapshot().Abandoned == nil {
 		return nil
 	}
+
 	var more []waiting
-	for _, x := range people {
+	for _, x := range p.state.UsersSince(lastSharedIndex) {
 		if x.IsOnlyDisabled {
 			more = append(more, newBlock(x.User.ID, lineage, lineage))
 			continue
@@ -236,7 +252,10 @@ func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error 
 		}
 		more = append(more, waiting{Lineage: lineage, Command: c.Encode(), Discarded: x.Commands, c: c})
 	}
-	return p.change(func(f *file) { f.addPending(more) })
+	return p.change(func(f *file) {
+		f.Abandoned = abandoned
+		f.addPending(more)
+	})
 }
 
 // addPending replaces the pending commands that have the same IDs.

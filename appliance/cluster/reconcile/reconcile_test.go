@@ -114,11 +114,15 @@ func (d disk) Read(name string) ([]byte, error) {
 
 // restart creates a new Reconciler from the stored file.
 func (o *office) restart() {
-	h := part.Host{Company: view{o: o}, Offices: self{id: o.id}, Config: &config.Config{}, Env: &environment.Environment{Files: disk{o: o}},
+	env := &environment.Environment{Files: disk{o: o}, Now: func() time.Time { return o.now }}
+	h := part.Host{Company: view{o: o}, Offices: self{id: o.id}, Config: &config.Config{}, Env: env,
 		Log: slog.New(slog.DiscardHandler), Declared: setting.Declare(titleAttribute, adminAttribute)}
 	o.people = New(h, Deps{
 		Discarded:       func([]mesh.ID) []apitypes.DiscardedChange { return nil },
 		IsAdministrator: func(u *domain.User) bool { return adminAttribute.Of(u) != "" },
+		IsInAccessRules: func(group mesh.ID) bool { return group == ruledGroup },
+		EditCredentials: o.editCredentials,
+		LockOut:         o.lockOut,
 		Lineage:         func() mesh.ID { return o.lineage },
 		Propose:         func(_ context.Context, c *domain.Command) error { return o.propose(c) },
 		OnReapplied: func(_ context.Context, commands []mesh.ID) error {

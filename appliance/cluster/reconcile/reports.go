@@ -16,7 +16,8 @@ import (
 )
 
 // After a promotion, each master candidate asks each branch-only office once what it has discarded. A branch may have been
-// stolen, so only a reversible block follows without an administrator.
+// stolen, so without an administrator a report can only take access away. The promoted office also asks the other candidates,
+// but only for their grants.
 
 const (
 	// reportWindow is how long after a promotion the reports are awaited.
@@ -39,6 +40,8 @@ type report struct {
 	Withdrawn []mesh.ID `json:"withdrawn,omitempty"`
 	// Changes holds all changes except those to new users.
 	Changes []apitypes.DiscardedChange `json:"changes,omitempty"`
+	// Grants holds the credentials and rights in the discarded state. Release 1.6 neither sends nor reads it.
+	Grants *grantList `json:"grants,omitempty"`
 }
 
 // storedReport is a report without what this office has rejected or an administrator has dismissed.
@@ -70,6 +73,7 @@ func (p *Reconciler) serveReport(_ context.Context, _ peer.Caller, lineage mesh.
 		}
 	}
 	r.Changes = p.d.Discarded(aboutNewUsers)
+	r.Grants = p.snapshot().Abandoned
 	return r, nil
 }
 
@@ -137,11 +141,31 @@ func (p *Reconciler) collectReports(ctx context.Context) (time.Duration, error) 
 			return 0, err
 		}
 	}
+
+	for _, x := range p.uncompared() {
+		if !p.h.Offices.IsReachable(x.ID) { // a lost candidate must not delay the others
+			next = askInterval
+			continue
+		}
+		r, err := reportCall.Do(ctx, p.h.Offices, x.ID, promotion.ID)
+		if err != nil {
+			next = askInterval
+			continue
+		}
+		if err := p.compare(x.ID, r.Grants); err != nil {
+			return 0, err
+		}
+	}
 	return next, nil
 }
 
 // accept stores an office's report, and has Run disable the users whose access was withdrawn.
 func (p *Reconciler) accept(office mesh.NodeID, lineage mesh.ID, r report) error {
+	if err := p.compare(office, r.Grants); err != nil {
+		return err
+	}
+	r.Grants = nil
+
 	r.Users = slices.DeleteFunc(r.Users, func(u domain.User) bool {
 		return u.Home != office || domain.CheckNewUser(&u) != nil
 	})
@@ -204,8 +228,9 @@ func (p *Reconciler) listReports(context.Context) ([]apitypes.BranchReport, erro
 // branchReports returns the reports that are awaited or need an administrator.
 func (p *Reconciler) branchReports() []apitypes.BranchReport {
 	all := []apitypes.BranchReport{}
-	for _, x := range p.reporters() {
+	for _, x := range p.state.Nodes() { // what a report has caused stays listed after its office is revoked
 		r := apitypes.BranchReport{Office: x.Name}
+		p.describeRevocations(x.ID, &r)
 		for _, u := range p.usersToKeep(x.ID) {
 			r.NewUsers = append(r.NewUsers, u.Address)
 		}
@@ -214,7 +239,7 @@ func (p *Reconciler) branchReports() []apitypes.BranchReport {
 				r.Blocked = append(r.Blocked, u.Address)
 			}
 		}
-		if len(r.NewUsers)+len(r.Blocked) > 0 {
+		if len(r.NewUsers)+len(r.Blocked)+len(r.Withdrawn)+len(r.Revived) > 0 {
 			all = append(all, r)
 		}
 	}

@@ -165,8 +165,9 @@ type DiscardedChange struct {
 }
 
 // BranchReport is what a branch-only office had that a manually promoted master lacked, besides its DiscardedChanges.
+// The promoted office also has one for each master candidate that knew of discarded revocations.
 type BranchReport struct {
-	// Office is the name of the branch-only office.
+	// Office is the name of the reporting office.
 	Office string `json:"office"`
 	// IsAwaited is true if the office has not reported yet. Until it has, mail for unknown addresses is deferred.
 	IsAwaited bool `json:"awaited,omitempty"`
@@ -174,6 +175,13 @@ type BranchReport struct {
 	NewUsers []string `json:"new_users,omitempty"`
 	// Blocked holds the addresses of the users who were disabled because the office reports that their access was withdrawn.
 	Blocked []string `json:"blocked,omitempty"`
+	// Reset holds the addresses of the users who were disabled and need a new password, because a discarded change had replaced
+	// their password or a second factor, or secured their account.
+	Reset []string `json:"reset,omitempty"`
+	// Withdrawn describes in English the credentials and rights that discarded changes had revoked, and that were revoked again.
+	Withdrawn []string `json:"withdrawn,omitempty"`
+	// Revived describes in English those that stay valid until an administrator revokes them, such as an administrator's own.
+	Revived []string `json:"revived,omitempty"`
 }
 
 // Describe returns sentences for display that say what the discarded change did.

@@ -45,6 +45,11 @@ var roles = setting.Key[string]{Name: "admin.role.", Codec: setting.Text, Owner:
 
 func roleKey(a mesh.ID) setting.Key[string] { return roles.For(a.String()) }
 
+// StoredRole returns a text that changes whenever an administrator's role or office does.
+func StoredRole(state *domain.Machine, a *domain.Admin) string {
+	return cmp.Or(roleKey(a.ID).Get(state), string(apitypes.CompanyAdmin))
+}
+
 // showRole is the setting.Label.Show of roles.
 func showRole(text string) string {
 	role, office, hasOffice := strings.Cut(text, " ")
