@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"posthouse/appliance/certs/companyca"
-	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clientnames"
@@ -18,6 +17,7 @@ import (
 	"posthouse/appliance/core/laststatus"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/legalhold"
 	"posthouse/appliance/data/replicas/failover"
@@ -204,7 +204,7 @@ func (r *released) assistantAndReply(t *testing.T) {
 func (r *released) meteredLine(t *testing.T) {
 	state := r.state(t)
 	plzen, ok := state.NodeByName("plzen")
-	if !ok || !membership.IsMetered(state, plzen) {
+	if !ok || !placement.IsMetered(state, plzen) {
 		t.Error("the line of plzen is not metered")
 	}
 }

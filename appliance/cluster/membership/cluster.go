@@ -123,6 +123,7 @@ type Deps struct {
 		HandleProbe(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error)
 	}
 	Reconciler interface {
+		SaveBaseline() error
 		SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error
 		Dismiss(context.Context) error
 		ReportedChanges() []apitypes.DiscardedChange

@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -141,7 +142,7 @@ func (el *Elections) voters() []election.Member {
 	var out []election.Member
 	v := el.cl.Peers.View.Load()
 	for _, x := range el.cl.state.Members() {
-		m := election.Member{ID: x.ID, Name: x.Name, Voter: x.Voter, Priority: x.Priority, IsMetered: IsMetered(el.cl.state, x)}
+		m := election.Member{ID: x.ID, Name: x.Name, Voter: x.Voter, Priority: x.Priority, IsMetered: placement.IsMetered(el.cl.state, x)}
 		if seen, _ := v.Member(x.ID); seen.Offline {
 			m.Priority -= priorityPenalty
 		}

@@ -8,14 +8,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// IsMetered reports whether an office trades a slower detection of outages for less idle traffic.
-func IsMetered(state *domain.Machine, x *domain.Node) bool {
-	return placement.IsMetered(state, x)
-}
-
 // checkMetered refuses a change that would leave a master candidate metered.
 func (ms *Members) checkMetered(x *domain.Node, r apitypes.NodeChange) error {
-	isMetered := IsMetered(ms.cl.state, x)
+	isMetered := placement.IsMetered(ms.cl.state, x)
 	if r.Metered != nil {
 		isMetered = *r.Metered
 	}

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -125,7 +126,7 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 		p := link.Peer{ID: id, Key: key, HTTPSPort: cl.httpsPort(id)}
 		if x, ok := cl.state.Node(id); ok {
 			p.Host = x.Host
-			p.IsMetered = IsMetered(cl.state, x)
+			p.IsMetered = placement.IsMetered(cl.state, x)
 		} else if len(addrs) > 0 {
 			_, https := join.ParseAddresses(addrs[max(0, slices.IndexFunc(addrs, isName))])
 			p.Host = https.Host

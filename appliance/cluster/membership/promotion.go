@@ -150,6 +150,9 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	if !r.Confirm {
 		return res, nil
 	}
+	if err := cl.d.Reconciler.SaveBaseline(); err != nil {
+		return res, err
+	}
 	cl.Recovery.keepsState.Store(s.Stopped != "" && cl.Recovery.awaitsReadmission())
 	p, err := e.Promote(ctx)
 	if err != nil {

@@ -127,6 +127,9 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	if err := cl.d.Queue.HoldOutbound(ctx); err != nil {
 		return err
 	}
+	if err := r.Trail.Disown(ctx); err != nil {
+		return err
+	}
 	epoch, _ := r.claimEpoch(ctx, 0) // a restore must not depend on a destination that accepts writes
 	if err := errors.Join(cl.Store.Mail().RenewTo(ctx, epoch), cl.Store.Rows().Renew(ctx)); err != nil {
 		return err
@@ -135,6 +138,9 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	// before an administrator has accepted it there, so that promotion needs no confirmation here.
 	hasNewKey := cl.d.Restores.IsRestoredAfterTheft() && len(cl.candidates()) == 1
 	if len(cl.state.Members()) == 1 || hasNewKey {
+		if err := cl.d.Reconciler.SaveBaseline(); err != nil {
+			return err
+		}
 		p, err := cl.Elections.Election().Promote(ctx)
 		if err == nil {
 			_, err = cl.Propose(ctx, &domain.Promote{Lineage: p.Lineage.ID, Generation: p.Lineage.Generation, Fork: p.Lineage.Fork})

@@ -30,7 +30,7 @@ import (
 var formerHomeRows = setting.MailboxRow{Name: "handover/"}
 
 // Declared lists what the package stores.
-var Declared = setting.Declare(formerHomeRows, outgoingRows)
+var Declared = setting.Declare(formerHomeRows, outgoingRows, acceptedRows)
 
 // handoverRows returns the key prefix of a mailbox's handover records. When a former home office
 // returns after a failover, it hands over mail to the new one. The records track which messages have

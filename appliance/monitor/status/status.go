@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/clientnames"
 	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/replicas"
@@ -215,7 +216,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 			x.IsHostUnresolved = !knownhosts.Resolves(o.h, office.Host)
 		}
 		if office, ok := o.h.Company.State().Node(m.ID); ok {
-			x.IsMetered = membership.IsMetered(o.h.Company.State(), office)
+			x.IsMetered = placement.IsMetered(o.h.Company.State(), office)
 		}
 		x.CopyLimit = copyLimits[m.ID]
 		if m.State == mesh.Unreachable || m.State == mesh.Left {

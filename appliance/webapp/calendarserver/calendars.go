@@ -143,6 +143,7 @@ func (p *Service) openCalendars() {
 			return davd.FreeBusy{Busy: b.Busy, Until: b.Until}
 		},
 		Shared: p.shared, Elsewhere: p.proxyToOwner, IsMember: p.isSharedMailboxMember,
+		AddressVersion: func(m mesh.MailboxID) uint32 { return accounts.EpochOffset(p.state, m, "") },
 	})
 }
 
