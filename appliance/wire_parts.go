@@ -134,6 +134,9 @@ func makeParts(n *Node) (parts, error) {
 	health := newMeshHealth(n)
 	announced := expected.New(n.host("expected"), n.cluster.Members, updates.SourcePath)
 	server := machine.New(n.host("machine"))
+	handover := backup.NewHandover(n.backups)
+	n.cluster.Members.Handover = handover
+	n.cluster.Members.ConfirmWithoutBackups = n.confirmations.RemoveNodeWithoutBackups
 	all := parts{
 		n.status.Part(),
 		n.status.AcknowledgePart(),
@@ -208,6 +211,7 @@ func makeParts(n *Node) (parts, error) {
 		n.archives.Part(n.confirmations.ChangeArchive),
 		n.holds.Part(), // its removal blocker is asked before the archive's
 		n.backups.Part(n.confirmations.ChangeBackup),
+		handover.Part(),
 		n.audit.Part(),
 		n.history.Part(historyDeps(n)),
 		n.autoconfig.Part(),

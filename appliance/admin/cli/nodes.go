@@ -131,12 +131,15 @@ func describeCopyLimit(l *apitypes.CopyLimit) string {
 
 func (a *app) leave() *cobra.Command {
 	var to string
+	var givesUpBackups bool
 	c := &cobra.Command{Use: "remove OFFICE", Short: "Move an office's users elsewhere and decommission the office",
 		Args: usage(cobra.ExactArgs(1)),
 		Long: `Permanently decommissions an office, even if it is the master. If the office hosts users
 or rooms, the command first lists them and moves them to another office. Users can keep
-working during the move. The office then stops accepting mail and empties its queue. If
-emptying the queue takes more than 20 seconds, the office is not decommissioned.
+working during the move. The backups and restore points that the office stores are copied
+to another office; if the command is interrupted, run it again. The office then stops
+accepting mail and empties its queue. If emptying the queue takes more than 20 seconds,
+the office is not decommissioned.
 
 For a lost or stolen machine, use posthouse office revoke.`,
 		Example: `  posthouse office remove praha
@@ -152,7 +155,8 @@ For a lost or stolen machine, use posthouse office revoke.`,
 				return err
 			}
 			a.piped = len(who) == 0 // see asksAlways
-			if err := api.RemoveNode.Confirm(ctx, n, m.Name); err != nil {
+			removal := api.RemovalOf(givesUpBackups)
+			if err := removal.Confirm(ctx, n, m.Name); err != nil {
 				return err
 			}
 			if len(who) > 0 && to == "" {
@@ -166,7 +170,7 @@ For a lost or stolen machine, use posthouse office revoke.`,
 			ctx = api.WithConfirmer(ctx, nil) // already confirmed above
 			if len(who) > 0 {
 				// Report any other obstacle before a mailbox is moved.
-				if e, refused := errors.AsType[*apitypes.Error](api.RemoveNode.Do(ctx, n, m.Name)); refused && e.Code != "node.home" {
+				if e, refused := errors.AsType[*apitypes.Error](removal.Do(ctx, n, m.Name)); refused && e.Code != "node.home" {
 					return e
 				}
 				// An invalid destination changes no group; moveAll reports it.
@@ -179,7 +183,7 @@ For a lost or stolen machine, use posthouse office revoke.`,
 					return err
 				}
 			}
-			if err := a.removeNode(ctx, n, m.Name); err != nil {
+			if err := a.removeNode(ctx, n, removal, m.Name); err != nil {
 				return err
 			}
 			fmt.Fprintf(a.Out, "%s has been decommissioned, and its machine can be turned off.\n"+
@@ -188,13 +192,14 @@ For a lost or stolen machine, use posthouse office revoke.`,
 			return nil
 		})}
 	c.Flags().StringVar(&to, "move-to", "", "office to move the remaining mailboxes to")
+	c.Flags().BoolVar(&givesUpBackups, "without-backups", false, "give up the backups and restore points that the office stores")
 	return a.asks(c)
 }
 
-// removeNode removes an office, and waits while the mailboxes of its deleted users are copied.
-func (a *app) removeNode(ctx context.Context, n *api.Client, office string) error {
+// removeNode removes an office, and waits while the mailboxes of its deleted users and its stored backups are copied.
+func (a *app) removeNode(ctx context.Context, n *api.Client, removal api.Op[string, api.None], office string) error {
 	for shown := ""; ; {
-		err := api.RemoveNode.Do(ctx, n, office)
+		err := removal.Do(ctx, n, office)
 		e, ok := errors.AsType[*apitypes.Error](err)
 		if !ok || e.Code != api.CodeCopyingDeleted {
 			return err

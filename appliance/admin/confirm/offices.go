@@ -91,6 +91,15 @@ func (b *Builder) RevokeNode(ctx context.Context, name string) (apitypes.Confirm
 
 // RemoveNode returns the confirmation shown before an office is decommissioned (api.RemoveNode).
 func (b *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confirmation, error) {
+	return b.confirmRemoval(ctx, name, false)
+}
+
+// RemoveNodeWithoutBackups returns the confirmation for api.RemoveNodeWithoutBackups.
+func (b *Builder) RemoveNodeWithoutBackups(ctx context.Context, name string) (apitypes.Confirmation, error) {
+	return b.confirmRemoval(ctx, name, true)
+}
+
+func (b *Builder) confirmRemoval(ctx context.Context, name string, givesUpBackups bool) (apitypes.Confirmation, error) {
 	x, err := b.office(name)
 	if err != nil {
 		return apitypes.Confirmation{}, err
@@ -109,7 +118,7 @@ func (b *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confirm
 	if b.isLastMX(x) {
 		q = q.WithLine("%v", b.describeLastMX(x))
 	}
-	effects, err := b.removalEffects(ctx, x)
+	effects, err := b.removalEffects(ctx, x, givesUpBackups)
 	q.Lines = slices.Concat(q.Lines, effects, b.d.Replicas.DescribeReplicaLoss(x), b.d.DescribeAccessRules(x.ID))
 	return q, err
 }

@@ -13,7 +13,7 @@ import (
 
 // removalEffects describes what happens to everything that refers to an office when it is
 // decommissioned, apart from its active users.
-func (b *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []string, err error) {
+func (b *Builder) removalEffects(ctx context.Context, x *domain.Node, givesUpBackups bool) (lines []string, err error) {
 	if deleted := b.deletedUsers(x); len(deleted) > 0 {
 		text := fmt.Sprintf("%s will be moved to a master candidate and can still be restored: %s.",
 			apitypes.Pluralize(len(deleted), "mailbox of a deleted user", "mailboxes of deleted users"), apitypes.FormatList(deleted))
@@ -48,7 +48,7 @@ func (b *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []s
 	if b.h.Company.State().IsRelay(x.ID) {
 		return append(lines, "Without a relay server, the offices must exchange mail with the Internet themselves and reach each other."), nil
 	}
-	return slices.Concat(lines, backupEffects(backup, x.Name, len(placement.Offices(b.h.Company.State()))-1),
+	return slices.Concat(lines, backupEffects(backup, x.Name, len(placement.Offices(b.h.Company.State()))-1, givesUpBackups),
 		archiveEffects(archive, x.Name)), nil
 }
 
@@ -73,7 +73,7 @@ func (b *Builder) groupEffects(x *domain.Node) (lines []string) {
 }
 
 // backupEffects describes the backups that an office stores. remaining is the number of other offices.
-func backupEffects(backup apitypes.Backup, office string, remaining int) (lines []string) {
+func backupEffects(backup apitypes.Backup, office string, remaining int, givesUpBackups bool) (lines []string) {
 	var stored []string
 	for _, o := range backup.Offices {
 		for _, s := range o.Stored {
@@ -84,8 +84,11 @@ func backupEffects(backup apitypes.Backup, office string, remaining int) (lines 
 	}
 	if len(stored) > 0 {
 		slices.Sort(stored)
-		text := fmt.Sprintf("The backups of %s that are stored at %s will no longer be available.", apitypes.FormatList(slices.Compact(stored)),
-			office)
+		names := apitypes.FormatList(slices.Compact(stored))
+		text := fmt.Sprintf("The backups and restore points of %s that are stored at %s will first be copied to another office.", names, office)
+		if givesUpBackups {
+			text = fmt.Sprintf("The backups and restore points of %s that are stored at %s will be lost.", names, office)
+		}
 		lines = append(lines, text)
 	}
 	var text string

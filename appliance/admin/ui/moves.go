@@ -45,7 +45,8 @@ func (s *Server) closeOffice(ctx context.Context, r *http.Request) (done, error)
 	if err != nil {
 		return d, err
 	}
-	err = api.RemoveNode.Confirm(ctx, s.node, name)
+	removal := api.RemovalOf(r.PostFormValue("without-backups") != "")
+	err = removal.Confirm(ctx, s.node, name)
 	if asked, ok := errors.AsType[*question](err); ok {
 		if asked.RequiredInput = name; len(us) > 0 {
 			asked.Lines = append(asked.Lines, apitypes.Pluralize(len(us), "mailbox will be moved", "mailboxes will be moved")+" to "+to+".")
@@ -62,14 +63,14 @@ func (s *Server) closeOffice(ctx context.Context, r *http.Request) (done, error)
 	}
 	if len(us) == 0 {
 		d.Message = name + " was decommissioned, and its machine can be shut down. Remove the office's DNS records."
-		return d, api.RemoveNode.Do(api.WithConfirmer(ctx, nil), s.node, name)
+		return d, removal.Do(api.WithConfirmer(ctx, nil), s.node, name)
 	}
 	if here {
 		d.Back, d.Quiet = removalPath(name), true
 	}
 	ctx = api.WithConfirmer(ctx, nil) // already confirmed above
 	// Report any other obstacle before a mailbox is moved.
-	if e, refused := errors.AsType[*apitypes.Error](api.RemoveNode.Do(ctx, s.node, name)); refused && e.Code != "node.home" {
+	if e, refused := errors.AsType[*apitypes.Error](removal.Do(ctx, s.node, name)); refused && e.Code != "node.home" {
 		return d, e
 	}
 	if to != "" && !strings.EqualFold(to, name) { // otherwise the first move fails

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh/domain"
@@ -22,6 +23,11 @@ import (
 
 // Members founds or joins a mesh, and admits, changes and removes the other nodes.
 type Members struct {
+	// Handover saves the backups that a departing office stores. It must be set before Part is called.
+	Handover Handover
+	// ConfirmWithoutBackups is the confirmation of api.RemoveNodeWithoutBackups. It must be set before Part is called.
+	ConfirmWithoutBackups func(ctx context.Context, name string) (apitypes.Confirmation, error)
+
 	cl          *Cluster
 	Resumed     join.Intent                 // the join that was in progress before an in-process restart
 	fetched     atomic.Pointer[[]join.Peer] // see fetchedMembers
@@ -53,6 +59,7 @@ func (ms *Members) Part() part.Part {
 			api.ChangeNode.HandleWithConfirmation(cl.d.Confirmations.ChangeNode, api.NoResult(ms.ChangeNode)),
 			api.RevokeNode.HandleWithConfirmation(cl.d.Confirmations.RevokeNode, api.NoResult(ms.RevokeNode)),
 			api.RemoveNode.HandleWithConfirmation(cl.d.Confirmations.RemoveNode, api.NoResult(ms.RemoveNode)),
+			api.RemoveNodeWithoutBackups.HandleWithConfirmation(ms.ConfirmWithoutBackups, api.NoResult(ms.removeWithoutBackups)),
 			api.TransferMaster.Handle(api.NoResult(cl.Elections.Transfer)), api.Promote.HandleWithConfirmation(cl.d.Confirmations.Promote,
 				cl.Elections.Promote),
 			api.Follow.Handle(api.NoResult(cl.Elections.Follow)),

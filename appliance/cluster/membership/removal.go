@@ -16,9 +16,24 @@ import (
 // leaveLimit is how long a node may take to hand off its remaining data.
 const leaveLimit = 20 * time.Second
 
+// Handover is implemented and documented by backup.Handover.
+type Handover interface {
+	Collect(ctx context.Context, closing mesh.NodeID) error
+	RemovalBlocker(ctx context.Context, closing mesh.NodeID) (string, error)
+}
+
 // RemoveNode waits for a node that hosts no mailboxes to hand off its remaining data, and then
 // removes the node from the mesh. It implements api.RemoveNode.
 func (ms *Members) RemoveNode(ctx context.Context, name string) error {
+	return ms.remove(ctx, name, false)
+}
+
+// removeWithoutBackups implements api.RemoveNodeWithoutBackups.
+func (ms *Members) removeWithoutBackups(ctx context.Context, name string) error {
+	return ms.remove(ctx, name, true)
+}
+
+func (ms *Members) remove(ctx context.Context, name string, givesUpBackups bool) error {
 	cl := ms.cl
 	if err := cl.CheckCanAdminister(); err != nil {
 		return err
@@ -32,7 +47,12 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 		if len(others) == 0 {
 			return apitypes.Errorf(apitypes.Unavailable, "node.alone", "No other master candidate is reachable.")
 		}
-		err := api.RemoveNode.Do(ctx, cl.Offices.APIClient(ctx, others[0]), name)
+		if _, hosted := cl.state.UserCount(x.ID); hosted == 0 && !givesUpBackups { // the other candidate may run 1.6
+			if err := ms.Handover.Collect(ctx, x.ID); err != nil {
+				return err
+			}
+		}
+		err := ms.forwardRemoval(ctx, others[0], x, givesUpBackups)
 		// The removal closes the connection before the response arrives.
 		if _, isRefused := errors.AsType[*apitypes.Error](err); err != nil && !isRefused &&
 			pollUntil(context.WithoutCancel(ctx), api.OfficeTimeout, cl.Peers.IsRevoked) {
@@ -43,7 +63,7 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 	heir := cl.id() // gets the mailboxes of deleted users
 	if cl.state.IsRelay(heir) {
 		if heir = 0; slices.ContainsFunc(cl.state.DeletedUsers(domain.TimeOf(cl.Now())), func(u *domain.User) bool { return u.Home == x.ID }) {
-			return ms.removeAtOffice(ctx, x)
+			return ms.removeAtOffice(ctx, x, givesUpBackups)
 		}
 	}
 	if !cl.Peers.IsReachable(x.ID) {
@@ -73,10 +93,19 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 	if err := cl.d.Moves.CollectDeleted(ctx, x); err != nil {
 		return err
 	}
+	if !givesUpBackups {
+		if err := ms.Handover.Collect(ctx, x.ID); err != nil {
+			return err
+		}
+	}
+
 	limited, cancel := context.WithTimeout(ctx, leaveLimit)
 	defer cancel()
 	for still := ""; ; {
 		what, err := ms.removalBlocker(limited, x)
+		if err == nil && what == "" && !givesUpBackups {
+			what, err = ms.Handover.RemovalBlocker(limited, x.ID)
+		}
 		if err == nil && what == "" {
 			if err := ms.withdraw(ctx, x); err != nil {
 				return err
@@ -103,11 +132,17 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 	}
 }
 
+// forwardRemoval has another candidate remove x.
+func (ms *Members) forwardRemoval(ctx context.Context, to, x *domain.Node, givesUpBackups bool) error {
+	const handoverLevel = 9 // an earlier release always gives up the backups
+	return api.RemovalOf(givesUpBackups && to.Level >= handoverLevel).Do(ctx, ms.cl.Offices.APIClient(ctx, to), x.Name)
+}
+
 // removeAtOffice has another office remove x, because a relay server cannot take over the mailboxes of x's deleted users.
-func (ms *Members) removeAtOffice(ctx context.Context, x *domain.Node) error {
+func (ms *Members) removeAtOffice(ctx context.Context, x *domain.Node, givesUpBackups bool) error {
 	for _, other := range ms.cl.OtherCandidates() {
 		if other.ID != x.ID && placement.CanKeepCopies(ms.cl.state, other) {
-			return api.RemoveNode.Do(ctx, ms.cl.Offices.APIClient(ctx, other), x.Name)
+			return ms.forwardRemoval(ctx, other, x, givesUpBackups)
 		}
 	}
 	return apitypes.Errorf(apitypes.Unavailable, "node.alone",

@@ -25,6 +25,9 @@ var (
 	// RemoveNode permanently decommissions an office that hosts no mailboxes, after the office has
 	// handed over its remaining data. The request is the office name.
 	RemoveNode = newOp[string, None]("mesh/leave", companyAdmin, destructive)
+	// RemoveNodeWithoutBackups is like RemoveNode, but gives up the backups and restore points that the office
+	// stores, instead of copying them to other offices. The request is the office name.
+	RemoveNodeWithoutBackups = newOp[string, None]("mesh/leave/without-backups", companyAdmin, destructive)
 	// RevokeNode revokes an office's key, which excludes the office from the mesh immediately. The
 	// request is the office name.
 	RevokeNode = newOp[string, None]("mesh/revoke", companyAdmin, destructive)

@@ -7,10 +7,18 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// CodeCopyingDeleted is the error code that RemoveNode returns while the mailboxes of deleted users
+// CodeCopyingDeleted is the error code that RemoveNode returns while the mailboxes of deleted users, or the stored backups,
 // are still being copied away from the office to be removed. The copy continues in the background, and
 // the request can be repeated.
 const CodeCopyingDeleted = "node.deleted-copying"
+
+// RemovalOf returns RemoveNode, or RemoveNodeWithoutBackups if the backups that the office stores are to be given up.
+func RemovalOf(givesUpBackups bool) Op[string, None] {
+	if givesUpBackups {
+		return RemoveNodeWithoutBackups
+	}
+	return RemoveNode
+}
 
 // KeepOfficeGroups preserves the members of an office's dynamic groups (the groups of all users at
 // that office) by switching them to manual membership. Call it before moving the users of an office
