@@ -139,3 +139,22 @@ func TestClosingAnOfficeWithoutRoomForItsBackupsNeedsAConfirmation(t *testing.T)
 		s.must(api.RemoveNodeWithoutBackups.Do(Ctx(), s.admin(), "plzen"))
 	})
 }
+
+func TestClosingAnOfficeCopiesAnArchiveThatIsTurnedOff(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		archive := newArchiveStory(t, w)
+		w.Cut("plzen").FromAll()
+		w.storeAttachments(t, "plzen", "plzen", "archived", 1)
+		w.Until("the archive is off", time.Minute, func() bool {
+			return api.ChangeArchive.Do(Ctx(), archive.admin(), apitypes.ArchiveChange{}) == nil
+		})
+		time.Sleep(time.Minute)
+		w.HealAll()
+		time.Sleep(2 * time.Minute)
+
+		s := &pointStory{lifecycle: archive.lifecycle}
+		s.vacate("plzen")
+		s.decommission("plzen")
+		archive.wantArchived("hq", 1)
+	})
+}

@@ -346,7 +346,8 @@ func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error
 	if slices.ContainsFunc(a.pendingRetrievals(), func(r retrieval) bool { return r.from == node }) {
 		return "archived mail that " + a.Offices.Name() + " has not retrieved yet", nil
 	}
-	if !a.settings().On {
+	// Turning the archive off keeps its records but stops the copies, so the keepers must still complete theirs.
+	if !a.settings().On && (node == a.Offices.Self() || a.state.IsUnverified(node)) {
 		return "", nil
 	}
 	if node == a.Offices.Self() {
@@ -369,6 +370,7 @@ func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error
 		ctx, cancel := context.WithTimeout(ctx, copyTurn)
 		defer cancel()
 		if a.fetch(ctx, x, link.Bulk) == nil {
+			a.Env.Disk.Remove(a.copyDir(node)) // this fails unless the archive is empty
 			return "", nil
 		}
 	default:
