@@ -54,7 +54,7 @@ import (
 func openStore(ctx context.Context, n *Node) error {
 	err := n.store.Open(ctx, localstore.Hooks{
 		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.OnDiskSpace, Damaged: n.mailboxes.Repairs.Suspect,
-		MayErase: n.mailboxes.MayGiveUp, WordsLog: n.logger("words"), Disk: n.diskWatch.Watch(n.env.Disk),
+		MayErase: n.mailboxes.MayGiveUp, Held: n.holds.Held, WordsLog: n.logger("words"), Disk: n.diskWatch.Watch(n.env.Disk),
 		Load: func(ctx context.Context) error {
 			if err := n.mailboxes.Moves.Open(ctx); err != nil {
 				return err

@@ -252,12 +252,7 @@ func (mb *Mailbox) applyRestore(r *copyRecord, res *result, b *batch) error {
 
 // keepDeleted makes the messages that a record deletes recoverable, and removes some expired ones.
 func (f *Folder) keepDeleted(uids []UID, day uint32, b *batch) error {
-	for _, u := range uids {
-		if i, ok := f.find(u); ok {
-			b.Put(deletedKey(f.mb.id, day, f.id, u), f.msgs[i].row())
-			f.mb.s.changed(f.mb.id, Event{isDeletion: true, day: day, folder: f.id, msg: f.msgs[i]})
-		}
-	}
+	f.holdDeleted(uids, day, b)
 	view, prefix, keep := f.mb.s.j.View(), deletedPrefix(f.mb.id), f.mb.s.opt.KeepDeleted
 	// Only the record's own date is known during a replay. A clock that jumps ahead makes every day look old, so the rows of
 	// a day stay until keep later days have rows.

@@ -148,6 +148,8 @@ type Deps struct {
 	Send func(context.Context, Mail) error
 	// ConvertWinmail, if not nil, returns the scheduling message in a winmail.dat, or nil if it has none. Its errors wrap ical.ErrInvalid.
 	ConvertWinmail func(data []byte, envelope *mime.Envelope) (*ical.Component, error)
+	// IsHeld, if not nil, reports whether a mailbox's deleted objects must stay after they expire.
+	IsHeld func(mesh.MailboxID) bool
 	// Changed, if not nil, is called when a user's free/busy information may have changed. It must not block.
 	Changed func(mesh.MailboxID)
 	// ComparisonDue, if not nil, is called when a comparison may have become due. It must not block.

@@ -39,6 +39,9 @@ func (x *change) keepDeleted(c *Collection, o *Object) error {
 
 // forgetDeleted removes the deleted objects that have expired.
 func (x *change) forgetDeleted() error {
+	if x.d.IsHeld != nil && x.d.IsHeld(x.p.Mailbox) {
+		return nil
+	}
 	return scan(x.t, x.space().deleted(""), func(slot string, d Deleted) bool {
 		if x.d.TrustedNow().Sub(d.At) > KeptFor {
 			x.t.Delete(x.space().deleted(slot))

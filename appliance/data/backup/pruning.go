@@ -52,6 +52,9 @@ func (b *Backups) ownDirs() (dirs []string) {
 			continue // no backup yet, or the disk is not mounted, which the next backup reports
 		}
 		for _, f := range files {
+			if b.kept.isArriving(filepath.Join(root, f.Name)) {
+				continue
+			}
 			id, err := mesh.ParseNodeID(f.Name)
 			if x, isKnown := b.state.Node(id); err == nil && (i == 0 || id == b.Offices.Self() || isKnown && !x.Member()) {
 				dirs = append(dirs, filepath.Join(root, f.Name))

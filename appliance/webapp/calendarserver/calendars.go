@@ -115,7 +115,7 @@ func (p *Service) openCalendars() {
 		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.d.Addresses.Update,
 		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.d.Mailboxes.AwaitTakeover, IsResource: p.isResource,
 		BookMigrated: p.d.Rooms.BookMigrated, ComparisonDue: p.d.Rooms.CompareSoon, Delegate: p.delegateAddress,
-		ConvertWinmail: p.d.ConvertWinmail,
+		ConvertWinmail: p.d.ConvertWinmail, IsHeld: p.d.IsHeld,
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.d.Addresses.ChangesSince(backup, m)

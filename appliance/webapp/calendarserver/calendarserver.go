@@ -101,6 +101,8 @@ type Deps struct {
 	RemovedEvents func(mesh.MailboxID) (func(data []byte) bool, error)
 	// ConvertWinmail is as in calendars.Deps.
 	ConvertWinmail func([]byte, *mime.Envelope) (*ical.Component, error)
+	// IsHeld is as in calendars.Deps.
+	IsHeld func(mesh.MailboxID) bool
 	// CalendarLog and PlannerLog are the loggers of the calendar pages and the scheduling pages.
 	CalendarLog, PlannerLog *slog.Logger
 }
