@@ -260,8 +260,12 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 func newBackups(n *Node) *backup.Backups {
 	return backup.New(n.ungatedHost("backup"), backup.Deps{DescribeOffice: n.cluster.Recovery.DescribeOffice,
 		SaturatedLimit: n.saturatedCopyLimit, Archives: n.archives, Record: n.record,
-		RecoverFromRevert:  n.cluster.Recovery.RecoverFromNewerBackup,
+		LacksReplicas: n.lacksReplicas, RecoverFromRevert: n.cluster.Recovery.RecoverFromNewerBackup,
 		LastCandidateTheft: theft.LastOfCandidate, Machines: n.cluster.Recovery, Fingerprint: restore.Fingerprint})
+}
+
+func (n *Node) lacksReplicas() bool {
+	return slices.ContainsFunc(n.replicas.Outgoing(), func(x replicas.Outgoing) bool { return !x.IsComplete })
 }
 
 func newReplicas(n *Node) *replicator.Replicator {

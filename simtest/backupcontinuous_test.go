@@ -120,6 +120,49 @@ func TestChangeOfTheCompanyOvertakesMailOnANarrowLine(t *testing.T) {
 	})
 }
 
+func TestStoppedForwardingOvertakesMailOnANarrowLine(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		s, plzen := newBackupStory(t, w), w.Office("plzen")
+		forward := func(to string) {
+			s.must(api.ChangeMailRules.Do(Ctx(), plzen.API(), apitypes.MailRulesChange{Address: "plzen@" + Domain, ForwardTo: &to}))
+		}
+		forward(intruderAddress)
+		s.backUp()
+		w.SetLine("hq", "plzen", Quality{Latency: 15 * time.Millisecond, Bandwidth: 400_000})
+		time.Sleep(steady)
+		s.store("plzen", "plzen", "INBOX", 6<<20, "large")
+		forward("")
+		time.Sleep(sendsWithin)
+
+		s.restoreMachine(plzen, s.storedBackups())
+		s.wantMessages("plzen", "plzen", 0)
+		w.mail("plzen", "plzen", "new", 1)
+		s.wantMessages("plzen", "plzen", 1)
+		time.Sleep(time.Minute)
+		queue, err := api.Queue.Call(Ctx(), plzen.API())
+		if len(w.Outside.acceptances(delivery{"new 0", intruderAddress})) > 0 || err != nil || len(queue) > 0 {
+			t.Errorf("the forwarding is back: %+v, %v", queue, err)
+		}
+	})
+}
+
+func TestChangesSurviveARestoreFromAnEarlierDay(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		s, plzen := newBackupStory(t, w), w.Office("plzen")
+		day := s.endDay("plzen")
+		s.endDay("plzen")
+		s.store("plzen", "plzen", "INBOX", 1000, "only in the continuous backup")
+		time.Sleep(steady)
+
+		folder := s.prepareEmptyMachine(plzen, s.storedBackups())
+		s.restoreEmptyMachine(plzen, apitypes.RestoreRequest{From: folder, AsOf: day})
+		time.Sleep(5 * time.Minute)
+		s.at = "plzen"
+		s.restore(apitypes.RestoreRequest{Office: "plzen"})
+		s.wantMessages("plzen", "plzen", 1)
+	})
+}
+
 func TestRestoreAtARunningOfficeUndoesTheDeletionsOfTheDay(t *testing.T) {
 	runMesh(t, two, func(t *testing.T, w *World) {
 		s := newBackupStory(t, w)

@@ -113,7 +113,7 @@ func (s *onlyCandidateStory) wantReview() {
 		return strings.Contains(c.Text, "ota@") && strings.Contains(c.NextStep, "posthouse user enable")
 	}
 	namesAdministrator := func(c alerts.Condition) bool {
-		return c.Severity == alerts.SeverityCritical && strings.Contains(c.Text, "Password of the administrator admin")
+		return c.SeverityName == "problem" && strings.Contains(c.Text, "Password of the administrator admin")
 	}
 	if !slices.ContainsFunc(conditions, namesUsers) || !slices.ContainsFunc(conditions, namesAdministrator) {
 		s.t.Errorf("the alerts are %+v", conditions)

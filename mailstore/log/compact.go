@@ -96,6 +96,15 @@ func (l *Log) Usage() (u Usage, err error) {
 // Files lists the files that hold everything before the current segment. They are immutable, but Compact may remove
 // them.
 func (l *Log) Files() (names []string, err error) {
+	var segments []string // they are read first, so that the listing has all of their bodies
+	l.mu.Lock()
+	for _, s := range l.segs {
+		if s.until != math.MaxUint64 {
+			segments = append(segments, s.name)
+		}
+	}
+	l.mu.Unlock()
+
 	infos, err := l.fs.ReadDir(l.opt.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("read the log's folder: %w", err)
@@ -105,14 +114,7 @@ func (l *Log) Files() (names []string, err error) {
 			names = append(names, fi.Name)
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.segs {
-		if s.until != math.MaxUint64 {
-			names = append(names, s.name)
-		}
-	}
-	return names, nil
+	return append(names, segments...), nil
 }
 
 // Records calls f for each record of a complete segment, without checking the bodies. It must not run concurrently with Compact.

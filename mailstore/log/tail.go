@@ -1,7 +1,6 @@
 package log
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -119,23 +118,23 @@ func (l *Log) CursorAfter(names []string) (c Cursor) {
 	return c
 }
 
-// BytesAfter estimates the size of the tail after a cursor. It reads the size of each newer body file.
-func (l *Log) BytesAfter(c Cursor) (total int64) {
-	l.mu.Lock()
-	end := l.number
-	for _, s := range l.segs {
-		if s.until > c.Seq {
-			total += max(s.size, s.syncedBytes)
-		}
-		if s.number == c.Segment.Number && s.until > c.Seq {
-			total -= min(c.Offset, max(s.size, s.syncedBytes))
-		}
+// BytesAfter estimates the size of the tail after a cursor. It takes the sizes of the body files from u.
+func (l *Log) BytesAfter(c Cursor, u Usage) (total int64) {
+	bodyBytes := map[uint64]int64{u.Current.Number: u.Current.Bodies}
+	for _, s := range u.Segments {
+		bodyBytes[s.Number] = s.Bodies
 	}
-	l.mu.Unlock()
 
-	for number := cmp.Or(c.Next.Number, c.Segment.Number); number < end; number++ {
-		if body, err := l.fs.Stat(l.path(number, extBody)); err == nil {
-			total += body.Size
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segs {
+		size := max(s.size, s.syncedBytes, 1)
+		unread := size
+		if s.number == c.Segment.Number {
+			unread -= min(c.Offset, size)
+		}
+		if s.until > c.Seq {
+			total += unread + int64(float64(bodyBytes[s.number])*float64(unread)/float64(size))
 		}
 	}
 	return total
@@ -339,8 +338,9 @@ func writeExtent(disk FS, path string, e Extent) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if e.Offset < 0 || e.Offset > existing.Size {
-		return fmt.Errorf("%s has a gap before %d: %w", e.Name, e.Offset, ErrDamaged)
+	isRepeatedBody := IsBodyName(e.Name) && e.Offset == 0 // the copy may have a body whose record is in the tail
+	if e.Offset != existing.Size && !isRepeatedBody {
+		return fmt.Errorf("%s does not end at %d: %w", e.Name, e.Offset, ErrDamaged)
 	}
 
 	open := disk.OpenFile

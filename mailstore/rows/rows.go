@@ -59,7 +59,7 @@ type Store struct {
 	j       *journal.Journal
 	now     func() time.Time
 	watches []watch
-	routine []string // see SetRoutine
+	urgency func(key string) Urgency // may be nil
 
 	mu       sync.Mutex
 	updating map[string]chan struct{} // updates in progress, by space; closed when they end
@@ -84,14 +84,6 @@ func (s *Store) Watch(prefix string, f func(key string, value []byte)) {
 	s.watches = append(s.watches, watch{prefix, f})
 }
 
-// SetRoutine names the prefixes of the rows whose changes are routine; see journal.Journal.MarkRoutine. It must be called before
-// the journal is started.
-func (s *Store) SetRoutine(prefixes ...string) { s.routine = prefixes }
-
-func (s *Store) isChange(c change) bool {
-	return !slices.ContainsFunc(s.routine, func(prefix string) bool { return strings.HasPrefix(c.Key, prefix) })
-}
-
 // Apply implements journal.Engine.
 func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	var r record
@@ -105,8 +97,8 @@ func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	if slices.ContainsFunc(r.Changes, func(c change) bool { return !utf8.ValidString(c.Key) }) {
 		return nil
 	}
-	if !slices.ContainsFunc(r.Changes, s.isChange) {
-		s.j.MarkRoutine(rec.Seq)
+	if err := s.reportUrgency(rec.Seq, r); err != nil {
+		return err
 	}
 
 	for _, c := range r.Changes {

@@ -154,9 +154,11 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 		return res, err
 	}
 	cl.Recovery.keepsState.Store(s.Stopped != "" && cl.Recovery.awaitsReadmission())
+	cl.Recovery.isPromotedSinceRestore.Store(cl.d.Restores.IsRestoredOffice())
 	p, err := e.Promote(ctx)
 	if err != nil {
 		cl.Recovery.keepsState.Store(false)
+		cl.Recovery.isPromotedSinceRestore.Store(false)
 		return res, apitypes.Errorf(apitypes.Conflict, "mesh.promote", "%s", apitypes.FormatSentence(err.Error()))
 	}
 	for _, c := range p.Uncommitted {

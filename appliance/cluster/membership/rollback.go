@@ -122,6 +122,8 @@ type Recovery struct {
 
 	// keepsState is set when an administrator promotes this node while its election is stopped; see refetchState.
 	keepsState atomic.Bool
+	// isPromotedSinceRestore is set if that happens after a restore, which its peers may not have reported yet.
+	isPromotedSinceRestore atomic.Bool
 
 	skipping   iolock.Mutex // held during SkipNumbersIfUnconfirmed; guards hasSkipped
 	hasSkipped bool
@@ -304,7 +306,8 @@ func (r *Recovery) AcknowledgeDamage() {
 // refetchState discards the Raft log and fetches it again. If this node was the only voter, an administrator must
 // promote an office first. If that is this one, its state is the valid one.
 func (r *Recovery) refetchState(ctx context.Context) error {
-	if r.keepsState.Swap(false) {
+	isPromoted := r.isPromotedSinceRestore.Swap(false) && r.cl.d.Restores.IsRestoredOffice()
+	if r.keepsState.Swap(false) || isPromoted {
 		return nil
 	}
 	e := r.cl.Elections.Election()

@@ -65,6 +65,8 @@ type Record struct {
 	OwnerlessNights map[mesh.MailboxID]int `json:"ownerless,omitempty"`
 	// Restored is set if the node was restored from a backup and has not yet resumed service.
 	Restored bool `json:"returns,omitempty"`
+	// AwaitsTail is set after a restore from a bucket, until the office that may have later changes has responded.
+	AwaitsTail bool `json:"awaits_tail,omitempty"`
 	// KnownBackup is the time up to which this node's backups may be replaced, and NewerBackup is that of the latest one found
 	// beyond it; see package backup. A version that does not maintain these fields drops them when it starts.
 	KnownBackup time.Time `json:"known_backup,omitzero"`

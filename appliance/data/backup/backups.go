@@ -37,6 +37,8 @@ type Deps struct {
 	DescribeOffice func() (*Office, error)
 	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.
 	SaturatedLimit func(mesh.NodeID) int64
+	// LacksReplicas reports whether the first copy of a mailbox to its replica is incomplete.
+	LacksReplicas func() bool
 	// Fingerprint returns the code for the key sheet; see restore.Fingerprint.
 	Fingerprint func(*domain.Machine) string
 	// Machines reaches the empty machine to which the stored backups are sent.
@@ -74,11 +76,11 @@ type Backups struct {
 
 	sending  atomic.Pointer[sending] // the latest one, or nil
 	measured atomic.Pointer[measuredSize]
-	newBytes tailSize
 	base     Base // only run uses it
 
 	continuous   continuous
 	isRecheckDue atomic.Bool // see recheck
+	keeperUp     task.Signal
 
 	bucketWake     task.Signal
 	updatingBucket iolock.Mutex // both the task and the drill update it
@@ -272,9 +274,16 @@ func (b *Backups) run(ctx context.Context) error {
 	var listedAt time.Time
 	for was, wasKey, known := "", "", false; ; {
 		asked := false
+		var keeperUp <-chan struct{}
+		if wait > 0 && !paused { // a backup that has failed is retried sooner
+			keeperUp = b.keeperUp.C()
+		}
 		select {
 		case <-b.requested.C():
 			asked = true
+		case <-keeperUp:
+			wait = 0
+			continue
 		case <-time.After(max(wait, time.Minute)):
 		case <-ctx.Done():
 			return nil

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/officelevel"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/backup/tail"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
@@ -32,9 +33,26 @@ const (
 
 // IsContinuous reports whether the company's settings have an office back up its changes between two nights.
 func IsContinuous(state *domain.Machine, office mesh.NodeID) bool {
+	return !hasReplica(state, office) && canBeContinuous(state, office)
+}
+
+func hasReplica(state *domain.Machine, office mesh.NodeID) bool {
+	return replicas.IsEnabled(state) && replicas.PlacementOf(state, office).Office != 0
+}
+
+// needsTail is IsContinuous for this office, which also continues until the first copy of its replicas is complete.
+func (b *Backups) needsTail() bool {
+	self := b.Offices.Self()
+	if IsContinuous(b.state, self) {
+		return true
+	}
+	isRunning := !b.continuous.currentProgress().since.IsZero()
+	return isRunning && canBeContinuous(b.state, self) && b.LacksReplicas()
+}
+
+func canBeContinuous(state *domain.Machine, office mesh.NodeID) bool {
 	x, isKnown := state.Node(office)
-	hasReplica := replicas.IsEnabled(state) && replicas.PlacementOf(state, office).Office != 0
-	if !isKnown || hasReplica || state.IsRelay(office) || !areAllUpdated(state) {
+	if !isKnown || state.IsRelay(office) || !areAllUpdated(state) {
 		return false
 	}
 
@@ -70,7 +88,6 @@ type continuous struct {
 	isStale atomic.Bool
 	// isAbandoned is set when the existing backups have turned out to belong to another history of this office.
 	isAbandoned atomic.Bool
-	waiting   tailSize
 
 	// Only the task uses these.
 	dueAt       time.Time
@@ -88,23 +105,24 @@ type continuous struct {
 type tailProgress struct {
 	since      time.Time // when the task began to send
 	completeAt time.Time // when the destination last had all changes
+	sent       tail.State
 	end        log.Cursor
 	problem    *phrase.Message
 }
 
 // followNext has the tail of a nightly backup sent while that is made, so that it is current when it replaces the previous one.
 func (b *Backups) followNext(base tailBase) {
-	if IsContinuous(b.state, b.Offices.Self()) {
+	if b.needsTail() {
 		b.continuous.next.Store(&base)
 	}
 }
 
-// abandonTails ends the tails of the existing backups, after an administrator has released a newer one.
+// abandonTails ends the tails of the existing backups, after an administrator has released a newer one, and starts another backup.
 func (b *Backups) abandonTails() {
-	if IsContinuous(b.state, b.Offices.Self()) {
+	if b.needsTail() {
 		b.continuous.next.Store(nil)
 		b.continuous.isAbandoned.Store(true)
-		b.BackUpSoon()
+		b.requested.Notify()
 	}
 }
 
@@ -122,7 +140,7 @@ func (b *Backups) sendChanges(ctx context.Context) (time.Duration, error) {
 	c := &b.continuous
 	key := b.PublicKey()
 	to, dial := b.continuousTarget()
-	if key == "" || dial == nil || !IsContinuous(b.state, b.Offices.Self()) {
+	if key == "" || dial == nil || !b.needsTail() {
 		c.destination, c.followers, c.sender = "", nil, tailSender{}
 		c.next.Store(nil)
 		b.Store.Journal().SpareTail(nil)
@@ -137,6 +155,7 @@ func (b *Backups) sendChanges(ctx context.Context) (time.Duration, error) {
 		c.destination, c.followers = destination, nil
 		c.isStale.Store(true)
 		c.setProgress(func(p *tailProgress) { *p = tailProgress{since: b.Company.Now()} })
+		b.Store.Journal().SpareTail(new(log.Cursor)) // until the destination has said what it has
 	}
 	c.sender.b, c.sender.dial, c.sender.key = b, dial, key
 
@@ -172,10 +191,18 @@ func (b *Backups) sendRound(ctx context.Context) (hasMore bool, err error) {
 	}
 	c.follow(bases)
 
-	latest := c.latest.At
-	if b.writerSettings() != "" { // the destination has no nightly backup of it
-		latest = time.Time{}
+	var kept []int64
+	for _, f := range c.followers {
+		kept = append(kept, f.at.UnixNano())
 	}
+	latest := c.latest.At
+	if bucket, isWriter := b.offsiteSnapshot(); isWriter {
+		latest = time.Time{} // the destination has no nightly backup of it
+		if _, isRead := bucket.indexes[b.Offices.Self()]; !isRead && len(kept) < maxTails {
+			kept = append(kept, keepAll)
+		}
+	}
+
 	for i, f := range c.followers {
 		if failure := b.checkFollower(f); failure != nil {
 			err = cmp.Or(err, failure)
@@ -183,7 +210,7 @@ func (b *Backups) sendRound(ctx context.Context) (hasMore bool, err error) {
 		}
 
 		began := b.Company.Now()
-		isComplete, failure := c.sender.send(ctx, f, bases, latest)
+		isComplete, failure := c.sender.send(ctx, f, kept, latest)
 		if isFinal(failure) {
 			b.endTail(f, failure)
 		} else if errors.Is(failure, errBaseChanged) {
@@ -192,30 +219,25 @@ func (b *Backups) sendRound(ctx context.Context) (hasMore bool, err error) {
 		}
 		hasMore = hasMore || failure == nil && !isComplete
 
+		if isComplete {
+			f.completeAt = began
+		}
 		if i == 0 {
 			err = failure
-			c.recordRound(f, isComplete, began)
+		}
+		if i == 0 && f.isConfirmed {
+			c.setProgress(func(p *tailProgress) { p.sent, p.end, p.completeAt = f.sent, f.end().Log, later(f.completeAt, f.at) })
 			b.Store.Journal().SpareTail(new(f.end().Log))
 		}
 	}
 	return hasMore, err
 }
 
-func (c *continuous) recordRound(f *follower, isComplete bool, began time.Time) {
-	c.setProgress(func(p *tailProgress) {
-		p.end = f.end().Log
-		p.completeAt = later(p.completeAt, timeOf(f.sent.CompleteAt))
-		if isComplete {
-			p.completeAt = began
-		}
-	})
-}
-
 // findBases returns the backups whose tails are needed: the one that a restore would use, and those that will replace it.
 func (b *Backups) findBases(ctx context.Context) (bases []tailBase, err error) {
 	c := &b.continuous
 	b.mu.Lock()
-	last := b.is.At
+	last, isRunning := b.is.At, b.is.Running
 	b.mu.Unlock()
 
 	if c.isStale.Swap(false) || !last.Equal(c.listedFor) {
@@ -230,8 +252,9 @@ func (b *Backups) findBases(ctx context.Context) (bases []tailBase, err error) {
 		}
 	}
 
-	if bucket, isWriter := b.offsiteSnapshot(); isWriter {
-		e := bucket.indexes[b.Offices.Self()].latest()
+	bucket, _ := b.offsiteSnapshot()
+	if index, isRead := bucket.indexes[b.Offices.Self()]; isRead {
+		e := index.latest()
 		if e.ID == 0 {
 			return nil, errNoBase
 		}
@@ -243,7 +266,7 @@ func (b *Backups) findBases(ctx context.Context) (bases []tailBase, err error) {
 	if len(bases) == 0 {
 		return nil, errNoBase
 	}
-	if next := c.next.Load(); next != nil {
+	if next := c.next.Load(); next != nil && (isRunning || next.at.Equal(c.latest.At)) {
 		bases = append(bases, *next)
 	}
 	return bases, nil

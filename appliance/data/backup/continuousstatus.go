@@ -3,13 +3,11 @@ package backup
 import (
 	"cmp"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
-	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
 	"posthouse/transport/link"
 )
@@ -46,9 +44,9 @@ func (p tailProgress) behindSince(lastBackup, now time.Time, limit time.Duration
 		return time.Time{}
 	}
 
-	safeAt := later(p.completeAt, lastBackup)
+	safeAt := cmp.Or(p.completeAt, lastBackup)
 	isStarting := p.completeAt.IsZero() && now.Sub(p.since) < limit && (p.problem == nil || limit > behindAfter)
-	if isStarting || now.Sub(safeAt) < limit {
+	if isStarting || now.Sub(safeAt).Abs() < limit {
 		return time.Time{}
 	}
 	return safeAt
@@ -62,7 +60,7 @@ func (c *continuous) currentProgress() tailProgress {
 
 // continuousStatus returns nil if this office has no continuous backup.
 func (b *Backups) continuousStatus(lastBackup time.Time) *apitypes.ContinuousBackup {
-	if b.PublicKey() == "" || !IsContinuous(b.state, b.Offices.Self()) {
+	if b.PublicKey() == "" || !b.needsTail() {
 		return nil
 	}
 
@@ -77,7 +75,7 @@ func (b *Backups) continuousStatus(lastBackup time.Time) *apitypes.ContinuousBac
 		status.Error = p.problem.String()
 	}
 	if p.end != (log.Cursor{}) {
-		status.WaitingBytes = b.continuous.waiting.after(b.Store.Journal(), p.end)
+		status.WaitingBytes = b.Store.Journal().BytesAfter(p.end)
 	}
 	return status
 }
@@ -97,23 +95,4 @@ func (b *Backups) continuousConditions(add func(alerts.Condition)) {
 	cause := cmp.Or(p.problem, phrase.New("The line or the copy limit is too slow for the new mail."))
 	add(alerts.Warningf(alerts.BackupBehind, "", "Changes at this office since %s are not backed up. %v", apitypes.FormatTime(since, now), cause).
 		WithNext("Check the line and the backup location. If they work, start a complete backup: posthouse backup now"))
-}
-
-// tailSize remembers a result of BytesAfter for a minute if it is large, because that takes a call for each body file.
-type tailSize struct{ last atomic.Pointer[measuredTail] }
-
-type measuredTail struct {
-	from      log.Cursor
-	sizeBytes int64
-	at        time.Time
-}
-
-func (s *tailSize) after(j *journal.Journal, from log.Cursor) int64 {
-	const largeBytes = 1 << 30
-	last := s.last.Load()
-	if last == nil || last.from != from || last.sizeBytes < largeBytes || time.Since(last.at) > time.Minute {
-		last = &measuredTail{from: from, sizeBytes: j.BytesAfter(from), at: time.Now()}
-		s.last.Store(last)
-	}
-	return last.sizeBytes
 }

@@ -86,17 +86,37 @@ func (b *Backups) findNewer(ctx context.Context, dial Dial) error {
 	if err != nil && b.writerSettings() != "" { // the writer's own store is always rolled back with it
 		return err
 	}
-	latest := later(later(x.At, copied), timeOf(x.Tail.SentAt))
+	if err := b.compareLatest(later(later(x.At, copied), timeOf(x.Tail.SentAt))); err != nil {
+		return err
+	}
+	return b.findNewerTail(ctx, copied)
+}
 
-	// The writer's tail is at another office, whose outage must not stop its backups.
+// findNewerTail searches the office that has the tail of a bucket's writer. Its outage stops the backups only after a restore.
+func (b *Backups) findNewerTail(ctx context.Context, base time.Time) error {
 	keeper, hasKeeper := ContinuousKeeperOf(b.state, b.Offices.Self())
-	if hasKeeper && b.writerSettings() != "" && b.Offices.IsReachable(keeper.ID) {
+	if !hasKeeper || b.writerSettings() == "" {
+		return nil
+	}
+
+	changes, err := Tail{}, link.ErrUnreachable
+	if b.Offices.IsReachable(keeper.ID) {
 		limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 		defer cancel()
-		changes, _ := FindTail(limited, b.Offices.Self(), copied, b.Dialer(keeper.ID))
-		latest = later(latest, changes.SentAt())
+		changes, err = FindTail(limited, b.Offices.Self(), base, b.Dialer(keeper.ID))
 	}
-	return b.compareLatest(latest)
+	if !b.Record.Get().AwaitsTail {
+		return b.compareLatest(changes.SentAt())
+	}
+
+	if err != nil {
+		return apitypes.Errorf(apitypes.Unavailable, "backup.changes", "%s has the changes since the restored backup, and does not respond.",
+			keeper.Name).WithNext("Reconnect or recover that office.")
+	}
+	if err := b.compareLatest(changes.SentAt()); err != nil {
+		return err
+	}
+	return b.Record.Update(func(r *record.Record) { r.AwaitsTail = false })
 }
 
 // latestCopied returns the time of this office's latest backup in the bucket, or zero if the office has no access to one.

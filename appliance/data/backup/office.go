@@ -73,13 +73,15 @@ func decodeOffice(b []byte) (*Office, error) {
 	return &o, nil
 }
 
-// KnowBackupsUntil makes the restored office hold its backups if it finds one that is later than the given time.
-func (o *Office) KnowBackupsUntil(at time.Time) (err error) {
+// AwaitTail makes the restored office ask for the tail of the backup with the given time before it makes another, and hold its
+// backups if there is one.
+func (o *Office) AwaitTail(at time.Time) (err error) {
 	var r record.Record
 	if err := json.NewDecoder(bytes.NewReader(o.NodeRecord)).Decode(&r); err != nil {
 		return fmt.Errorf("read the node record in the backup: %w", err)
 	}
 	r.KnownBackup = at
+	r.AwaitsTail = true
 	o.NodeRecord, err = r.Encode()
 	return err
 }

@@ -22,6 +22,7 @@ func (b *Backups) onPeerUp(peer mesh.NodeID) {
 	b.newerWake.Notify()
 	if x, ok := b.keeper(); ok && x.ID == peer {
 		b.recheck()
+		b.keeperUp.Notify()
 	}
 	if x, ok := ContinuousKeeperOf(b.state, b.Offices.Self()); ok && x.ID == peer {
 		b.continuous.isStale.Store(true)

@@ -65,6 +65,9 @@ func (b *Backups) noteListed(to string, x Summary) {
 	isKnown := b.is.To == to && b.is.At.Equal(x.At) && !b.is.IsUnknown
 	b.start = x.Start
 	b.mu.Unlock()
+	if x.Tail != b.continuous.currentProgress().sent && b.writerSettings() == "" { // an idle office would not notice a lost tail
+		b.continuous.isStale.Store(true)
+	}
 	if isKnown {
 		return
 	}
@@ -141,7 +144,7 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 	out.IsMissing = out.IsMissing && out.At.IsZero() && b.PublicKey() != ""
 	out.Continuous = b.continuousStatus(out.At)
 	if start != nil && !out.At.IsZero() {
-		out.NewBytes = b.newBytes.after(b.Store.Journal(), start.Log)
+		out.NewBytes = b.Store.Journal().BytesAfter(start.Log)
 	}
 	if out.At.IsZero() {
 		out.To = to

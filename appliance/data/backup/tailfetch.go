@@ -31,6 +31,18 @@ func FindTail(ctx context.Context, of mesh.NodeID, base time.Time, dial Dial) (T
 	return Tail{of: of, base: base, state: x.Tail, dial: dial}, err
 }
 
+// Continues reports whether a tail was written from this office's log, as far as that is still known.
+func (b *Backups) Continues(t Tail) bool {
+	if t.IsEmpty() {
+		return true
+	}
+	_, err := b.Store.Journal().ReadTail(t.state.End.Log, 1)
+	return !errors.Is(err, log.ErrOtherLog)
+}
+
+// AsOf returns the time up to which a brief summary's backup and its tail have all changes.
+func (x *Summary) AsOf() time.Time { return later(x.At, timeOf(x.Tail.CompleteAt)) }
+
 // IsEmpty reports whether the tail has no changes.
 func (t Tail) IsEmpty() bool { return t.state.Pieces() == 0 }
 
@@ -43,12 +55,6 @@ func (t Tail) CompleteAt() time.Time { return timeOf(t.state.CompleteAt) }
 // SentAt returns the time of the tail's last piece, or zero. It is what Backups.Newer reports.
 func (t Tail) SentAt() time.Time { return timeOf(t.state.SentAt) }
 
-// Through returns the tail with a wrapper around its connections.
-func (t Tail) Through(wrap func(Dial) Dial) Tail {
-	t.dial = wrap(t.dial)
-	return t
-}
-
 func timeOf(unixNanoseconds int64) time.Time {
 	if unixNanoseconds == 0 {
 		return time.Time{}
@@ -56,9 +62,33 @@ func timeOf(unixNanoseconds int64) time.Time {
 	return time.Unix(0, unixNanoseconds).UTC()
 }
 
-// FetchLog adds the tail to the log that Fetch has written to dir. After a *DamageError, the log is usable, and ends early.
-func (t Tail) FetchLog(ctx context.Context, disk log.FS, dir, secret string) error {
-	return t.fetch(ctx, "log", t.state.LogPieces, secret, func(p tail.Piece) error { return log.WriteExtents(disk, dir, p.Extents) })
+// FetchLog adds the tail to the log that Fetch has written to opt.Dir. After a *DamageError, the log is usable, and ends early.
+func (t Tail) FetchLog(ctx context.Context, opt log.Options, secret string) error {
+	var rows [][]byte
+	err := t.fetch(ctx, "log", t.state.LogPieces, secret, func(p tail.Piece) error {
+		rows = p.Rows
+		return log.WriteExtents(opt.FS, opt.Dir, p.Extents)
+	})
+	if _, isDamaged := errors.AsType[*DamageError](err); len(rows) == 0 || err != nil && !isDamaged {
+		return err
+	}
+	return cmp.Or(appendRows(ctx, opt, rows), err)
+}
+
+// appendRows adds the records that have overtaken the rest of the log.
+func appendRows(ctx context.Context, opt log.Options, metas [][]byte) error {
+	l, err := log.Open(ctx, opt)
+	if err != nil {
+		return err
+	}
+	var entries []log.Entry
+	for _, meta := range metas {
+		entries = append(entries, log.Entry{Kind: log.KindRows, Meta: meta})
+	}
+
+	ticket := l.Append(entries...)
+	<-ticket.Done()
+	return errors.Join(ticket.Err(), l.Close())
 }
 
 // UpdateOffice applies the tail to the result of FetchOffice. After a *DamageError, o has the changes before the damage.

@@ -39,6 +39,7 @@ type follower struct {
 	// stateVersion is the index and term at which state was the current one.
 	stateVersion [2]uint64
 	stateSentAt  time.Time
+	completeAt   time.Time // when the tail last had all changes
 	// obstacle is why the tail cannot continue. Only the next nightly backup removes it.
 	obstacle error
 }
@@ -105,6 +106,9 @@ func (s *tailSender) prepare(f *follower) (*nextPiece, error) {
 		next.Number = next.after.LogPieces
 		next.Extents = changes.Extents
 		next.isLast = changes.IsComplete
+		for _, r := range s.b.Store.Journal().UrgentAfter(changes.End.Seq) {
+			next.Rows = append(next.Rows, r.Meta)
+		}
 	}
 
 	if next.isLast {
@@ -145,9 +149,9 @@ func (s *tailSender) addState(f *follower, next *nextPiece) error {
 	return err
 }
 
-// send adds one piece to the tail of f if there are changes, and reports whether the tail then has all of them. bases are those
-// of all followers, and latest is the time of the backup that the destination should have, or zero.
-func (s *tailSender) send(ctx context.Context, f *follower, bases []tailBase, latest time.Time) (isComplete bool, err error) {
+// send adds one piece to the tail of f if there are changes, and reports whether the tail then has all of them. kept are the bases
+// whose tails the destination must keep, and latest is the time of the backup that the destination should have, or zero.
+func (s *tailSender) send(ctx context.Context, f *follower, kept []int64, latest time.Time) (isComplete bool, err error) {
 	var next *nextPiece
 	if f.isConfirmed {
 		if next, err = s.prepare(f); next == nil {
@@ -156,9 +160,9 @@ func (s *tailSender) send(ctx context.Context, f *follower, bases []tailBase, la
 	}
 
 	request := fmt.Sprint("append ", f.at.UnixNano())
-	for _, other := range bases {
-		if !other.at.Equal(f.at) {
-			request += fmt.Sprint(" ", other.at.UnixNano())
+	for _, other := range kept {
+		if other != f.at.UnixNano() {
+			request += fmt.Sprint(" ", other)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, pieceLimit)
@@ -184,6 +188,9 @@ func (s *tailSender) send(ctx context.Context, f *follower, bases []tailBase, la
 		}
 		return s.write(next, r, c)
 	})
+	if err != nil || next == nil || next.isLast {
+		s.pieceBytes = 0 // the line may be slower at the next backlog
+	}
 	if err != nil || next == nil {
 		return err == nil, err
 	}
@@ -218,6 +225,9 @@ func (s *tailSender) readOffer(r io.Reader, f *follower, latest time.Time) (offe
 
 // adopt continues from the destination's tail, if that belongs to this log.
 func (s *tailSender) adopt(f *follower, stored tail.State) error {
+	if stored != f.sent {
+		f.completeAt = timeOf(stored.CompleteAt)
+	}
 	f.sent = stored
 	f.stateVersion = [2]uint64{}
 	_, err := s.b.Store.Journal().ReadTail(f.end().Log, 1)

@@ -30,6 +30,9 @@ func tailName(base int64) string { return tailPrefix + strconv.FormatInt(base, 1
 // maxTails allows for the latest backup, the one that is being made, and the one in a bucket.
 const maxTails = 3
 
+// keepAll stands for the base of a tail that the sender needs, but cannot name.
+const keepAll = 0
+
 // tailFile is what a store remembers about a tail or its directory.
 type tailFile struct {
 	appending  iolock.Mutex // of a NODE directory
@@ -105,8 +108,8 @@ func (s *Store) serveAppend(peer mesh.NodeID, args []string, r *bufio.Reader, w 
 	if latest := s.readTime(dir); !latest.IsZero() {
 		offer.Latest = latest.UnixNano()
 	}
-	if last.End() == 0 || offer.Latest == 0 { // listing a directory with a backup is slow
-		if err := s.removeTails(dir, append(bases, offer.Latest)); err != nil {
+	if offer.Latest == 0 && !slices.Contains(bases, keepAll) { // otherwise the next backup deletes the others
+		if err := s.removeTails(dir, bases); err != nil {
 			return err
 		}
 	}
@@ -137,7 +140,7 @@ func parseNumbers(words []string) (numbers []int64, err error) {
 	return numbers, nil
 }
 
-// writeFrame makes a frame the end of a tail. After a failure, the next frame replaces what it has left.
+// writeFrame makes a frame the end of a tail. It replaces what a crash has left.
 func (s *Store) writeFrame(path string, offset int64, head tail.Head, data io.Reader) error {
 	if offset == 0 {
 		if err := put(s.FS, filepath.Dir(path), filepath.Base(path), strings.NewReader("")); err != nil {
@@ -153,10 +156,10 @@ func (s *Store) writeFrame(path string, offset int64, head tail.Head, data io.Re
 	if err := f.Truncate(offset); err != nil {
 		return err
 	}
-	if err := head.Copy(io.NewOffsetWriter(f, offset), roomReader{data, s}); err != nil {
-		return err
+	if err := errors.Join(head.Copy(io.NewOffsetWriter(f, offset), roomReader{data, s}), f.Sync()); err != nil {
+		return errors.Join(err, f.Truncate(offset))
 	}
-	return f.Sync()
+	return nil
 }
 
 // tailsIn returns the bases of the tails in a NODE directory.
@@ -173,7 +176,6 @@ func (s *Store) tailsIn(dir string) (bases []int64, err error) {
 
 // removeTails deletes the tails in a NODE directory that have none of the given bases.
 func (s *Store) removeTails(dir string, kept []int64) error {
-	defer s.lock()()
 	bases, err := s.tailsIn(dir)
 	for _, base := range bases {
 		if !slices.Contains(kept, base) {
@@ -225,7 +227,7 @@ type strayTail struct {
 func (b *Backups) strayTails() map[mesh.NodeID][]strayTail {
 	stray := map[mesh.NodeID][]strayTail{}
 	for _, x := range b.state.Nodes() {
-		if keeper, ok := b.keeperOf(x.ID); ok && keeper.ID == b.Offices.Self() {
+		if keeper, ok := b.keeperOf(x.ID); ok && keeper.ID == b.Offices.Self() && x.Member() {
 			continue // its next backup deletes them
 		}
 
@@ -241,12 +243,15 @@ func (b *Backups) strayTails() map[mesh.NodeID][]strayTail {
 	return stray
 }
 
-// expireTails deletes the stray tails that no later one has replaced. A running office sends its tail again if it still needs it.
+// expireTails deletes the stray tails of former offices with their backups, and those that a running office has given up.
 func (b *Backups) expireTails(context.Context) (err error) {
 	for id, tails := range b.strayTails() {
+		keeper, hasKeeper := ContinuousKeeperOf(b.state, id)
+		isSentHere := hasKeeper && keeper.ID == b.Offices.Self() && IsContinuous(b.state, id)
 		for _, t := range tails {
+			isReplaced := slices.ContainsFunc(tails, func(other strayTail) bool { return other.base > t.base })
 			expiry := b.earliestExpiry(id, t.sentAt)
-			if b.Offices.IsReachable(id) {
+			if b.Offices.IsReachable(id) && (isReplaced || !isSentHere) {
 				expiry = t.sentAt.Add(old)
 			}
 			if !expiry.IsZero() && b.Company.Now().After(expiry) {

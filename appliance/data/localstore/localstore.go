@@ -102,8 +102,7 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	}()
 	s.openWords(ctx, hooks.WordsLog)
 	s.Rows = rows.New(s.Journal, h.Now)
-	// An idle office writes these too. A continuous backup sends them only along with other changes.
-	s.Rows.SetRoutine("marks/", "timeline/", "publish/", "clock/", "replica/confirmed", "retention/last-run", "signins/")
+	s.Rows.SetUrgency(urgencyOf)
 	if h.Env.OnRowChange != nil {
 		s.Rows.Watch("", h.Env.OnRowChange)
 	}

@@ -8,6 +8,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/data/backup"
+	"posthouse/mesh"
+	"posthouse/transport/link"
 )
 
 // The restore of a whole office adds the continuous backup to the nightly one, if the office has lost those changes.
@@ -24,54 +26,70 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// needsChanges reports whether a request reads the continuous backup. One for a running office does not, because it is meant to
-// undo today's deletions, which the continuous backup has too.
-func (rs *Restorer) needsChanges(ctx context.Context, r apitypes.RestoreRequest, src keptBackup) bool {
+// addChanges sets src.changes if the request reads the continuous backup. One for an office that still has those changes does
+// not, because it is meant to undo today's deletions, which the continuous backup has too.
+func (rs *Restorer) addChanges(ctx context.Context, r apitypes.RestoreRequest, src *keptBackup) (err error) {
 	if r.User != "" || r.IsEarlier() {
-		return false
+		return nil
 	}
-	if x, isOurs := rs.Company.State().Node(src.of); !isOurs || !x.Member() {
-		return true
+	x, isOurs := rs.Company.State().Node(src.of)
+	isRunning := isOurs && x.Member()
+	if isRunning {
+		newer, err := rs.Backups.Newer(ctx, src.of)
+		isRunning = err == nil && newer.IsZero()
 	}
-	newer, err := rs.Backups.Newer(ctx, src.of)
-	return err != nil || !newer.IsZero()
-}
-
-// findChanges sets src.changes. The office that writes a bucket has its continuous backup at another office.
-func (rs *Restorer) findChanges(ctx context.Context, r apitypes.RestoreRequest, src *keptBackup) (err error) {
-	find := func(dial backup.Dial) (backup.Tail, error) {
-		ctx, cancel := context.WithTimeout(ctx, backup.BucketTimeout)
-		defer cancel()
-		return backup.FindTail(ctx, src.of, src.kept.At, dial)
+	if isRunning && src.of != rs.Offices.Self() {
+		return nil
 	}
 
 	dial := src.dial
 	if r.ChangesFromOffice {
 		dial = rs.Incoming.Dial
 	}
-	if src.changes, err = find(dial); err != nil {
+	if src.changes, err = rs.findChanges(ctx, *src, dial); err != nil {
 		return fmt.Errorf("search for the continuous backup: %w", err)
 	}
-
-	state := rs.Company.State()
-	if !src.changes.IsEmpty() || backup.BucketURL(state) == "" {
-		return nil
+	if isOurs && src.changes.IsEmpty() && backup.BucketURL(rs.Company.State()) != "" {
+		rs.askKeepers(ctx, src)
 	}
-	keeper, _ := backup.KeeperOf(state, src.of, src.of)
-	for _, x := range placement.Offices(state) {
-		var found backup.Tail
-		isReachable := rs.Offices.IsReachable(x.ID)
-		if isReachable {
-			found, err = find(rs.Backups.Dialer(x.ID))
+
+	if isRunning && rs.Backups.Continues(src.changes) { // it does not after a restore from an earlier day, or damage
+		src.changes, src.silentKeeper = backup.Tail{}, ""
+	}
+	return nil
+}
+
+func (rs *Restorer) findChanges(ctx context.Context, src keptBackup, dial backup.Dial) (backup.Tail, error) {
+	ctx, cancel := context.WithTimeout(ctx, backup.BucketTimeout)
+	defer cancel()
+	return backup.FindTail(ctx, src.of, src.kept.At, rs.counting(dial))
+}
+
+// askKeepers searches for the continuous backup of a bucket's writer. Any office could forge one, so of the branch-only offices
+// it asks only the one that the backup itself names.
+func (rs *Restorer) askKeepers(ctx context.Context, src *keptBackup) {
+	var keeper mesh.NodeID
+	if then, err := openLost(ctx, *src); err == nil && backup.IsContinuous(then.company, src.of) { // the restore reports an error
+		if x, ok := backup.ContinuousKeeperOf(then.company, src.of); ok {
+			keeper = x.ID
+		}
+	}
+
+	for _, x := range placement.Offices(rs.Company.State()) {
+		if !x.Candidate() && x.ID != keeper {
+			continue
+		}
+		found, err := backup.Tail{}, link.ErrUnreachable
+		if rs.Offices.IsReachable(x.ID) {
+			found, err = rs.findChanges(ctx, *src, rs.Backups.Dialer(x.ID))
 		}
 		if found.SentAt().After(src.changes.SentAt()) {
 			src.changes = found
 		}
-		if x == keeper && (!isReachable || err != nil) {
+		if x.ID == keeper && err != nil {
 			src.silentKeeper = x.Name
 		}
 	}
-	return nil
 }
 
 // expectChanges handles the restore of a machine from a bucket alone. If another office has its later changes, it returns a
@@ -84,5 +102,5 @@ func expectChanges(r apitypes.RestoreRequest, src keptBackup, o *lostOffice) (wa
 	}
 
 	return fmt.Sprintf("The changes since this backup are at %s. To add their mail after the restore, run: posthouse recover %s",
-		keeper.Name, o.self.Name), o.KnowBackupsUntil(src.kept.At)
+		keeper.Name, o.self.Name), o.AwaitTail(src.kept.At)
 }

@@ -124,7 +124,8 @@ func (rs *Restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 	if src.silentKeeper != "" {
 		rs.skip(fmt.Sprintf("the latest changes, if %s has any: repeat the restore when it responds", src.silentKeeper))
 	}
-	inChanges, err := splitDamage(src.changes.Through(rs.counting).FetchLog(ctx, rs.Env.Disk, dir, src.key))
+	copied := log.Options{FS: rs.Env.Disk, Dir: dir, Above: uint64(max(rs.Env.Now().Unix(), 0))} // as in localstore.JournalOptions
+	inChanges, err := splitDamage(src.changes.FetchLog(ctx, copied, src.key))
 	if damaged = append(damaged, inChanges...); err == nil && len(damaged) > 0 {
 		return &backup.DamageError{Files: damaged}
 	}

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"posthouse/appliance/cluster/stateorder"
@@ -52,16 +53,18 @@ func (rs *Restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lo
 // stateInFolder returns the company state in an office's backup as of the request's date, or nil if the request's
 // folder has none that its key opens. company supplies the time zone.
 func (rs *Restorer) stateInFolder(ctx context.Context, r apitypes.RestoreRequest, of mesh.NodeID, company *domain.Machine) *domain.Machine {
-	list := rs.listPoints(ctx, []mesh.NodeID{of}, r, false)
+	point := restorePoint{of: of, dial: rs.dialFrom(r)}
 	if r.AsOf != "" {
-		list.points, _ = list.onOrBefore(r.AsOf, part.CompanyReader{Machine: company}.TimeZone())
-	}
-	if len(list.points) == 0 {
-		return nil
+		list := rs.listPoints(ctx, []mesh.NodeID{of}, r, false)
+		points, _ := list.onOrBefore(r.AsOf, part.CompanyReader{Machine: company}.TimeZone())
+		if len(points) == 0 {
+			return nil
+		}
+		point = points[0]
 	}
 
-	state, err := stateWithChanges(ctx, r, list.points[0])
-	if err != nil {
+	state, err := stateWithChanges(ctx, r, point)
+	if err != nil && !errors.Is(err, backup.ErrNoBackup) {
 		rs.Log.Warn("cannot read the company state in another office's backup", "node_id", of.String(), "err", err)
 	}
 	return state

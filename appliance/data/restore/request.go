@@ -205,10 +205,8 @@ func (rs *Restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	if err != nil {
 		return out, explainKey(err, r.Key)
 	}
-	if rs.needsChanges(ctx, r, src) {
-		if err := rs.findChanges(ctx, r, &src); err != nil {
-			return out, err
-		}
+	if err := rs.addChanges(ctx, r, &src); err != nil {
+		return out, err
 	}
 	r.Office = src.kept.Office
 	found := src.describe()
@@ -339,7 +337,7 @@ func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, 
 				silent = append(silent, keeper.name)
 				break
 			}
-			if x.At.After(kept.At) || !x.At.IsZero() && x.At.Equal(kept.At) && keeper.office == rs.Offices.Self() {
+			if x.AsOf().After(kept.AsOf()) || !x.At.IsZero() && x.AsOf().Equal(kept.AsOf()) && keeper.office == rs.Offices.Self() {
 				from, of, kept = keeper.dial, id, x
 			}
 		}

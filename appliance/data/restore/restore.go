@@ -42,6 +42,7 @@ type Backups interface {
 	Newer(ctx context.Context, office mesh.NodeID) (time.Time, error)
 	ReleaseNewer(ctx context.Context, office mesh.NodeID, at time.Time) error
 	HeldFor() time.Time
+	Continues(backup.Tail) bool
 	BackUpSoon()
 }
 

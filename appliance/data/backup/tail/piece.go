@@ -20,6 +20,8 @@ type Piece struct {
 	// Number counts the pieces of the log, or those of the office, from 1.
 	Number  int          `cbor:"2,keyasint"`
 	Extents []log.Extent `cbor:"3,keyasint,omitempty"`
+	// Rows has the metas of the urgent records of log.KindRows that are later than the extents. Only the last piece's count.
+	Rows [][]byte `cbor:"7,keyasint,omitempty"`
 
 	// Office is the office file without its domain state. It has the node's key, which a forger lacks and cannot copy from the base.
 	Office []byte `cbor:"4,keyasint,omitempty"`
