@@ -187,6 +187,8 @@ func dataRemedies() []remedy {
 		newRemedy(i18n.Text("The company has no backups"), protectPath, alerts.BackupsUndecided, alerts.BackupsBlocked),
 		newRemedy(i18n.Text("Mailboxes have no replica"), protectPath, alerts.ReplicasUndecided),
 		newRemedy(i18n.Text("A backup has failed"), backupsPath, alerts.BackupOverdue),
+		newRemedy(i18n.Text("A backup is missing"), backupsPath, alerts.BackupMissing),
+		newRemedy(i18n.Text("New mail is not backed up"), backupsPath, alerts.BackupBehind),
 		newRemedy(i18n.Text("The bucket is not up to date"), backupsPath, alerts.BucketBehind, alerts.BucketUnlocked),
 		newRemedy(i18n.Text("Backups were deleted from the bucket"), backupsPath, alerts.BucketEmptied),
 		newRemedy(i18n.Text("A backup cannot be read"), backupsPath, alerts.BucketUnreadable, alerts.BackupDamaged),

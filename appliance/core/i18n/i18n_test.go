@@ -35,7 +35,7 @@ func pageTexts(t *testing.T) []string {
 		"mailflow/mailinglists/notices.go", "data/hosted/labelnotices.go",
 		"webapp/onboarding/pages", "webapp/onboarding/welcome.go", "data/migration", "webapp/scheduling", "users/portal", "webapp/preferences",
 		"users/passwords/restriction.go", "webapp/eventtext", "mailflow/compose", "webapp/outbox", "webapp/signatures",
-		"webapp/push", "webapp/calendar", "webapp/assistants/notice.go", "admin/ui", "admin/setup", "admin/screen",
+		"webapp/push", "webapp/calendar", "webapp/assistants/notice.go", "admin/ui", "admin/setup", "admin/screen", "admin/protect/sheet.go",
 		"mailflow/officemail", "monitor/internetmail", "webapp/calendarserver", "webapp/mailsettings", "webapp/websignin",
 		"users/autoconfig", "webapp/listpages", "mailflow/content", "webapp/outage", "mailflow/ruleform", "webapp/activesync/devices",
 		"core/charset", "webapp/calendarfiles", "mailflow/recall", "../mailstore/calendars", "../freebusy/recurrence", "security"} {

@@ -61,7 +61,11 @@ func (o offsiteOffice) update() (texts string) {
 	if _, err := o.updateBucket(o.t.Context()); err != nil {
 		o.t.Fatal(err)
 	}
-	o.conditions(o.Now(), func(c alerts.Condition) { texts += c.Text })
+	o.conditions(o.Now(), func(c alerts.Condition) {
+		if c.Name != alerts.BackupKeyUnstored {
+			texts += c.Text
+		}
+	})
 	return texts
 }
 

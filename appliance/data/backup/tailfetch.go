@@ -40,8 +40,15 @@ func (b *Backups) Continues(t Tail) bool {
 	return !errors.Is(err, log.ErrOtherLog)
 }
 
-// AsOf returns the time up to which a brief summary's backup and its tail have all changes.
-func (x *Summary) AsOf() time.Time { return later(x.At, timeOf(x.Tail.CompleteAt)) }
+// AsOf returns the time up to which a brief summary's backup and its tail have all changes. A tail from the future does not
+// count, or a forged one would outrank all later backups.
+func (x *Summary) AsOf(now time.Time) time.Time {
+	const clockTolerance = time.Hour
+	if completeAt := timeOf(x.Tail.CompleteAt); completeAt.Before(now.Add(clockTolerance)) {
+		return later(x.At, completeAt)
+	}
+	return x.At
+}
 
 // IsEmpty reports whether the tail has no changes.
 func (t Tail) IsEmpty() bool { return t.state.Pieces() == 0 }

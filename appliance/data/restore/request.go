@@ -337,7 +337,8 @@ func (rs *Restorer) find(ctx context.Context, office string) (from backup.Dial, 
 				silent = append(silent, keeper.name)
 				break
 			}
-			if x.AsOf().After(kept.AsOf()) || !x.At.IsZero() && x.AsOf().Equal(kept.AsOf()) && keeper.office == rs.Offices.Self() {
+			order := x.AsOf(rs.Company.Now()).Compare(kept.AsOf(rs.Company.Now()))
+			if order > 0 || order == 0 && !x.At.IsZero() && keeper.office == rs.Offices.Self() {
 				from, of, kept = keeper.dial, id, x
 			}
 		}

@@ -115,8 +115,8 @@ func TestTurningOffRemovesThePlacement(t *testing.T) {
 		c.expectText(q.Lines, "plzen is unreachable, and the replicas may be the only current copy")
 		_, err = c.at("hq").change(c.ctx, apitypes.ReplicasChange{})
 		c.must(err)
-		if values := c.state.Settings().Values; len(values) > 0 {
-			c.t.Errorf("the settings still have %v", values)
+		if values := c.state.Settings().Values; len(values) != 1 || values["firststeps.aside.replicas"] == "" {
+			c.t.Errorf("the settings have %v, want only the mark that replicas were declined", values)
 		}
 	})
 }
