@@ -109,11 +109,10 @@ func (ms *Mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error
 
 // epochs returns an upper bound on the UIDVALIDITY epochs that a new mailbox may have used at earlier homes, which may have
 // been rolled back. Each home may have added a few of its own, and a revocation may have kept a rollback from being counted.
-// A rollback counts once for each version, because an earlier home added its store's epoch to such a bound.
 func (ms *Mailboxes) epochs(version uint64) uint32 {
 	epochs := 4 * (version - 1)
 	for _, x := range ms.state.Nodes() {
-		epochs += version * x.Incarnation * mailstore.EpochsPerRollback
+		epochs += x.Incarnation * mailstore.EpochsPerRollback
 		if x.Revoked && version > 1 {
 			epochs += mailstore.EpochsPerRollback
 		}
