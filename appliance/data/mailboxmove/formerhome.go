@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/takeover"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/move"
@@ -67,7 +68,9 @@ type separation struct {
 // have known that an intruder was locked out, or that the user has left. Call decideFiling first.
 func (s *separation) mayChangeSettings(u *domain.User) bool {
 	hasBaseline := s.FolderNames != nil
-	isSameAccess := u.CredVersion == s.CredVersion && !s.IsUnderReview && !u.Disabled
+	isLockedOut := u.Disabled && accounts.IsPerson(u) // a shared mailbox that was once a user stays disabled
+	hasLeft := sharing.OffboardedAttribute.Of(u) != ""
+	isSameAccess := u.CredVersion == s.CredVersion && !s.IsUnderReview && !isLockedOut && !hasLeft
 	return s.filing == apitypes.FilingKept && hasBaseline && isSameAccess
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/takeover"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/move"
@@ -102,6 +103,14 @@ func TestDecideFiling(t *testing.T) {
 }
 
 func TestMayChangeSettings(t *testing.T) {
+	share := func(_ *separation, u *domain.User) {
+		u.Disabled = true
+		u.Attributes = sharing.Mailbox{}.Attributes()
+	}
+	offboard := func(s *separation, u *domain.User) {
+		share(s, u)
+		u.Attributes[sharing.OffboardedAttribute.Name] = "{}"
+	}
 	for name, test := range map[string]struct {
 		change func(*separation, *domain.User)
 		want   bool
@@ -112,6 +121,8 @@ func TestMayChangeSettings(t *testing.T) {
 		"secured before":       {func(s *separation, _ *domain.User) { s.IsUnderReview = true }, false},
 		"new password":         {func(_ *separation, u *domain.User) { u.CredVersion++ }, false},
 		"disabled":             {func(_ *separation, u *domain.User) { u.Disabled = true }, false},
+		"shared mailbox":       {share, true},
+		"offboarded":           {offboard, false},
 	} {
 		record := takeover.Record{FolderNames: map[uint32]string{1: "INBOX"}, CredVersion: 3}
 		split, u := &separation{Record: record, filing: apitypes.FilingKept}, &domain.User{CredVersion: 3}
