@@ -120,6 +120,21 @@ func TestClosingAnOfficeLeavesOtherRestorePointsAlone(t *testing.T) {
 	})
 }
 
+func TestClosingAnOfficeReplacesTheFirstBackupsAtAnotherLocation(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		s := newPointStory(t, w)
+		s.endDay("plzen")
+		s.must(api.ChangeBackup.Do(Ctx(), s.admin(), apitypes.BackupChange{To: "praha"}))
+		w.Until("all offices have the new location", time.Minute, w.Equal)
+		second := s.endDay("plzen")
+		third := s.endDay("plzen")
+
+		s.vacate("praha")
+		s.decommission("praha")
+		s.wantPoints("hq", "plzen", second, third)
+	})
+}
+
 func TestClosingAnOfficeWithoutRoomForItsBackupsNeedsAConfirmation(t *testing.T) {
 	runMesh(t, two, func(t *testing.T, w *World) {
 		s := newPointStory(t, w)

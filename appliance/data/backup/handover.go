@@ -36,7 +36,10 @@ type legacy struct {
 	At   time.Time   `json:"at"` // of the latest backup; zero if there are only tails
 	// TailBytes is 0 unless the office is unreachable. Otherwise its tail keeps growing, and it can send the rest itself.
 	TailBytes int64 `json:"tail_bytes,omitempty"`
-	SizeBytes int64 `json:"bytes"` // an estimate
+	SizeBytes int64 `json:"bytes"`            // an estimate
+	Points    int   `json:"points,omitempty"` // the number of restore points
+
+	isFromKeeper bool // the closing office receives that office's backups; the heir decides this itself
 }
 
 // heirReply is the state of a legacy's copy.
@@ -165,7 +168,7 @@ func (h *Handover) askLegacies(ctx context.Context, closing mesh.NodeID) ([]lega
 	return nil, err
 }
 
-// askHeirs returns the reply of the first heir that has no other backups of the same office. Two histories are never merged.
+// askHeirs returns the reply of the first heir that is not occupied by other backups of the same office. Two histories are never merged.
 func (h *Handover) askHeirs(ctx context.Context, l legacy) (heirReply, error) {
 	for _, heir := range heirsOf(h.b.state, l.From, l.Of) {
 		reply, err := takeCall.Local(h.take).Do(ctx, h.b.Offices, heir.ID, l)
@@ -243,6 +246,11 @@ func (h *Handover) listLegacies(context.Context, peer.Caller, peer.None) (legaci
 		h.b.mu.Lock()
 		l.SizeBytes = max(h.b.stored[s.of(id)].usedBytes, x.SizeBytes+l.TailBytes)
 		h.b.mu.Unlock()
+		points, err := s.points(id)
+		if err != nil {
+			return nil, err
+		}
+		l.Points = len(points)
 		if len(x.Files) > 0 || l.TailBytes > 0 {
 			legacies = append(legacies, l)
 		}
@@ -252,6 +260,8 @@ func (h *Handover) listLegacies(context.Context, peer.Caller, peer.None) (legaci
 
 // take handles takeCall.
 func (h *Handover) take(_ context.Context, _ peer.Caller, l legacy) (heirReply, error) {
+	keeper, hasKeeper := h.b.keeperOf(l.Of)
+	l.isFromKeeper = hasKeeper && keeper.ID == l.From
 	reply, err := h.b.kept.expect(l)
 	if err != nil || reply != (heirReply{}) {
 		return reply, err

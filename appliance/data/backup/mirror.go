@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/data/backup/tail"
 	"posthouse/mesh"
 )
 
@@ -31,6 +32,9 @@ const (
 	stagingName = "arriving"
 	// maxRecordBytes bounds the files that are read into memory: all but the encrypted ones.
 	maxRecordBytes = 256 << 20
+	// maxReplacedSpan is the longest history that a copy may replace. It allows for backups that started by themselves at one
+	// office, and were then sent to another.
+	maxReplacedSpan = 7 * day
 )
 
 // arrival marks a history as the copy of one at another office.
@@ -52,6 +56,7 @@ var mirroredPath = regexp.MustCompile(`^/(backup\.json|expiry\.json|[^/.][^/]*\.
 
 func (f mirroredFile) isEncrypted() bool { return strings.HasSuffix(f.Path, ending) }
 func (f mirroredFile) isSummary() bool   { return f.Path == "/"+summary }
+func (f mirroredFile) isTail() bool      { return strings.HasPrefix(f.Path, "/"+tailPrefix) }
 
 // stage orders files so that each is written after those that it refers to.
 func (f mirroredFile) stage() int {
@@ -133,14 +138,21 @@ func (s *Store) isArriving(dir string) bool {
 	return a.From != 0 && !a.IsComplete
 }
 
-// expect marks a history as arriving, unless the store has a current copy, or backups that came from elsewhere.
+// expect marks a history as arriving, unless the store has a current copy, or backups from elsewhere that must stay.
 func (s *Store) expect(l legacy) (heirReply, error) {
-	if reply, isDue, err := s.assess(l); !isDue { // the lock can be held for longer than the caller waits
+	reply, isDue, err := s.assess(l)
+	mayReplace := reply.IsOccupied && l.isFromKeeper
+	if !isDue && !mayReplace { // the lock can be held for longer than the caller waits
 		return reply, err
 	}
 
 	defer s.lock()()
-	reply, isDue, err := s.assess(l)
+	if mayReplace {
+		if err := s.removeSuperseded(l); err != nil {
+			return reply, err
+		}
+	}
+	reply, isDue, err = s.assess(l)
 	if isDue {
 		err = s.writeArrival(s.of(l.Of), arrival{From: l.From})
 	}
@@ -148,6 +160,23 @@ func (s *Store) expect(l legacy) (heirReply, error) {
 		return heirReply{Error: errNoRoom.Error()}, nil
 	}
 	return reply, err
+}
+
+// removeSuperseded deletes the store's own history of a legacy's office if it is short, older than the legacy, and has no more
+// points. The legacy could otherwise end up on the disk of the office that it protects.
+func (s *Store) removeSuperseded(l legacy) error {
+	h, err := s.load(s.of(l.Of))
+	if err != nil {
+		return err
+	}
+	isShort := len(h.manifests) == 0 || h.manifests[len(h.manifests)-1].At.Sub(h.manifests[0].At) <= maxReplacedSpan
+	if !isShort || len(h.manifests) > l.Points || !h.latest.At.Before(l.At) {
+		return nil
+	}
+
+	defer s.changed(h.dir)
+	_, err = s.removeOthers(h.dir, nil)
+	return err
 }
 
 // assess returns the state of a legacy's copy, and whether a new one must begin.
@@ -174,7 +203,7 @@ func (s *Store) isOccupied(l legacy) (bool, error) {
 		return true, nil
 	}
 	files, err := s.mirrored(s.of(l.Of))
-	isOther := func(f mirroredFile) bool { return l.Of != l.From || !strings.HasPrefix(f.Path, "/"+tailPrefix) }
+	isOther := func(f mirroredFile) bool { return l.Of != l.From || !f.isTail() }
 	return slices.ContainsFunc(files, isOther), err
 }
 
@@ -314,7 +343,7 @@ func (m mirror) receive(f mirroredFile, from io.Reader) error {
 	if content.N != 1 {
 		return errChanged
 	}
-	if !m.isTrusted && !f.isEncrypted() && !m.isStagedValid() {
+	if !m.isTrusted && !m.isStagedValid(f) {
 		return errRejected
 	}
 
@@ -341,13 +370,25 @@ func (m mirror) replaceChecksum(f mirroredFile) error {
 	return h.writeSealed(filepath.Base(f.Path)+sumSuffix, f.Sum)
 }
 
-// isStagedValid refuses a file list that would outrank later backups, make them fail, or name a file outside the directory.
-func (m mirror) isStagedValid() bool {
+// isStagedValid refuses a tail or a file list that would outrank later backups, make them fail, or name a file outside the directory.
+func (m mirror) isStagedValid(f mirroredFile) bool {
+	isFuture := func(at time.Time) bool { return at.After(m.store.Now().Add(day)) }
+	if f.isTail() {
+		var last tail.Frame
+		err := withFile(m.store.FS, m.staging()+f.Path, func(content *io.SectionReader) (err error) {
+			last, err = tail.Last(content, 0)
+			return err
+		})
+		return err == nil && !isFuture(timeOf(last.State.CompleteAt))
+	}
+	if f.isEncrypted() {
+		return true
+	}
+
 	h, err := m.store.load(m.staging())
 	if err != nil {
 		return false
 	}
-	isFuture := func(at time.Time) bool { return at.After(m.store.Now().Add(day)) }
 	hasFuturePoint := slices.ContainsFunc(h.manifests, func(p manifest) bool { return isFuture(p.At) })
 	hasInvalidName := slices.ContainsFunc(h.latest.Files, func(name string) bool { return check(name) != nil })
 	return !hasFuturePoint && !hasInvalidName && !isFuture(h.latest.At)

@@ -8,9 +8,11 @@ import (
 	"maps"
 	"math"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
+	"posthouse/appliance/data/backup/tail"
 	"posthouse/mesh"
 )
 
@@ -121,6 +123,67 @@ func TestMirrorNeedsRoomAndLeavesNothingIfAbandoned(t *testing.T) {
 	}
 }
 
+func TestMirrorReplacesOnlyAShortAndOlderHistory(t *testing.T) {
+	for name, test := range map[string]struct {
+		ownDays, laterDays, legacyDays int // laterDays is how much later than the heir's the legacy's first backup is
+		isFromKeeper, isReplaced       bool
+	}{
+		"short and older":         {2, 2, 3, true, true},
+		"not from the keeper":     {2, 2, 3, false, false},
+		"more than a week":        {9, 9, 10, true, false},
+		"more points":             {3, 3, 2, true, false},
+		"later than the legacy's": {2, -5, 3, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k, heir := newKeeper(t, Retention{Daily: 10}), newKeeper(t, Retention{Daily: 10})
+			heir.secret, heir.public = k.secret, k.public
+			heir.backUpDays(test.ownDays)
+			k.now = k.now.AddDate(0, 0, test.laterDays)
+			k.backUpDays(test.legacyDays)
+			want := heir.dates()
+
+			l := legacy{From: closingOffice, Of: sender, At: k.store().readTime(senderDir), Points: test.legacyDays}
+			l.isFromKeeper = test.isFromKeeper
+			if reply, err := heir.store().expect(l); err != nil || reply.IsOccupied == test.isReplaced {
+				t.Fatalf("the heir replies %+v, %v", reply, err)
+			}
+			if test.isReplaced {
+				heir.now, heir.backedUp, want = k.now, k.backedUp, k.dates()
+				m := mirror{store: heir.store(), of: sender, from: closingOffice, freeBytes: math.MaxInt64, progress: func(int64) {}}
+				k.must(m.run(t.Context(), k.dialMirror(math.MaxInt64)))
+			}
+			if got := heir.dates(); got != want {
+				t.Errorf("the heir has the points %s, want %s", got, want)
+			}
+			heir.checkPoints()
+		})
+	}
+}
+
+// tailUntil returns a tail that claims to have all changes up to a time.
+func tailUntil(t *testing.T, at time.Time) string {
+	const data = "a piece"
+	head, err := tail.NewHead(tail.State{LogPieces: 1, CompleteAt: at.UnixNano()}, []byte(data))
+	var frame strings.Builder
+	if err != nil || head.Copy(&frame, strings.NewReader(data)) != nil {
+		t.Fatal("cannot encode a frame:", err)
+	}
+	return frame.String()
+}
+
+func TestMirrorCopiesATail(t *testing.T) {
+	k := newKeeper(t, Retention{Daily: 3})
+	k.backUpDays(1)
+	name, content := tailName(k.store().readTime(senderDir).UnixNano()), tailUntil(t, k.now)
+	write(k, k.disk, senderDir+"/"+name, content)
+
+	heir, m := newHeir(k)
+	k.must(m.run(t.Context(), k.dialMirror(math.MaxInt64)))
+	if got := read(heir, heir.disk, senderDir+"/"+name); got != content {
+		t.Errorf("the heir has the tail %q", got)
+	}
+}
+
 func TestMirrorRejectsInvalidFiles(t *testing.T) {
 	sealed := func(m manifest) string {
 		b, err := seal(m)
@@ -138,6 +201,7 @@ func TestMirrorRejectsInvalidFiles(t *testing.T) {
 		{".history/point-9223372036854775807.json", "x"},
 		{".history/point-1.json", sealed(manifest{Version: 3, Point: Point{ID: 1}})},
 		{".history/point-1.json", sealed(manifest{Version: 1, Point: Point{ID: 1, At: future}})},
+		{"/" + tailName(1), tailUntil(t, future)},
 		{"/" + summary, `{"at":"2040-01-01T00:00:00Z","files":["1.age"]}`},
 		{"/" + summary, `{"at":"2026-01-01T00:00:00Z","files":["../../1.age"]}`},
 	} {
