@@ -82,10 +82,9 @@ func TestBackupsDoNotStartAfterTheyWereTurnedOff(t *testing.T) {
 			c.t.Errorf("backups are on, or the status has %+v", s.Conditions)
 		}
 
-		// Nobody has typed the first key back, so it may be lost.
-		sheet, err := api.ChangeBackup.Call(Ctx(), c.at, apitypes.BackupChange{To: "plzen"})
-		c.must(err)
-		c.must(c.confirmKey(sheet.Key))
+		// The sheet from the setup is still valid, although nobody has typed its key back.
+		c.must(api.ChangeBackup.Do(Ctx(), c.at, apitypes.BackupChange{To: "plzen"}))
+		c.must(c.confirmKey(c.w.SetupKey))
 	})
 }
 

@@ -84,9 +84,9 @@ With --lock, the bucket's provider keeps every object that a backup needs for at
 many days, and refuses to delete it. The bucket must have S3 Object Lock. A lock cannot be
 shortened, and locked objects are billed. The setting stays until you pass --lock again.
 
-The first time you run the command, it shows the backup key. Nothing can be restored
-without this key. If the key is lost, use --new-key to create a new one; all mail is then
-backed up again.
+The first run shows the backup key, unless the company's setup has shown it. Nothing can be
+restored without this key. If the key is lost, use --new-key to create a new one; all mail
+is then backed up again.
 
 The first backup of each day, week and month is kept as a restore point: by default 7 daily,
 4 weekly and 12 monthly ones. They share unchanged files. --keep sets other numbers, which
@@ -217,8 +217,8 @@ To restore it, add --from-office to the bucket's --from.
 
 An office that stores a backup could forge it, so an empty machine checks the backup against
 the fingerprint from the key sheet. Without a match, the command asks for confirmation;
-a script needs --accept-unverified, and --yes is not enough. A genuine backup has no match
-either if the sheet is an older one without a fingerprint, if the office was branch-only,
+a script needs --accept-unverified, and --yes is not enough. Even a genuine backup has no
+match if the sheet is an older one without a fingerprint, if the office was branch-only,
 or if the company's CA was replaced between the sheet and the backup.
 
 With --cause stolen, the office gets a new key and reports the theft. The command then

@@ -56,8 +56,11 @@ code is not 0.
 
 New backups come with a key, which is shown only once; with --json, as backup_key. Store
 it off-site, and type it back with posthouse backup confirm-key. A script may use
---key-stored instead. If nobody has confirmed the key from the company's setup, a script
-gets a new one, even if backups have started by themselves.
+--key-stored instead. If nobody has confirmed the key from the company's setup, --yes
+--json replaces it with a new one.
+
+In a new company, replicas and backups start by themselves. --decline then turns them off
+after a confirmation, and --backup-to moves the backups.
 
 --yes and --on keep archived mail forever, unless --archive-keep gives a period.`,
 		Example: `  posthouse protect
@@ -72,7 +75,7 @@ gets a new one, even if backups have started by themselves.
 	c.Flags().BoolVar(&a.sure, "yes", false, "turn on every protection that is neither on nor declined")
 	c.Flags().StringSliceVar(&r.turnOn, "on", nil, "turn on these `protections`, even if declined: filter, replicas, backups, archive")
 	c.Flags().StringSliceVar(&r.decline, "decline", nil, "leave these `protections` off, and do not ask about them again")
-	c.Flags().StringVar(&r.backupTo, "backup-to", "", "store new backups at this `OFFICE|/FOLDER` instead of the proposed office")
+	c.Flags().StringVar(&r.backupTo, "backup-to", "", "store the backups at this `OFFICE|/FOLDER` instead of the proposed office")
 	c.Flags().StringVar(&r.archivePeriod, "archive-keep", "", "retention `period` of a new archive, such as 10y, 90d or forever")
 	c.Flags().BoolVar(&r.isKeyStored, "key-stored", false, "confirm that the backup key is stored; a terminal asks for the key")
 	return a.listing(c)
@@ -147,7 +150,7 @@ func (r *protectRun) obeyFlags(ctx context.Context) error {
 		}
 	}
 	for _, name := range r.decline {
-		r.report(name, api.DeclineProtection.Do(ctx, r.node, apitypes.ProtectionRefusal{Name: name}))
+		r.report(name, protect.Decline(ctx, r.node, name))
 	}
 	if len(r.decline) > 0 {
 		if err := r.loadPlan(ctx); err != nil {
@@ -162,7 +165,7 @@ func (r *protectRun) obeyFlags(ctx context.Context) error {
 			r.enable(ctx, p.Name)
 		case !r.sure || slices.Contains(r.decline, p.Name):
 		case p.State == apitypes.ProtectionOn:
-			r.enable(ctx, p.Name) // a script may still need the backup key
+			r.enable(ctx, p.Name) // backups may need another key or location
 		case !p.IsUndecided():
 		case isBlocked:
 			r.report(p.Name, protect.Refusal(obstacle))
@@ -194,9 +197,9 @@ func (r *protectRun) isKeyUnconfirmed() bool {
 
 // enable turns on a protection, and prints a new backup key at once.
 func (r *protectRun) enable(ctx context.Context, name string) {
-	o := protect.Options{BackupTo: r.result.BackupTo, NeedsKey: !r.isInteractive()}
+	o := protect.Options{BackupTo: r.result.BackupTo, NeedsKey: r.json}
 	if r.planned(name).State == apitypes.ProtectionOn { // the plan then has the present location
-		o.BackupTo = cmp.Or(r.backupTo, o.BackupTo)
+		o.BackupTo = r.backupTo
 	}
 	o.ArchiveDays, _ = protect.ParseArchivePeriod(r.archivePeriod) // no period is the same as forever
 
@@ -232,6 +235,10 @@ func (r *protectRun) interview(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.planned(apitypes.ProtectBackups).State == apitypes.ProtectionOn {
+		r.enable(ctx, apitypes.ProtectBackups) // applies --backup-to
+	}
+
 	for _, name := range apitypes.ProtectionNames {
 		if !r.planned(name).IsUndecided() {
 			continue

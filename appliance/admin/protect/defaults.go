@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
@@ -23,6 +24,17 @@ const (
 	startingTime = 2 * time.Minute
 )
 
+// codeOnByDefault is the code with which api.DeclineProtection refuses a protection that has started by itself. That operation has
+// no confirmation, so the caller must turn the protection off.
+const codeOnByDefault = "protect.on-by-default"
+
+// defaultReplicas is "yes" if the company was created with replicas on.
+var defaultReplicas = setting.Key[bool]{Name: "protect.default-replicas", Codec: setting.Flag("yes"),
+	Label: setting.Label{Name: "replicas", IsSecondary: true}}
+
+// Declared lists what the package stores in the domain state.
+var Declared = setting.Declare(defaultReplicas)
+
 // PutDefaults adds the protections of a new company to the values of its first settings. Replicas are on unless r declines them.
 // It returns the secret half of the backup key, if r asks for one and does not decline backups.
 func PutDefaults(values map[string]string, r apitypes.InitRequest) (backupKey string, err error) {
@@ -35,11 +47,17 @@ func PutDefaults(values map[string]string, r apitypes.InitRequest) (backupKey st
 
 	if !slices.Contains(r.Decline, apitypes.ProtectReplicas) {
 		replicas.EnabledKey.MustPut(values, "on")
+		defaultReplicas.MustPut(values, true)
 	}
 	if !r.CreatesBackupKey || slices.Contains(r.Decline, apitypes.ProtectBackups) {
 		return "", nil
 	}
 	return backup.CreateSetupKey(values)
+}
+
+// isOnByDefault reports whether a protection that is on would also be on without an administrator's request.
+func isOnByDefault(state *domain.Machine, name string) bool {
+	return name == apitypes.ProtectReplicas && defaultReplicas.Get(state) || name == apitypes.ProtectBackups && backup.IsAsStarted(state)
 }
 
 // startBackups is the master's task that starts the backups of a new company at the proposed office, once that has room.

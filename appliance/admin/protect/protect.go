@@ -178,7 +178,11 @@ func (s *Service) decline(ctx context.Context, r apitypes.ProtectionRefusal) err
 		if r.Name == apitypes.ProtectReplicas && !hasPlacedReplicas(s.h.Company.State()) { // on by default, and nothing is deleted
 			return api.ChangeReplicas.Do(ctx, s.d.API(), apitypes.ReplicasChange{})
 		}
-		return apitypes.Errorf(apitypes.Conflict, "protect.on", "A protection that is on cannot be declined.").WithNext("Turn it off first.")
+		e := apitypes.Errorf(apitypes.Conflict, "protect.on", "A protection that is on cannot be declined.").WithNext("Turn it off first.")
+		if isOnByDefault(s.h.Company.State(), r.Name) {
+			e.Code = codeOnByDefault
+		}
+		return e
 	}
 
 	if err := part.DeclineMark(r.Name).Set(ctx, s.h.Company, part.Declined); err != nil {

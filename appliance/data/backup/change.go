@@ -71,7 +71,8 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) error
 		declined.Remove(v)
 	}
 
-	if r.Keep == nil && r.To != "" && !settingKeep.IsStored(b.state) {
+	hasChosen := settingKeep.IsStored(b.state) || settingKey.IsStored(b.state) // release 1.6 stores nothing for no restore points
+	if r.Keep == nil && r.To != "" && !hasChosen {
 		r.Keep = new(apitypes.ProposedRetention())
 	}
 	if r.Keep == nil {
@@ -87,7 +88,7 @@ func (b *Backups) planKey(r apitypes.BackupChange, command *domain.SetSettings) 
 		return "", nil
 	}
 	public := currentKey(b.state)
-	if public != "" && !r.NewKey && !IsSetupKeyUnconfirmed(b.state) {
+	if public != "" && !r.NewKey {
 		if !settingKey.IsStored(b.state) {
 			settingKey.MustPut(command.Values, public)
 		}

@@ -95,7 +95,7 @@ func (b *Backups) keyConditions(add func(alerts.Condition)) {
 		c := alerts.Noticef(alerts.BackupKeyUnstored, "",
 			"Nobody has confirmed that the backup key is stored. Nothing can be restored without it.").
 			WithNext("Enter the key from its sheet: posthouse backup confirm-key. To replace a lost key, run posthouse backup on with --new-key.")
-		if IsSetupKeyUnconfirmed(b.state) { // unlike any other key, it was shown to someone who had not asked for it
+		if setupKey.IsStored(b.state) { // elsewhere, scripts for release 1.6 expect status --check to pass
 			c.Severity = alerts.SeverityWarning
 		}
 		add(c)

@@ -36,10 +36,15 @@ func IsWaiting(state setting.State) bool {
 }
 
 // IsSetupKeyUnconfirmed reports whether the current key was created with the company, and no administrator has confirmed it.
-// Nobody may have that key, so api.ChangeBackup replaces it with one that it returns.
 func IsSetupKeyUnconfirmed(state setting.State) bool {
 	key := currentKey(state)
 	return key != "" && key == setupKey.Get(state) && !isKeyStored(state)
+}
+
+// IsAsStarted reports whether backups are on in the way in which they start by themselves: at an office, with the setup's key.
+func IsAsStarted(state *domain.Machine) bool {
+	office, _ := Receiver(state)
+	return office != 0 && BucketURL(state) == "" && settingKey.Get(state) == setupKey.Get(state)
 }
 
 // StartWaiting turns on backups to an office with the key that was created with the company. It does nothing unless IsWaiting.
