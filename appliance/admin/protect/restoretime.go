@@ -100,7 +100,7 @@ func (t RestoreTime) Summary() *phrase.Message {
 func (t RestoreTime) Finding() apitypes.Finding {
 	basis := phrase.New("That rate is only an example, because the upload rate of the storing office is not known.")
 	if t.limitOf != "" {
-		basis = phrase.New("That rate is the copy limit of the office %s. Restores are not limited, so its line may be faster.", t.limitOf)
+		basis = phrase.New("That rate is the copy limit of the office %s. A restore ignores that limit, so it may take less time.", t.limitOf)
 	}
 	f := findingf("Restoring the office %s (%s) from another office takes about %s at %s. %v", t.office, apitypes.FormatSize(t.sizeBytes),
 		apitypes.FormatDuration(t.Duration), apitypes.FormatBitRate(t.bitsPerSecond), basis)

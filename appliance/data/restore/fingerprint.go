@@ -64,7 +64,7 @@ func CheckFingerprint(o *backup.Office, of mesh.NodeID, fingerprint string) erro
 
 // withHarmlessCauses adds what an administrator needs to decide about a backup that could not be verified.
 func withHarmlessCauses(doubt *apitypes.Error) error {
-	return doubt.WithNext("A genuine backup cannot be verified either if the key sheet is an older one without a fingerprint, " +
+	return doubt.WithNext("Even a genuine backup cannot be verified if the key sheet is an older one without a fingerprint, " +
 		"if the office was branch-only, or if the company's CA was replaced between the sheet and the backup. " +
 		"Continue only if one of these applies, and you trust everyone who could write to the backup's location.")
 }
