@@ -24,7 +24,6 @@ import (
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/restore"
-	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
@@ -165,11 +164,6 @@ func newReconciler(n *Node) *reconcile.Reconciler {
 	return reconcile.New(n.host("reunion"), reconcile.Deps{Lineage: cl.Elections.Lineage, OnReapplied: cl.Elections.ForgetReapplied,
 		Discarded:       cl.Elections.Discarded,
 		IsAdministrator: func(u *domain.User) bool { return accounts.AdministratorAttribute.Of(u) != "" },
-		IsInAccessRules: func(group mesh.ID) bool { return n.security.rules.DependsOnGroup(group) },
-		LockOut:         func(ctx context.Context, u *domain.User) error { return n.accounts.LockOut(ctx, u) },
-		EditCredentials: func(ctx context.Context, a credentials.Account, c credentials.Change) error {
-			return n.security.credentials.EditOnBehalf(ctx, a, c)
-		},
 		Propose: func(ctx context.Context, c *domain.Command) error {
 			c.Actor = domain.SystemActor(n.cfg.Name)
 			if b, ok := c.Body.(*domain.CreateUser); ok {

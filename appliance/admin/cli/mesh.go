@@ -72,9 +72,8 @@ Users created at master candidates are not listed, because they were recovered w
 mail. At a master candidate, the command also shows what the branch-only offices report:
 their new users, the users who were locked out again, and which have not reported yet.
 
-At the promoted office, it also shows the credentials and rights that the discarded changes
-had revoked: those that were revoked again, the users who need a new password, and what is
-valid until you revoke it.`,
+At the promoted office, it also shows the revoked credentials and rights that are valid again.
+Their users are blocked, and can be enabled once the credentials are changed or dismissed.`,
 		Example: `  posthouse mesh discarded
   posthouse mesh discarded --dismiss`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
@@ -102,13 +101,9 @@ valid until you revoke it.`,
 
 func (a *app) printBranchReports(ctx context.Context, n *api.Client) error {
 	reports, err := api.BranchReports.Call(ctx, n)
-	var lines, revived, reset, withdrawn []string
+	var lines, revived []string
 	for _, r := range reports {
 		revived = append(revived, r.Revived...)
-		reset = append(reset, r.Reset...)
-		for _, text := range r.Withdrawn {
-			withdrawn = append(withdrawn, fmt.Sprintf("%s (reported by %s)", text, r.Office))
-		}
 		if r.IsAwaited {
 			lines = append(lines, r.Office+" has not reported yet.")
 		}
@@ -122,8 +117,6 @@ func (a *app) printBranchReports(ctx context.Context, n *api.Client) error {
 		}
 	}
 	a.printSection("Branch-only offices:", lines, false)
-	a.printSection("Revoked again:", withdrawn, false)
-	a.printSection("Blocked for review. Check the forwarding, set a new password, and then run posthouse user enable USER:", reset, false)
 	a.printSection("Valid again, until you revoke or change it:", revived, false)
 	return err
 }

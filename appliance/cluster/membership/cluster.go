@@ -124,6 +124,10 @@ type Deps struct {
 	}
 	Reconciler interface {
 		SaveBaseline() error
+		NotePromotion(generation uint64) error
+		PromotedGeneration() uint64
+		CheckChange(domain.Body) error
+		RevivedAccess() []string
 		SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error
 		Dismiss(context.Context) error
 		ReportedChanges() []apitypes.DiscardedChange

@@ -150,15 +150,10 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	if !r.Confirm {
 		return res, nil
 	}
-	if err := cl.d.Reconciler.SaveBaseline(); err != nil {
-		return res, err
-	}
 	cl.Recovery.keepsState.Store(s.Stopped != "" && cl.Recovery.awaitsReadmission())
-	cl.Recovery.isPromotedSinceRestore.Store(cl.d.Restores.IsRestoredOffice())
-	p, err := e.Promote(ctx)
+	p, err := cl.Recovery.beginLineage(ctx, e)
 	if err != nil {
 		cl.Recovery.keepsState.Store(false)
-		cl.Recovery.isPromotedSinceRestore.Store(false)
 		return res, apitypes.Errorf(apitypes.Conflict, "mesh.promote", "%s", apitypes.FormatSentence(err.Error()))
 	}
 	for _, c := range p.Uncommitted {
@@ -170,6 +165,25 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	}
 	res.Done, res.Generation, res.Term = true, p.Lineage.Generation, e.State().Authority.Term
 	return res, nil
+}
+
+// beginLineage promotes this node in the election. The caller proposes the domain.Promote.
+func (r *Recovery) beginLineage(ctx context.Context, e *election.Election) (election.Promotion, error) {
+	r.promoting.Lock()
+	defer r.promoting.Unlock()
+	reconciler := r.cl.d.Reconciler
+	if err := reconciler.SaveBaseline(); err != nil {
+		return election.Promotion{}, err
+	}
+	p, err := e.Promote(ctx)
+	if err != nil {
+		return p, err
+	}
+
+	if err := reconciler.NotePromotion(p.Lineage.Generation); err != nil { // the promotion cannot be undone
+		r.cl.logger("mesh").Error("could not record the promotion; check the discarded changes for revocations", "err", err)
+	}
+	return p, nil
 }
 
 // sealedLosses describes what a promoted branch-only office cannot do without the candidates' secrets. It returns nil
@@ -216,6 +230,9 @@ func (el *Elections) confirmClearing(ctx context.Context, _ api.None) (apitypes.
 		WithAction("Delete the list")
 	for _, change := range changes {
 		c.Lines = append(c.Lines, change.Describe()...)
+	}
+	for _, text := range el.cl.d.Reconciler.RevivedAccess() {
+		c = c.WithLine("Stays active: %v", text)
 	}
 	return c, err
 }

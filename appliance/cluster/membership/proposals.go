@@ -51,6 +51,9 @@ func (cl *Cluster) ProposeAs(ctx context.Context, actor string, body domain.Body
 // proposeIf is like ProposeAs, with a domain.Command.IfUnchanged for body. The commands that make stored addresses
 // follow the change have no condition.
 func (cl *Cluster) proposeIf(ctx context.Context, actor string, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
+	if err := cl.d.Reconciler.CheckChange(body); err != nil {
+		return domain.Result{}, err
+	}
 	return cl.d.Accounts.ProposeAndFollow(ctx, body, func(ctx context.Context, b domain.Body) (domain.Result, error) {
 		c := &domain.Command{ID: identity.NewID(), Actor: actor, Body: b}
 		if b == body {

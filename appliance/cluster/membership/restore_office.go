@@ -138,10 +138,7 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	// before an administrator has accepted it there, so that promotion needs no confirmation here.
 	hasNewKey := cl.d.Restores.IsRestoredAfterTheft() && len(cl.candidates()) == 1
 	if len(cl.state.Members()) == 1 || hasNewKey {
-		if err := cl.d.Reconciler.SaveBaseline(); err != nil {
-			return err
-		}
-		p, err := cl.Elections.Election().Promote(ctx)
+		p, err := r.beginLineage(ctx, cl.Elections.Election())
 		if err == nil {
 			_, err = cl.Propose(ctx, &domain.Promote{Lineage: p.Lineage.ID, Generation: p.Lineage.Generation, Fork: p.Lineage.Fork})
 		}

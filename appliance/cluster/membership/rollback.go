@@ -122,8 +122,8 @@ type Recovery struct {
 
 	// keepsState is set when an administrator promotes this node while its election is stopped; see refetchState.
 	keepsState atomic.Bool
-	// isPromotedSinceRestore is set if that happens after a restore, which its peers may not have reported yet.
-	isPromotedSinceRestore atomic.Bool
+	// promoting is held until a promotion is recorded, so that isPromotedSinceRestore cannot miss it.
+	promoting iolock.Mutex
 
 	skipping   iolock.Mutex // held during SkipNumbersIfUnconfirmed; guards hasSkipped
 	hasSkipped bool
@@ -242,7 +242,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	if r.renew(ctx, a) != nil {
 		return
 	}
-	err := r.refetchState(ctx)
+	err := r.refetchState(ctx, peer)
 	if err != nil {
 		log.Warn("could not fetch the domain state again", "err", err)
 	}
@@ -263,7 +263,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 			break
 		}
 		if err == nil && !fetched {
-			fetched = r.refetchState(ctx) == nil
+			fetched = r.refetchState(ctx, peer) == nil
 		}
 		if !mesh.Sleep(ctx, 3*time.Second) {
 			return
@@ -305,14 +305,38 @@ func (r *Recovery) AcknowledgeDamage() {
 
 // refetchState discards the Raft log and fetches it again. If this node was the only voter, an administrator must
 // promote an office first. If that is this one, its state is the valid one.
-func (r *Recovery) refetchState(ctx context.Context) error {
-	isPromoted := r.isPromotedSinceRestore.Swap(false) && r.cl.d.Restores.IsRestoredOffice()
-	if r.keepsState.Swap(false) || isPromoted {
+func (r *Recovery) refetchState(ctx context.Context, reporter mesh.NodeID) error {
+	if r.keepsState.Swap(false) {
 		return nil
+	}
+	if isPromoted, err := r.isPromotedSinceRestore(ctx, reporter); isPromoted || err != nil {
+		return err
 	}
 	e := r.cl.Elections.Election()
 	if e == nil {
 		return errNoMesh
 	}
 	return e.Refetch(ctx, errRolledBack)
+}
+
+// isPromotedSinceRestore reports whether this node was promoted after the restore that a peer reports as a rollback.
+// A peer that already follows the new lineage reports a later revert, and may have changes that this node lacks.
+func (r *Recovery) isPromotedSinceRestore(ctx context.Context, reporter mesh.NodeID) (bool, error) {
+	cl := r.cl
+	r.promoting.Lock()
+	generation := cl.d.Reconciler.PromotedGeneration()
+	r.promoting.Unlock()
+	if generation == 0 || !cl.d.Restores.IsRestoredOffice() {
+		return false, nil
+	}
+
+	body, err := cl.Ask(ctx, reporter, Call{Method: callState})
+	if err != nil {
+		return false, err
+	}
+	var report stateReport
+	if err := callDecoder.Unmarshal(body, &report); err != nil {
+		return false, err
+	}
+	return report.Position.Generation < generation, nil
 }

@@ -31,11 +31,11 @@ func (p *Reconciler) Part(office string) part.Part {
 		Calls: []peer.Endpoint{reportCall.Handle(p.h.Offices, p.serveReport)},
 		Tasks: []task.Task{
 			{Name: "collection of discarded changes", Wake: &p.mayAsk, Step: p.collectReports},
-			{Name: "repetition of discarded revocations", Wake: &p.mayWithdraw, Step: p.withdrawRevoked},
+			{Name: "review of discarded revocations", Wake: &p.mayClose, Step: p.closeChanged},
 		},
 		OnChange: func(c domain.Change) {
 			p.changed.Notify()
-			p.mayWithdraw.Notify()
+			p.mayClose.Notify()
 			if c.Parts&(domain.Nodes|domain.Lineages) != 0 {
 				p.mayAsk.Notify()
 			}
@@ -68,14 +68,12 @@ func (p *Reconciler) conditions(office string, now time.Time, add func(alerts.Co
 
 // reportConditions adds, at a master candidate, what the branch-only offices have reported and which have not.
 func (p *Reconciler) reportConditions(add func(alerts.Condition)) {
-	var awaited, withdrawn, reset, revived []string
+	var awaited, blocked []string
 	for _, r := range p.branchReports() {
 		if r.IsAwaited {
 			awaited = append(awaited, r.Office)
 		}
-		withdrawn = slices.Concat(withdrawn, r.Blocked, r.Withdrawn)
-		reset = append(reset, r.Reset...)
-		revived = append(revived, r.Revived...)
+		blocked = append(blocked, r.Blocked...)
 		if len(r.NewUsers) > 0 {
 			add(alerts.Warningf(alerts.UsersMissing, r.Office, "The promotion has discarded these new users of %s, and their mail is deferred: %s.",
 				r.Office, apitypes.FormatList(r.NewUsers)).WithNext("To restore them with their mail, run: posthouse mesh keep-users %s.", r.Office))
@@ -86,16 +84,18 @@ func (p *Reconciler) reportConditions(add func(alerts.Condition)) {
 		add(alerts.Criticalf(alerts.ChangesDiscarded, name, "The promotion has discarded the revocation of %s, which has access again.", name).
 			WithNext("If you have revoked that office, do so again: posthouse office revoke %s.", name))
 	}
-	if len(revived) > 0 {
-		add(alerts.Criticalf(alerts.ChangesDiscarded, "revoked access", "The promotion has undone the revocation or change of this access, "+
-			"which is valid again: %s.", apitypes.FormatList(revived)).
+	if n := len(p.RevivedAccess()); n > 0 {
+		add(alerts.Criticalf(alerts.ChangesDiscarded, "revoked access",
+			"The promotion has made revoked access valid again (credentials and rights: %d).", n).
 			WithNext("List it with posthouse mesh discarded, and revoke or change it again. If it should stay, run: posthouse mesh " +
 				"discarded --dismiss."))
 	}
-	if len(reset) > 0 {
-		add(alerts.Warningf(alerts.ChangesDiscarded, "blocked users", "These users are blocked, because the promotion has discarded a change of "+
-			"their password or second factor, or the securing of their account: %s.", apitypes.FormatList(reset)).
-			WithNext("For each one, check the forwarding with posthouse user show, set a new password, and then run: posthouse user enable USER."))
+	if len(blocked) > 0 {
+		slices.Sort(blocked)
+		add(alerts.Warningf(alerts.ChangesDiscarded, "blocked users", "These users are blocked for review, because the promotion has "+
+			"discarded a change of their access: %s.", apitypes.FormatList(slices.Compact(blocked))).
+			WithNext("List the discarded changes with posthouse mesh discarded, redo the ones that you still need, then run: posthouse mesh " +
+				"discarded --dismiss. To end a block, run: posthouse user enable USER."))
 	}
 	if len(awaited) > 0 {
 		add(alerts.Warningf(alerts.ReportAwaited, "", "These offices have not reported the changes that the promotion has discarded: %s. "+
@@ -103,7 +103,7 @@ func (p *Reconciler) reportConditions(add func(alerts.Condition)) {
 			apitypes.FormatList(awaited)).
 			WithNext("Reconnect them. To stop waiting, run: posthouse mesh discarded --dismiss."))
 	}
-	if len(withdrawn) > 0 || len(p.ReportedChanges()) > 0 {
+	if len(p.ReportedChanges()) > 0 {
 		add(alerts.Warningf(alerts.ChangesDiscarded, p.h.Offices.Name(), "Branch-only offices report changes that the promotion has discarded.").
 			WithNext("List the discarded changes with posthouse mesh discarded, redo the ones that you still need, then run: posthouse mesh " +
 				"discarded --dismiss."))

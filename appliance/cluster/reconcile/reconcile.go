@@ -3,7 +3,7 @@
 // on its own side of the network partition. Users created on that side would be lost along with
 // their mail, so the office proposes creating them again. It also repeats any deletions of users, and disables
 // those who were disabled. A branch-only office may propose none of this, so the master candidates ask it for a report.
-// The promoted office also withdraws the credentials and rights that the discarded changes had revoked (revocations.go).
+// The promoted office also lists the credentials and rights that the discarded changes had revoked, and blocks their holders.
 // No other changes are merged.
 //
 // Package membership notifies the Reconciler before the old state is discarded. Mail delivery consults the
@@ -28,7 +28,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/iolock"
@@ -49,24 +48,18 @@ type Deps struct {
 	Discarded func(except []mesh.ID) []apitypes.DiscardedChange
 	// IsAdministrator reports whether a user is linked to an administrator account.
 	IsAdministrator func(*domain.User) bool
-	// IsInAccessRules reports whether a client access rule depends on the members of a group.
-	IsInAccessRules func(group mesh.ID) bool
-	// EditCredentials applies a change to an account's credentials.
-	EditCredentials func(context.Context, credentials.Account, credentials.Change) error
-	// LockOut secures a user's account; see accounts.Accounts.LockOut.
-	LockOut func(context.Context, *domain.User) error
 }
 
 // Reconciler repairs the list of users after another office is manually promoted to master. This
 // office then adopts that master's configuration and loses its own recent changes. The Reconciler
 // repeats the lost user creations and deletions. It is safe for concurrent use.
 type Reconciler struct {
-	h           part.Host
-	d           Deps
-	state       *domain.Machine
-	changed     task.Signal // the domain state has changed
-	mayAsk      task.Signal // an office may have a report
-	mayWithdraw task.Signal // a revocation may be pending or resolved
+	h        part.Host
+	d        Deps
+	state    *domain.Machine
+	changed  task.Signal // the domain state has changed
+	mayAsk   task.Signal // an office may have a report
+	mayClose task.Signal // a revoked grant may have changed
 
 	settling iolock.Mutex // held while the pending commands are proposed
 	writing  iolock.Mutex // held during a change, which reaches the file before stored
@@ -86,8 +79,10 @@ type file struct {
 	Dismissed mesh.ID `json:"dismissed,omitzero"`
 	// Abandoned holds the grants of the state that this office discarded last, if that had changes of its own.
 	Abandoned *grantList `json:"abandoned,omitempty"`
+	// IsAbandonedReported is set once a master candidate has fetched Abandoned.
+	IsAbandonedReported bool `json:"abandoned_reported,omitempty"`
 	// Baseline is set at an office that has been promoted.
-	Baseline *baseline `json:"baseline,omitempty"`
+	Baseline baseline `json:"baseline,omitzero"`
 }
 
 // AddressConflict is an address that a user did not get back after a manual promotion to master. The
@@ -163,7 +158,12 @@ func (p *Reconciler) change(f func(*file)) error {
 	next.Pending = slices.Clone(next.Pending)
 	next.Conflicts = slices.Clone(next.Conflicts)
 	next.Reports = maps.Collect(maps.All(next.Reports)) // never nil
+	next.Baseline.Compared = slices.Clone(next.Baseline.Compared)
+	next.Baseline.Revocations = maps.Collect(maps.All(next.Baseline.Revocations)) // never nil
 	f(&next)
+	if len(next.Baseline.Revocations) == 0 {
+		next.Baseline.Revocations = nil // so that an unused baseline is omitted
+	}
 	b, err := json.Marshal(next)
 	if err == nil {
 		err = p.h.Env.Files.Write(p.path(), b, 0o600)
@@ -234,14 +234,14 @@ func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error 
 	var abandoned *grantList
 	if index, _ := p.state.Applied(); index > lastSharedIndex {
 		abandoned = p.newGrantList(lastSharedIndex)
-	} else if p.snapshot().Abandoned == nil {
+	} else if stored := p.snapshot(); stored.Abandoned == nil && stored.Baseline.Generation == 0 {
 		return nil
 	}
 
 	var more []waiting
 	for _, x := range p.state.UsersSince(lastSharedIndex) {
 		if x.IsOnlyDisabled {
-			more = append(more, newBlock(x.User.ID, lineage, lineage))
+			more = append(more, newBlock(x.User.ID, lineage, lineage.String()))
 			continue
 		}
 		c := &domain.Command{ID: commandID(x.User.ID, x.User.Created, x.User.Deleted), Body: &domain.DeleteUser{User: x.User.ID}}
@@ -253,7 +253,11 @@ func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error 
 		more = append(more, waiting{Lineage: lineage, Command: c.Encode(), Discarded: x.Commands, c: c})
 	}
 	return p.change(func(f *file) {
-		f.Abandoned = abandoned
+		if abandoned != nil || f.IsAbandonedReported { // otherwise a second promotion has overtaken the report
+			f.Abandoned = abandoned
+			f.IsAbandonedReported = false
+		}
+		f.Baseline.Generation = 0
 		f.addPending(more)
 	})
 }
@@ -268,7 +272,7 @@ func (f *file) addPending(more []waiting) {
 
 // newBlock returns the command that disables a user once this office has left the lineage abandoned. It applies only once for
 // each occasion, so an administrator can undo it. The discarded changes stay listed, because an offboarding did more.
-func newBlock(user, abandoned, occasion mesh.ID) waiting {
+func newBlock(user, abandoned mesh.ID, occasion string) waiting {
 	c := &domain.Command{Body: &domain.UpdateUser{User: user, Disabled: new(true)}}
 	sum := sha256.Sum256(fmt.Appendf(nil, "block %s %s", user, occasion))
 	copy(c.ID[:], sum[:])

@@ -120,9 +120,6 @@ func (o *office) restart() {
 	o.people = New(h, Deps{
 		Discarded:       func([]mesh.ID) []apitypes.DiscardedChange { return nil },
 		IsAdministrator: func(u *domain.User) bool { return adminAttribute.Of(u) != "" },
-		IsInAccessRules: func(group mesh.ID) bool { return group == ruledGroup },
-		EditCredentials: o.editCredentials,
-		LockOut:         o.lockOut,
 		Lineage:         func() mesh.ID { return o.lineage },
 		Propose:         func(_ context.Context, c *domain.Command) error { return o.propose(c) },
 		OnReapplied: func(_ context.Context, commands []mesh.ID) error {

@@ -16,7 +16,7 @@ import (
 )
 
 // After a promotion, each master candidate asks each branch-only office once what it has discarded. A branch may have been
-// stolen, so without an administrator a report can only take access away. The promoted office also asks the other candidates,
+// stolen, so only a reversible block follows without an administrator. The promoted office also asks the other candidates,
 // but only for their grants.
 
 const (
@@ -73,7 +73,14 @@ func (p *Reconciler) serveReport(_ context.Context, _ peer.Caller, lineage mesh.
 		}
 	}
 	r.Changes = p.d.Discarded(aboutNewUsers)
-	r.Grants = p.snapshot().Abandoned
+
+	stored := p.snapshot()
+	r.Grants = stored.Abandoned
+	if r.Grants != nil && !stored.IsAbandonedReported {
+		if err := p.change(func(f *file) { f.IsAbandonedReported = f.Abandoned == r.Grants }); err != nil {
+			p.h.Log.Warn("could not record that the discarded changes were reported", "err", err)
+		}
+	}
 	return r, nil
 }
 
@@ -152,7 +159,7 @@ func (p *Reconciler) collectReports(ctx context.Context) (time.Duration, error) 
 			next = askInterval
 			continue
 		}
-		if err := p.compare(x.ID, r.Grants); err != nil {
+		if err := p.compare(x.ID, promotion.ID, r.Grants); err != nil {
 			return 0, err
 		}
 	}
@@ -161,7 +168,7 @@ func (p *Reconciler) collectReports(ctx context.Context) (time.Duration, error) 
 
 // accept stores an office's report, and has Run disable the users whose access was withdrawn.
 func (p *Reconciler) accept(office mesh.NodeID, lineage mesh.ID, r report) error {
-	if err := p.compare(office, r.Grants); err != nil {
+	if err := p.compare(office, lineage, r.Grants); err != nil {
 		return err
 	}
 	r.Grants = nil
@@ -178,7 +185,7 @@ func (p *Reconciler) accept(office mesh.NodeID, lineage mesh.ID, r report) error
 
 	var blocks []waiting
 	for _, id := range r.Withdrawn {
-		blocks = append(blocks, newBlock(id, mesh.ID{}, lineage))
+		blocks = append(blocks, newBlock(id, mesh.ID{}, lineage.String()))
 	}
 	defer p.changed.Notify()
 	return p.change(func(f *file) {
@@ -229,17 +236,19 @@ func (p *Reconciler) listReports(context.Context) ([]apitypes.BranchReport, erro
 func (p *Reconciler) branchReports() []apitypes.BranchReport {
 	all := []apitypes.BranchReport{}
 	for _, x := range p.state.Nodes() { // what a report has caused stays listed after its office is revoked
-		r := apitypes.BranchReport{Office: x.Name}
-		p.describeRevocations(x.ID, &r)
+		revived, blocked := p.describeRevocations(x.ID)
+		r := apitypes.BranchReport{Office: x.Name, Revived: revived}
 		for _, u := range p.usersToKeep(x.ID) {
 			r.NewUsers = append(r.NewUsers, u.Address)
 		}
-		for _, id := range p.snapshot().Reports[x.ID].Withdrawn {
+		for _, id := range append(blocked, p.snapshot().Reports[x.ID].Withdrawn...) {
 			if u, ok := p.state.User(id); ok && u.Disabled {
 				r.Blocked = append(r.Blocked, u.Address)
 			}
 		}
-		if len(r.NewUsers)+len(r.Blocked)+len(r.Withdrawn)+len(r.Revived) > 0 {
+		slices.Sort(r.Blocked)
+		r.Blocked = slices.Compact(r.Blocked)
+		if len(r.NewUsers)+len(r.Blocked)+len(r.Revived) > 0 {
 			all = append(all, r)
 		}
 	}

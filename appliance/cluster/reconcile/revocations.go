@@ -1,15 +1,14 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -18,6 +17,9 @@ import (
 
 // The promoted office records its grants before the promotion, and every other office before it discards its state. What only the
 // first list has was revoked by a discarded change. See "Discarded revocations" in appliance/cluster/DESIGN.md.
+
+// maxBaselineLists is the number of promotions that an office can miss and still have its grants compared.
+const maxBaselineLists = 3
 
 // grantList is the stored and exchanged form of a state's grants.
 type grantList struct {
@@ -36,38 +38,37 @@ func (l *grantList) has(key, value string) bool {
 
 // follows reports whether the list is from a later state of the same history. Any other state lacks grants that nobody has revoked.
 func (l *grantList) follows(earlier *grantList) bool {
-	if l == nil || l.Version != grantsVersion || earlier.Version != grantsVersion {
+	if l.Version != grantsVersion || earlier.Version != grantsVersion {
 		return false
 	}
 	return l.Fork == earlier.Fork || l.Fork.IsZero()
 }
 
-// baseline is what the promoted office stores about its last promotion.
+// baseline is what an office stores about its own promotions.
 type baseline struct {
-	Grants grantList `json:"grants"`
-	// Compared lists the offices whose grants have been compared. Each office is heard once.
+	// Lists holds the grants before each of the last promotions, newest first.
+	Lists []grantList `json:"lists,omitempty"`
+	// Generation is that of the lineage that this office has begun, or zero if it has followed another one since.
+	Generation uint64 `json:"generation,omitempty"`
+	// Compared lists the offices whose grants have been compared in that lineage. Each office is heard once.
 	Compared []mesh.NodeID `json:"compared,omitempty"`
-	// Revocations holds the revoked grants by the digests of their keys.
+	// Revocations holds the revoked grants by the digests of their keys. Closed ones stay, so that no later report repeats them.
 	Revocations map[string]revocation `json:"revocations,omitempty"`
 }
 
 // revocation is a grant that a discarded change had revoked.
 type revocation struct {
-	Office  mesh.NodeID `json:"office"` // the first that reported it
-	Text    string      `json:"text"`
-	Outcome outcome     `json:"outcome"`
-	// Blocked is the user whom the withdrawal disables, or zero.
+	Office mesh.NodeID `json:"office,omitempty"` // the first that reported it
+	Text   string      `json:"text,omitempty"`
+	// Value is the grant's value at the time of the report.
+	Value string `json:"value,omitempty"`
+	// Blocked is the user whom the report has disabled, or zero.
 	Blocked mesh.ID `json:"blocked,omitzero"`
+	// IsOpen is true until the grant is changed, or an administrator dismisses it.
+	IsOpen bool `json:"open,omitempty"`
+	// IsUnknown means that it stands for all revocations of an office whose grants could not be compared.
+	IsUnknown bool `json:"unknown,omitempty"`
 }
-
-type outcome string
-
-const (
-	pending   outcome = "pending"
-	withdrawn outcome = "withdrawn"
-	revived   outcome = "revived" // in effect until an administrator acts
-	closed    outcome = "closed"  // stored so that a later report does not repeat it
-)
 
 // newGrantList lists the current grants, for lineages that diverge after an index.
 func (p *Reconciler) newGrantList(lastSharedIndex uint64) *grantList {
@@ -89,29 +90,34 @@ func (p *Reconciler) newGrantList(lastSharedIndex uint64) *grantList {
 }
 
 // SaveBaseline records the credentials and rights in the domain state. Call it just before this office is promoted, so that it can
-// withdraw those that the discarded changes had revoked.
+// find those that the discarded changes had revoked.
 func (p *Reconciler) SaveBaseline() error {
 	index, _ := p.state.Applied()
 	list := p.newGrantList(index)
-	return p.change(func(f *file) { f.Baseline = &baseline{Grants: *list} })
-}
-
-// changeBaseline edits the stored baseline, which must exist.
-func (p *Reconciler) changeBaseline(edit func(*baseline)) error {
 	return p.change(func(f *file) {
-		b := *f.Baseline
-		b.Compared = slices.Clone(b.Compared)
-		b.Revocations = maps.Collect(maps.All(b.Revocations)) // never nil
-		edit(&b)
-		f.Baseline = &b
+		earlier := slices.DeleteFunc(slices.Clone(f.Baseline.Lists), func(l grantList) bool { return l.Fork == list.Fork })
+		f.Baseline.Lists = append([]grantList{*list}, earlier[:min(len(earlier), maxBaselineLists-1)]...)
 	})
 }
 
-// uncompared returns the other offices that were members at the last promotion and have not been compared with the baseline.
+// NotePromotion records that this office has begun the lineage with the given generation. Open revocations stay open.
+func (p *Reconciler) NotePromotion(generation uint64) error {
+	return p.change(func(f *file) {
+		f.Baseline.Generation = generation
+		f.Baseline.Compared = nil
+		maps.DeleteFunc(f.Baseline.Revocations, func(_ string, r revocation) bool { return !r.IsOpen })
+	})
+}
+
+// PromotedGeneration returns the generation of the current lineage if it was begun on this disk, and otherwise 0.
+// No backup contains that record.
+func (p *Reconciler) PromotedGeneration() uint64 { return p.snapshot().Baseline.Generation }
+
+// uncompared returns the other offices that were members when this office was promoted, and have not been compared with the baseline.
 func (p *Reconciler) uncompared() []*domain.Node {
 	promotion, ok := p.recentPromotion()
 	b := p.snapshot().Baseline
-	if !ok || b == nil {
+	if !ok || b.Generation != promotion.Generation {
 		return nil
 	}
 	return slices.DeleteFunc(p.state.Members(), func(x *domain.Node) bool {
@@ -119,161 +125,181 @@ func (p *Reconciler) uncompared() []*domain.Node {
 	})
 }
 
-// compare records the grants that an office's discarded state lacks, and has them withdrawn. theirs may be nil.
-func (p *Reconciler) compare(office mesh.NodeID, theirs *grantList) error {
-	b := p.snapshot().Baseline
-	if b == nil || slices.Contains(b.Compared, office) {
+// compare records the grants that an office's discarded state lacks, and has Run block their holders. theirs may be nil.
+// lineage is the one in which the office has reported.
+func (p *Reconciler) compare(office mesh.NodeID, lineage mesh.ID, theirs *grantList) error {
+	promotion, _ := p.recentPromotion()
+	isAwaited := slices.ContainsFunc(p.uncompared(), func(x *domain.Node) bool { return x.ID == office })
+	if !isAwaited || lineage != promotion.ID {
 		return nil
 	}
 
-	found := map[string]revocation{}
-	if theirs.follows(&b.Grants) {
-		for key, g := range p.listGrants(nil) {
-			value, existed := b.Grants.Values[key]
-			isShared := theirs.Values[key] == g.value && g.value != "" // this office has applied the same change since
-			if existed && !theirs.has(key, value) && !isShared {
-				found[key] = p.newRevocation(office, g)
+	occasion := lineage.String() + office.String()
+	found := p.findRevocations(theirs)
+	if found == nil {
+		text := fmt.Sprintf(i18n.Text("Any access that was revoked at %s, whose changes could not be compared"), p.state.NodeName(office))
+		found = map[string]revocation{digest(occasion): {Text: text, IsUnknown: true}}
+	}
+
+	defer p.changed.Notify()
+	defer p.mayClose.Notify()
+	return p.change(func(f *file) {
+		f.Baseline.Compared = append(f.Baseline.Compared, office)
+		blocks := map[mesh.ID]waiting{}
+		for key, r := range found {
+			if _, isKnown := f.Baseline.Revocations[key]; isKnown {
+				continue
+			}
+			r.Office = office
+			r.IsOpen = true
+			f.Baseline.Revocations[key] = r
+			if !r.Blocked.IsZero() {
+				blocks[r.Blocked] = newBlock(r.Blocked, mesh.ID{}, occasion)
 			}
 		}
-	}
-
-	defer p.mayWithdraw.Notify()
-	return p.changeBaseline(func(b *baseline) {
-		b.Compared = append(b.Compared, office)
-		maps.Copy(found, b.Revocations)
-		b.Revocations = found
+		f.addPending(slices.Collect(maps.Values(blocks)))
 	})
 }
 
-// newRevocation decides what a report may do to a grant. The reporting office may have been stolen.
-func (p *Reconciler) newRevocation(office mesh.NodeID, g grant) revocation {
-	r := revocation{Office: office, Text: g.text, Outcome: pending}
-	u, isUser := p.state.UserOrDeleted(g.holder)
-	switch {
-	case isUser && (u.Deleted != 0 || g.blocksHolder && !accounts.IsPerson(u)): // nobody signs in
-		r.Outcome = closed
-	case g.withdraw == nil || p.includesAdministrator(g.holder):
-		r.Outcome = revived
-	case g.blocksHolder:
-		r.Blocked = g.holder
+// findRevocations returns the current grants that a discarded state had revoked. It returns nil if no list of the baseline is an
+// ancestor of theirs.
+func (p *Reconciler) findRevocations(theirs *grantList) map[string]revocation {
+	found := map[string]revocation{}
+	if theirs == nil {
+		return found
 	}
-	return r
-}
-
-// includesAdministrator reports whether a user, or a member of a group, is linked to an administrator account.
-func (p *Reconciler) includesAdministrator(holder mesh.ID) bool {
-	for id := range p.state.AllMembers(holder) {
-		if u, ok := p.state.User(id); ok && p.d.IsAdministrator(u) {
-			return true
-		}
-	}
-	return false
-}
-
-// revocations returns the keys of the revocations with one of the outcomes. Blocks come first, because they are the most urgent.
-func (b *baseline) revocations(outcomes ...outcome) (keys []string) {
-	if b == nil {
+	lists := p.snapshot().Baseline.Lists
+	i := slices.IndexFunc(lists, func(l grantList) bool { return theirs.follows(&l) })
+	if i < 0 {
 		return nil
 	}
-	for key, r := range b.Revocations {
-		if slices.Contains(outcomes, r.Outcome) {
-			keys = append(keys, key)
+
+	for key, g := range p.listGrants(nil) {
+		value, existed := lists[i].Values[key]
+		isShared := theirs.Values[key] == g.value && g.value != "" // this office has applied the same change since
+		if !existed || theirs.has(key, value) || isShared {
+			continue
 		}
+
+		r := revocation{Text: g.text, Value: g.value}
+		u, isUser := p.state.UserOrDeleted(g.holder)
+		switch {
+		case isUser && (u.Deleted != 0 || g.isCredential && !accounts.IsPerson(u)): // nobody signs in
+			continue
+		case isUser && accounts.IsPerson(u) && !p.d.IsAdministrator(u): // a change since the promotion may be an intruder's
+			if !u.Disabled {
+				r.Blocked = u.ID
+			}
+		case !isUnchanged(value, g.value):
+			continue
+		}
+		found[key] = r
 	}
-	slices.SortFunc(keys, func(x, y string) int {
-		first, second := b.Revocations[x], b.Revocations[y]
-		return cmp.Or(slices.Compare(second.Blocked[:], first.Blocked[:]), cmp.Compare(first.Text, second.Text))
-	})
-	return keys
+	return found
 }
 
-// withdrawRevoked withdraws the pending grants, and closes the revived ones that an administrator has changed.
-func (p *Reconciler) withdrawRevoked(ctx context.Context) (time.Duration, error) {
-	b := p.snapshot().Baseline
-	keys := b.revocations(pending, revived)
-	if len(keys) == 0 {
+// isValid reports whether a revocation is open, and the current grants still have what it revoked.
+func (r revocation) isValid(key string, current grants) bool {
+	g, exists := current[key]
+	return r.IsOpen && (r.IsUnknown || exists && isUnchanged(r.Value, g.value))
+}
+
+// CheckChange returns an error if a command would enable a user who has a credential that a discarded change had revoked.
+// It never refuses an administrator, because the report may come from a stolen office.
+func (p *Reconciler) CheckChange(body domain.Body) error {
+	c, isUpdate := body.(*domain.UpdateUser)
+	if !isUpdate || c.Disabled == nil || *c.Disabled {
+		return nil
+	}
+	u, exists := p.state.User(c.User)
+	if !exists || !u.Disabled || p.d.IsAdministrator(u) {
+		return nil
+	}
+
+	own := grants{}
+	addCredentials(own, u, false, p.h.Now())
+	revocations := p.snapshot().Baseline.Revocations
+	refuse := func(key string) *apitypes.Error {
+		return apitypes.Errorf(apitypes.Conflict, "user.review",
+			"%s cannot be enabled yet, because this revoked access would be valid again: %v.", u.Address, own[key].text)
+	}
+	if key := digest(accountKey(u)...); revocations[key].isValid(key, own) { // a new password would not stop the forwarding
+		return refuse(key).WithNext("Secure the account again: posthouse user secure %s. "+
+			"If it should stay, run: posthouse mesh discarded --dismiss.", u.Address)
+	}
+	for _, key := range slices.Sorted(maps.Keys(own)) {
+		if revocations[key].isValid(key, own) {
+			return refuse(key).WithNext("Revoke or change it first. If it should stay, run: posthouse mesh discarded --dismiss.")
+		}
+	}
+	return nil
+}
+
+// closeChanged closes the revocations whose grants have changed. That is stored, because a grant can return to an earlier value.
+func (p *Reconciler) closeChanged(context.Context) (time.Duration, error) {
+	revocations := p.snapshot().Baseline.Revocations
+	if len(p.RevivedAccess()) == 0 {
 		return task.UntilWoken, nil
 	}
 
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: domain.SystemActor(p.h.Config.Name)})
 	current := p.listGrants(nil)
-	next := task.UntilWoken
-	changed := map[string]revocation{}
-	for _, key := range keys {
-		r := b.Revocations[key]
-		g, exists := current[key]
-		switch {
-		case r.Outcome == revived && exists && b.Grants.has(key, g.value):
-			continue
-		case r.Outcome == revived:
-			r.Outcome = closed
-		case exists:
-			r.Outcome = p.withdraw(ctx, g)
-		default:
-			r.Outcome = withdrawn
+	var changed []string
+	for key, r := range revocations {
+		if r.IsOpen && !r.isValid(key, current) {
+			changed = append(changed, key)
 		}
-		if r.Outcome == pending {
-			next = askInterval
-			break
-		}
-		changed[key] = r
 	}
-
 	if len(changed) == 0 {
-		return next, nil
+		return task.UntilWoken, nil
 	}
-	return next, p.changeBaseline(func(b *baseline) { maps.Copy(b.Revocations, changed) })
+
+	return task.UntilWoken, p.change(func(f *file) {
+		for _, key := range changed {
+			if r, exists := f.Baseline.Revocations[key]; exists {
+				r.IsOpen = false
+				f.Baseline.Revocations[key] = r
+			}
+		}
+	})
 }
 
-// withdraw applies a grant's remedy. The outcome stays pending after a temporary failure.
-func (p *Reconciler) withdraw(ctx context.Context, g grant) outcome {
-	if g.withdraw == nil { // an access rule has named the group since the report
-		return revived
-	}
-	err := g.withdraw(ctx)
-	if err == nil {
-		return withdrawn
-	}
-
-	p.h.Log.Warn("could not repeat a revocation after a promotion", "grant", g.text, "err", err)
-	e, isKnown := errors.AsType[*apitypes.Error](err)
-	if isKnown && (e.Kind != apitypes.Unavailable || strings.HasPrefix(e.Code, "domain.")) { // the latter are refusals by the state
-		return revived
-	}
-	return pending
-}
-
-// describeRevocations adds to an office's report what has followed from its grants.
-func (p *Reconciler) describeRevocations(office mesh.NodeID, report *apitypes.BranchReport) {
-	b := p.snapshot().Baseline
-	for _, key := range b.revocations(withdrawn, revived) {
-		r := b.Revocations[key]
-		u, isUser := p.state.User(r.Blocked)
-		switch {
-		case r.Office != office:
-		case r.Outcome == revived:
-			report.Revived = append(report.Revived, r.Text)
-		case isUser && u.Disabled:
-			report.Reset = append(report.Reset, u.Address)
-			fallthrough
-		default:
-			report.Withdrawn = append(report.Withdrawn, r.Text)
+// RevivedAccess describes, in English, the credentials and rights that are valid again because a promotion has discarded their
+// revocation. They are listed until they are changed, or Dismiss is called.
+func (p *Reconciler) RevivedAccess() (texts []string) {
+	for _, r := range p.snapshot().Baseline.Revocations {
+		if r.IsOpen {
+			texts = append(texts, r.Text)
 		}
 	}
-	for _, list := range []*[]string{&report.Reset, &report.Withdrawn, &report.Revived} {
-		slices.Sort(*list)
-		*list = slices.Compact(*list)
-	}
+	slices.Sort(texts)
+	return texts
 }
 
-// dismissRevocations closes all revocations that are not pending.
+// describeRevocations returns the texts of the open revocations that an office has reported, and the users whom its grants have blocked.
+func (p *Reconciler) describeRevocations(office mesh.NodeID) (revived []string, blocked []mesh.ID) {
+	for _, r := range p.snapshot().Baseline.Revocations {
+		if r.Office != office {
+			continue
+		}
+		if r.IsOpen {
+			revived = append(revived, r.Text)
+		}
+		if !r.Blocked.IsZero() {
+			blocked = append(blocked, r.Blocked)
+		}
+	}
+	slices.Sort(revived)
+	return revived, blocked
+}
+
+// dismissRevocations closes all revocations, and forgets whom they have blocked.
 func (p *Reconciler) dismissRevocations() error {
-	if len(p.snapshot().Baseline.revocations(withdrawn, revived)) == 0 {
+	if len(p.snapshot().Baseline.Revocations) == 0 {
 		return nil
 	}
-	return p.changeBaseline(func(b *baseline) {
-		for _, key := range b.revocations(withdrawn, revived) {
-			b.Revocations[key] = revocation{Outcome: closed}
+	return p.change(func(f *file) {
+		for key := range f.Baseline.Revocations {
+			f.Baseline.Revocations[key] = revocation{}
 		}
 	})
 }

@@ -175,12 +175,7 @@ type BranchReport struct {
 	NewUsers []string `json:"new_users,omitempty"`
 	// Blocked holds the addresses of the users who were disabled because the office reports that their access was withdrawn.
 	Blocked []string `json:"blocked,omitempty"`
-	// Reset holds the addresses of the users who were disabled and need a new password, because a discarded change had replaced
-	// their password or a second factor, or secured their account.
-	Reset []string `json:"reset,omitempty"`
-	// Withdrawn describes in English the credentials and rights that discarded changes had revoked, and that were revoked again.
-	Withdrawn []string `json:"withdrawn,omitempty"`
-	// Revived describes in English those that stay valid until an administrator revokes them, such as an administrator's own.
+	// Revived describes in English the credentials and rights that discarded changes had revoked, and that are valid again.
 	Revived []string `json:"revived,omitempty"`
 }
 

@@ -41,13 +41,6 @@ func (s *Service) references() (refs []part.Reference) {
 	return refs
 }
 
-// DependsOnGroup reports whether a rule names a group, or another group that contains it.
-func (s *Service) DependsOnGroup(group mesh.ID) bool {
-	set := s.current()
-	contains := func(named mesh.ID) bool { return set.state.AllMembers(named)[group] }
-	return len(set.labels(func(c *conditions) bool { return slices.ContainsFunc(c.Groups, contains) })) > 0
-}
-
 // DescribeOfficeRemoval returns the lines that tell an administrator, before an office is removed,
 // how that affects the access rules. It returns nil if no rule names the office.
 func (s *Service) DescribeOfficeRemoval(office mesh.NodeID) []string {
