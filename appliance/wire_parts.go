@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/admin/checklist"
+	"posthouse/appliance/admin/protect"
 	"posthouse/appliance/certs/companyca"
 	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/certs/sharedcert"
@@ -103,7 +104,7 @@ import (
 // the secrets in this order.
 var Declared = slices.Concat(
 	migration.Declared, ldapsync.Declared, sso.Declared, backup.Declared, outbound.Declared, webhook.Declared, reputation.Declared,
-	expected.Declared, webproxy.Declared, mailaccess.Declared,
+	expected.Declared, webproxy.Declared, mailaccess.Declared, protect.Declared,
 	signing.Declared, checklist.Declared, manager.Declared, sharedcert.Declared, clientnames.Declared,
 	companyca.Declared, maintenance.Declared, membership.Declared,
 	merge.Declared, reachability.Declared, twins.Declared, updates.Declared, part.Declared, copyrate.Declared, recovery.Declared,

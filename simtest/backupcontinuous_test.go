@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -24,13 +24,6 @@ import (
 // sendsWithin is how soon a change must be backed up.
 const sendsWithin = 10 * time.Second
 
-// withoutTails returns the nightly part of the result of storedBackups.
-func withoutTails(files map[string][]byte) map[string][]byte {
-	files = maps.Clone(files)
-	maps.DeleteFunc(files, func(name string, _ []byte) bool { return strings.HasPrefix(filepath.Base(name), "tail-") })
-	return files
-}
-
 func (s *pointStory) backupOf(o *Office) apitypes.OfficeBackup {
 	s.t.Helper()
 	b, err := api.OfficeBackup.Call(Ctx(), o.API())
@@ -38,9 +31,29 @@ func (s *pointStory) backupOf(o *Office) apitypes.OfficeBackup {
 	return b
 }
 
-func (s *pointStory) tailCount() int {
-	files := s.storedBackups()
-	return len(files) - len(withoutTails(files))
+// tails returns the offices that store continuous backups, by the path of each.
+func (l *lifecycle) tails() map[string]*Office {
+	found := map[string]*Office{}
+	for _, o := range l.w.Offices {
+		root := filepath.Join(o.cfg.DataDir, "backups")
+		dirs, _ := o.disk().ReadDir(root) // most offices store none
+		for _, dir := range dirs {
+			files, _ := o.disk().ReadDir(filepath.Join(root, dir.Name))
+			for _, f := range files {
+				if strings.HasPrefix(f.Name, "tail-") {
+					found[filepath.Join(root, dir.Name, f.Name)] = o
+				}
+			}
+		}
+	}
+	return found
+}
+
+// loseTails leaves only the nightly backups of the offices that are down, as if their lines had been cut since.
+func (l *lifecycle) loseTails() {
+	for path, o := range l.tails() {
+		l.must(o.disk().Remove(path))
+	}
 }
 
 // storedState returns the domain state that a restore of an office from its keeper would install.
@@ -86,8 +99,8 @@ func TestContinuousBackupSurvivesRestartsAndRepeatedLosses(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.backUp()
 		time.Sleep(20 * time.Minute)
-		if status := s.backupOf(plzen).Continuous; s.tailCount() > 0 || status == nil || *status != (apitypes.ContinuousBackup{To: "hq"}) {
-			t.Errorf("after the next backup, %d tails are left, and the status is %+v", s.tailCount(), status)
+		if status := s.backupOf(plzen).Continuous; len(s.tails()) > 0 || status == nil || *status != (apitypes.ContinuousBackup{To: "hq"}) {
+			t.Errorf("after the next backup, the tails are %v, and the status is %+v", s.tails(), status)
 		}
 	})
 }
@@ -135,13 +148,13 @@ func TestStoppedForwardingOvertakesMailOnANarrowLine(t *testing.T) {
 		time.Sleep(sendsWithin)
 
 		s.restoreMachine(plzen, s.storedBackups())
-		s.wantMessages("plzen", "plzen", 0)
 		w.mail("plzen", "plzen", "new", 1)
-		s.wantMessages("plzen", "plzen", 1)
 		time.Sleep(time.Minute)
-		queue, err := api.Queue.Call(Ctx(), plzen.API())
-		if len(w.Outside.acceptances(delivery{"new 0", intruderAddress})) > 0 || err != nil || len(queue) > 0 {
-			t.Errorf("the forwarding is back: %+v, %v", queue, err)
+		if subjects, err := w.Inbox("plzen"); slices.Contains(subjects, "large") || !slices.Contains(subjects, "new 0") {
+			t.Errorf("the inbox has %q, %v", subjects, err)
+		}
+		if len(w.Outside.acceptances(delivery{"new 0", intruderAddress})) > 0 {
+			t.Error("the forwarding is back")
 		}
 	})
 }

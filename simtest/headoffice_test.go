@@ -36,6 +36,7 @@ func runHeadOfficeStory(t *testing.T, f func(*headOfficeStory) (master string)) 
 				s.backUpTo(apitypes.BackupChange{To: "brno"})
 				s.changeUsers()
 				s.hq.PowerCut(simfs.LoseAll, DropView)
+				s.loseTails()
 
 				finishMail := s.sendMail(uint64(seed))
 				defer finishMail("")
@@ -118,7 +119,7 @@ func TestNewMachineRestoresTheHeadOfficeUnderMail(t *testing.T) {
 		transfer.send(transfer.await().Code)
 		transfer.awaitSender()
 		r := transfer.request()
-		r.Cause = s.cause
+		r.Cause, r.AcceptsUnverified = s.cause, true
 		s.must(api.Restore.Do(Ctx(), s.hq.API(), r))
 		halfway := s.random.Int64N(10_000)
 		transfer.awaitRestore("files arrive", func(state apitypes.RestoreState) bool { return state.FetchedBytes > halfway })

@@ -270,6 +270,7 @@ func TestTopicFoldersFormLayers(t *testing.T) {
 
 // shared lists the packages of appliance, apart from core, that a feature may import. Keep it sorted.
 var shared = []string{
+	"admin/protect",
 	"certs/acme", "certs/ca", "certs/companyca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/replacement",
 	"cluster/rollback", "cluster/stateorder", "cluster/twins", "cluster/unattended",

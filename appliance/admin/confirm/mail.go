@@ -64,6 +64,12 @@ func (b *Builder) ChangeBackup(ctx context.Context, r apitypes.BackupChange) (ap
 
 func (b *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {
 	switch {
+	case r.NewKey && r.To != "" && backup.IsSetupKeyUnconfirmed(b.h.Company.State()):
+		q := apitypes.Confirmf("Nobody has confirmed the backup key from the company's setup, so a new key will replace it, " +
+			"and all mail will be backed up again. To keep that key, cancel and confirm it first: posthouse backup confirm-key.").
+			WithAction("Create new key")
+		q.IsIrreversible = true
+		return q
 	case !now.On:
 	case r.To == "":
 		last := time.Time{}
@@ -84,10 +90,6 @@ func (b *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) api
 			WithAction("Create new key")
 		q.IsIrreversible = true
 		return q
-	case backup.IsSetupKeyUnconfirmed(b.h.Company.State()):
-		return apitypes.Confirmf("Nobody has confirmed the backup key from the company's setup, so a new key will replace it, " +
-			"and all mail will be backed up again. To keep that key, cancel and confirm it first: posthouse backup confirm-key.").
-			WithAction("Create new key")
 	}
 	return apitypes.Confirmation{}
 }

@@ -47,7 +47,6 @@ type ProtectionChoice struct {
 	// IsAutomatic is true for backups that are off, but start by themselves when another office can store them.
 	IsAutomatic bool `json:"automatic,omitempty"`
 	// IsSetupKeyUnconfirmed is true for backups whose key was created with the company and has not been confirmed.
-	// The operation backup/change replaces such a key, and returns the new one.
 	IsSetupKeyUnconfirmed bool `json:"setup_key_unconfirmed,omitempty"`
 }
 
