@@ -148,6 +148,7 @@ func TestStoppedForwardingOvertakesMailOnANarrowLine(t *testing.T) {
 		time.Sleep(sendsWithin)
 
 		s.restoreMachine(plzen, s.storedBackups())
+		w.Until("both offices are running", time.Minute, w.isHealthy)
 		w.mail("plzen", "plzen", "new", 1)
 		time.Sleep(time.Minute)
 		if subjects, err := w.Inbox("plzen"); slices.Contains(subjects, "large") || !slices.Contains(subjects, "new 0") {

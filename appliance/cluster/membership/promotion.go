@@ -212,7 +212,7 @@ func (el *Elections) Discarded(except []mesh.ID) []apitypes.DiscardedChange {
 	out := []apitypes.DiscardedChange{}
 	if e := el.Election(); e != nil {
 		for _, c := range e.State().Forked {
-			if slices.Contains(except, c.ID) {
+			if slices.Contains(except, c.ID) || el.IsBookkeeping(c) {
 				continue
 			}
 			text := tracking.DescribeChange(c.Text, "another office")
@@ -221,6 +221,12 @@ func (el *Elections) Discarded(except []mesh.ID) []apitypes.DiscardedChange {
 		}
 	}
 	return out
+}
+
+// IsBookkeeping reports whether a discarded command only accompanied another, so that no administrator could repeat it.
+func (el *Elections) IsBookkeeping(c election.Command) bool {
+	_, isSecondary := el.cl.Declared.Describe(c.Text, nil)
+	return isSecondary && domain.IsSystemActor(c.Actor)
 }
 
 // confirmClearing returns the confirmation for api.DismissDiscardedChanges.

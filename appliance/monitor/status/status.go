@@ -311,6 +311,7 @@ func (o *Monitor) refreshMesh(now time.Time) meshSnapshot {
 	if e := c.Elections.Election(); e != nil {
 		es := e.State()
 		es.Damaged = c.Recovery.ReportableDamage(es.Damaged)
+		es.Forked = slices.DeleteFunc(slices.Clone(es.Forked), c.Elections.IsBookkeeping)
 		if es.Master == 0 {
 			m.Forks = c.Elections.ExplainForks()
 		}
