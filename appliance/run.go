@@ -80,6 +80,9 @@ func (n *Node) run(ctx context.Context) (err error) {
 	}
 	closeStore := sync.OnceFunc(n.store.Close)
 	defer closeStore()
+	if err := n.cluster.Recovery.DisownMarksAfterRestore(ctx); err != nil {
+		return ignoreCanceled(fmt.Errorf("resume after restoring from a backup: %w", err))
+	}
 
 	n.lastStatus.Load(n.record.NodeID.String())
 	n.alerts.Restore(n.lastStatus)

@@ -19,7 +19,7 @@ func (s *pointStory) move(user, from, to string) {
 	s.w.Until("the mailbox has moved", 5*time.Minute, func() bool { return s.w.lastMove(s.t, from).State == apitypes.MoveDone })
 }
 
-// loseCompany destroys all offices and returns their backups. Only that of praha knows that Anna has moved there from
+// loseCompany destroys all offices and returns their nightly backups. Only that of praha knows that Anna has moved there from
 // hq, where she had 2 of her 12 messages, and that Ota was offboarded.
 func loseCompany(t *testing.T, w *World) (*pointStory, map[string][]byte) {
 	s, hq := newBackupStory(t, w), w.Office("hq").API()
@@ -37,6 +37,7 @@ func loseCompany(t *testing.T, w *World) (*pointStory, map[string][]byte) {
 		return err == nil && !b.Running && b.At.After(changedAt)
 	})
 	files := s.storedBackups()
+	maps.DeleteFunc(files, func(name string, _ []byte) bool { return strings.Contains(name, "/tail-") })
 	for _, o := range w.Offices {
 		o.PowerCut(simfs.LoseAll, DropView)
 	}

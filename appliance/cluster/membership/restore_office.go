@@ -116,6 +116,14 @@ func (r *Recovery) IntroductionCommand() string {
 	return fmt.Sprintf("posthouse join %s --code %s", at, identity.KeyCode(cl.Key.Hash()))
 }
 
+// DisownMarksAfterRestore must be called before the link opens, so that no peer has seen a mark that it changes.
+func (r *Recovery) DisownMarksAfterRestore(ctx context.Context) error {
+	if !r.cl.Record.Get().Restored {
+		return nil
+	}
+	return r.Trail.Disown(ctx)
+}
+
 // ResumeAfterRestore must be called before the node serves. It does nothing unless the node was restored from a backup.
 // Such a node has forgotten the UIDs that it assigned and the mail that it sent after the backup was made. Other
 // offices detect that too; see rollback.go.
@@ -125,9 +133,6 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 		return nil
 	}
 	if err := cl.d.Queue.HoldOutbound(ctx); err != nil {
-		return err
-	}
-	if err := r.Trail.Disown(ctx); err != nil {
 		return err
 	}
 	epoch, _ := r.claimEpoch(ctx, 0) // a restore must not depend on a destination that accepts writes

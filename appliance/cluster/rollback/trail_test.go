@@ -67,6 +67,17 @@ func TestTrailContainsOnlyItsOwnMarks(t *testing.T) {
 	}
 }
 
+func TestDisownedMarksAreAFork(t *testing.T) {
+	m := newMachine(t, rand.Reader)
+	first, last := m.extend(t, 1), m.extend(t, 1)
+	if err := m.Disown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if m.Contains(first) || m.Contains(last) || !m.Contains(m.Latest()) || !m.Contains(m.extend(t, 1)) {
+		t.Error("the trail has a former mark, or lacks its own")
+	}
+}
+
 func TestTrailKeepsItsFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, bytes.NewReader([]byte("abcdefgh")))

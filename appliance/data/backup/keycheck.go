@@ -91,7 +91,7 @@ func (b *Backups) keyConditions(add func(alerts.Condition)) {
 	switch {
 	case b.IsKeyUnconfirmed():
 		add(alerts.Warningf(alerts.BackupKeyUnconfirmed, "", apitypes.UnconfirmedBackupKeyText).WithNext(apitypes.UnconfirmedBackupKeyAdvice))
-	case !isKeyStored(b.state):
+	case !isKeyStored(b.state) && !b.isRelay():
 		c := alerts.Noticef(alerts.BackupKeyUnstored, "",
 			"Nobody has confirmed that the backup key is stored. Nothing can be restored without it.").
 			WithNext("Enter the key from its sheet: posthouse backup confirm-key. To replace a lost key, run posthouse backup on with --new-key.")

@@ -150,6 +150,9 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		out.To = to
 	} else if to != out.To {
 		out.NextDestination = to
+		if out.Continuous != nil && out.Continuous.BehindSince.IsZero() { // it begins after the first backup there
+			out.Continuous = nil
+		}
 	}
 	if on && !out.At.IsZero() {
 		out.Due = next(out.At.In(b.Company.TimeZone()))
