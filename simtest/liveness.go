@@ -119,7 +119,8 @@ func (x *player) checkRecovery() {
 	for _, o := range w.members() {
 		// Mail may be on hold if it is for a revoked node's users, or may already have been sent.
 		if n := o.Status().QueuedOnHold; n > 0 && len(x.revoked) == 0 && !o.rolledBack.Load() {
-			w.violation(HealsInTime, "%s has mail on hold (recipients: %d)", o.Name, n)
+			entries, _ := api.Queue.Call(Ctx(), o.API()) // only for the message
+			w.violation(HealsInTime, "%s has mail on hold (recipients: %d): %+v", o.Name, n, entries)
 		}
 	}
 	x.checkSpeed()

@@ -119,7 +119,12 @@ func (o *fixtureOffice) command(input string, args ...string) {
 
 func (o *fixtureOffice) signIn(address, password string) *imapclient.Client {
 	o.t.Helper()
-	c, err := imapclient.DialTLS("127.0.0.1:993", &imapclient.Options{TLSConfig: &tls.Config{InsecureSkipVerify: true}})
+	options := &imapclient.Options{TLSConfig: &tls.Config{InsecureSkipVerify: true}}
+	c, err := imapclient.DialTLS("127.0.0.1:993", options)
+	for began := time.Now(); err != nil && time.Since(began) < slack; { // the listeners open later than the control socket
+		pauseAfterPoll(time.Now())
+		c, err = imapclient.DialTLS("127.0.0.1:993", options)
+	}
 	if err != nil {
 		o.t.Fatal(err)
 	}
