@@ -91,6 +91,7 @@ func (x *player) checkRecovery() {
 		}
 	}
 	x.releaseTakenOver()
+	x.releaseMisdated()
 	x.features.settle()
 	began, asked := time.Now(), time.Time{}
 	_, ok = w.within(outsideLimit, func() bool {

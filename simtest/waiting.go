@@ -153,6 +153,25 @@ func (x *player) releaseTakenOver() {
 	}
 }
 
+// releaseMisdated releases the mail that an office has set aside as too old, if its clock was changed. After a restart, it cannot
+// tell a corrected clock from a long stop.
+func (x *player) releaseMisdated() {
+	w := x.w
+	if !slices.Contains(x.r.Plan.Kinds, EvClock) {
+		return
+	}
+
+	for _, o := range w.members() {
+		entries, _ := api.Queue.Call(Ctx(), o.API()) // mail that stays on hold is a violation
+		for _, e := range entries {
+			if strings.Contains(e.Reason, "because this office was off") && o.clockSetBack.Load() > 0 {
+				_, err := api.QueueRelease.Call(Ctx(), o.API(), apitypes.QueueSelector{ID: e.ID})
+				w.note("message %s, which %s has set aside as too old, is released: %s", e.ID, o.Name, outcomeText(err))
+			}
+		}
+	}
+}
+
 // noteReleased records that an administrator has released a copy from hold.
 func (l *Ledger) noteReleased(m queuedMessage, subject string) {
 	l.mu.Lock()
