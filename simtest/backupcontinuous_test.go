@@ -242,6 +242,41 @@ func TestBackupThatWasLostWithItsKeeperIsMadeAgain(t *testing.T) {
 	})
 }
 
+func TestFileThatIsMissingFromABackupIsSentAgain(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		s, hq, plzen := newBackupStory(t, w), w.Office("hq"), w.Office("plzen")
+		s.store("plzen", "plzen", "INBOX", 300_000, "large")
+		var body string
+		for name := range s.backUp() {
+			if strings.Contains(name, ".body") && strings.HasSuffix(name, ".age") {
+				body = filepath.Join(hq.cfg.DataDir, "backups", name)
+			}
+		}
+		s.must(hq.disk().Remove(body))
+
+		w.Until("the status says so", 2*time.Minute, func() bool { return strings.Contains(s.backupOf(plzen).Error, "missing") })
+		w.Until("the file is back", 5*time.Minute, func() bool { return hq.disk().Peek(body) != nil && s.backupOf(plzen).Error == "" })
+	})
+}
+
+func TestReplacedKeyEndsTheContinuousBackupVisibly(t *testing.T) {
+	runMesh(t, two, func(t *testing.T, w *World) {
+		s, hq := newBackupStory(t, w), w.Office("hq")
+		s.backUp()
+		time.Sleep(sendsWithin)
+		s.must(api.ChangeBackup.Do(Ctx(), hq.API(), apitypes.BackupChange{To: "hq", NewKey: true}))
+		time.Sleep(sendsWithin)
+		if status := s.backupOf(hq).Continuous; status.BehindSince.IsZero() {
+			t.Errorf("the status is %+v", status)
+		}
+
+		w.Until("it has resumed", 3*time.Minute, func() bool {
+			status := s.backupOf(hq)
+			return !status.At.IsZero() && status.Continuous.BehindSince.IsZero()
+		})
+	})
+}
+
 func TestWriterOfABucketKeepsItsChangesAtAnotherOffice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq", "plzen")

@@ -28,6 +28,7 @@ func backupState(bucket *apitypes.BucketStatus, o apitypes.OfficeBackup) string 
 	switch {
 	case isBehind:
 		parts = append(parts, describeBehind(o.Continuous))
+	case o.Error != "":
 	case hasContinuous && o.Continuous.To != "" && o.Continuous.To != o.To:
 		parts = append(parts, "current, with a continuous backup at "+o.Continuous.To)
 	case hasContinuous:

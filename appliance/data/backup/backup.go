@@ -98,6 +98,8 @@ type Summary struct {
 	KeepsPoints bool `json:"keeps_points,omitempty"` // the destination keeps restore points, so the next backup will become one
 	IsFull      bool `json:"full,omitempty"`         // the destination is full: it has no space for more files
 
+	// IsDamaged is set in a short reply if the latest backup has missing or damaged files.
+	IsDamaged bool `json:"damaged,omitempty"`
 	// Tail describes the changes that are stored beside the latest backup.
 	Tail tail.State `json:"tail,omitzero"`
 
@@ -150,7 +152,8 @@ func ExplainWrongKey(secret string) error {
 			WithNext("Compare it with your copy. It has 74 characters.")
 	}
 	return apitypes.Errorf(apitypes.Usage, "backup.key",
-		"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.")
+		"The key does not match this backup. The backup key starts with AGE-SECRET-KEY and was shown when backups were turned on.").
+		WithNext("If the key was replaced after this backup, enter the previous one.")
 }
 
 // CheckKey returns ErrWrongKey if secret is malformed or does not match the key fingerprints in the

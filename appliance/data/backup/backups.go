@@ -102,7 +102,7 @@ func New(h part.Host, d Deps) *Backups {
 		ExtraDir:  func() string { return settingFolder.Get(state) },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
 		knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{}, known: new(sync.Map), tails: new(sync.Map),
-		lacksSpace: b.lacksSpace,
+		isKnownDamaged: b.isKnownDamaged, lacksSpace: b.lacksSpace,
 	}
 	return b
 }
@@ -330,6 +330,9 @@ func (b *Backups) run(ctx context.Context) error {
 				known, listedAt = true, time.Now()
 				last = x.At
 				b.noteListed(to, x)
+				if x.IsDamaged {
+					b.repair()
+				}
 				if !x.HasOfficeState() {
 					last = time.Time{}
 				}

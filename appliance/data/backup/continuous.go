@@ -108,6 +108,7 @@ type tailProgress struct {
 	sent       tail.State
 	end        log.Cursor
 	problem    *phrase.Message
+	hasEnded   bool // until the next complete backup
 }
 
 // followNext has the tail of a nightly backup sent while that is made, so that it is current when it replaces the previous one.
@@ -160,7 +161,7 @@ func (b *Backups) sendChanges(ctx context.Context) (time.Duration, error) {
 	c.sender.b, c.sender.dial, c.sender.key = b, dial, key
 
 	hasMore, err := b.sendRound(ctx)
-	c.setProgress(func(p *tailProgress) { p.problem = explainTailFailure(err, to) })
+	c.setProgress(func(p *tailProgress) { p.problem, p.hasEnded = explainTailFailure(err, to), needsBackup(err) })
 	if hasMore {
 		return 0, nil
 	}

@@ -27,7 +27,7 @@ func explainTailFailure(err error, to string) *phrase.Message {
 		return nil
 	case isForUser:
 		return e.TextPhrase()
-	case isFinal(err), errors.Is(err, errNoBase), errors.Is(err, errOtherKey), errors.Is(err, errBaseChanged):
+	case needsBackup(err), errors.Is(err, errNoBase), errors.Is(err, errBaseChanged):
 		return phrase.New("The continuous backup waits for the next complete backup.")
 	case errors.Is(err, link.ErrUnreachable):
 		return phrase.New("%s, which stores the backup, is unreachable.", to)
@@ -36,6 +36,9 @@ func explainTailFailure(err error, to string) *phrase.Message {
 	}
 	return phrase.New("%s", apitypes.FormatSentence(err.Error()))
 }
+
+// needsBackup reports whether an error lasts until the next complete backup.
+func needsBackup(err error) bool { return isFinal(err) || errors.Is(err, errOtherKey) }
 
 // behindSince returns the time after which changes may be missing from the backup, or zero if that is less than limit ago.
 // lastBackup is the time of the last complete backup.
@@ -67,6 +70,9 @@ func (b *Backups) continuousStatus(lastBackup time.Time) *apitypes.ContinuousBac
 	p := b.continuous.currentProgress()
 	status := &apitypes.ContinuousBackup{BehindSince: p.behindSince(lastBackup, b.Company.Now(), behindAfter)}
 	status.To, _ = b.continuousTarget()
+	if p.hasEnded && !lastBackup.IsZero() {
+		status.BehindSince = cmp.Or(p.completeAt, lastBackup)
+	}
 	if status.BehindSince.IsZero() {
 		return status
 	}

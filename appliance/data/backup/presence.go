@@ -1,11 +1,16 @@
 package backup
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
 )
@@ -37,7 +42,37 @@ func (b *Backups) describeOwn(ctx context.Context, dial Dial) (Summary, error) {
 	return askSummary(ctx, b.Offices.Self(), "brief short", dial)
 }
 
-// markMissing corrects the status of each office whose storing office has responded, and has no backup of it.
+func (b *Backups) isKnownDamaged(dir string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.stored[dir].isDamaged
+}
+
+// isLatestDamaged looks for the files of a brief summary. The other files are checked by the drill and the pruning.
+func (s *Store) isLatestDamaged(dir string, x Summary) bool {
+	isMissing := func(file string) bool {
+		_, err := s.FS.Stat(filepath.Join(dir, file))
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	isKnown := s.isKnownDamaged != nil && s.isKnownDamaged(dir)
+	return isKnown || slices.ContainsFunc(x.Files, isMissing) && s.readTime(dir).Equal(x.At) // unless a commit has replaced it
+}
+
+const damagedText = "The backup has missing or damaged files, which the next backup sends again."
+
+// repair shows that this office's backup is damaged, and schedules another.
+func (b *Backups) repair() {
+	b.mu.Lock()
+	isShown := b.is.Error == damagedText
+	b.mu.Unlock()
+
+	if !isShown {
+		b.set(func(is *apitypes.OfficeBackup) { is.Error = damagedText })
+		b.BackUpSoon()
+	}
+}
+
+// markMissing corrects the status of each office whose storing office has responded, and has no backup of it or a damaged one.
 func (b *Backups) markMissing(offices []apitypes.OfficeBackup) {
 	for i, o := range offices {
 		keeper := slices.IndexFunc(offices, func(k apitypes.OfficeBackup) bool { return k.Office == o.To })
@@ -46,10 +81,15 @@ func (b *Backups) markMissing(offices []apitypes.OfficeBackup) {
 			continue
 		}
 
-		// A first backup may have ended between the two replies.
-		isRecent := b.Company.Now().Sub(o.At).Abs() < time.Minute
-		if !isRecent && !slices.ContainsFunc(offices[keeper].Stored, func(k apitypes.StoredBackup) bool { return k.Node == x.ID }) {
+		stored := offices[keeper].Stored
+		j := slices.IndexFunc(stored, func(k apitypes.StoredBackup) bool { return k.Node == x.ID })
+		isRecent := b.Company.Now().Sub(o.At).Abs() < api.OfficeTimeout // it may have ended between the two replies
+		switch {
+		case isRecent:
+		case j < 0:
 			setMissing(&offices[i])
+		case len(stored[j].Points) > 0 && stored[j].Points[len(stored[j].Points)-1].IsDamaged:
+			offices[i].Error = cmp.Or(o.Error, damagedText)
 		}
 	}
 }

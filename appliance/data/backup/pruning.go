@@ -19,7 +19,8 @@ type storedState struct {
 	points    []Point
 	usedBytes int64
 	policy    policy
-	files     int // in the NODE directory
+	files     int  // in the NODE directory
+	isDamaged bool // the latest backup
 	loadedAt  time.Time
 }
 
@@ -187,11 +188,12 @@ func (b *Backups) refresh(dir string) {
 		b.Log.Warn("could not read restore points", "dir", dir, "err", err)
 		return
 	}
-	state := storedState{points: h.points(), usedBytes: h.usedBytes(), policy: h.policy, files: len(h.current), loadedAt: time.Now()}
+	d := h.damage()
+	state := storedState{points: h.points(), usedBytes: h.usedBytes(), policy: h.policy, files: len(h.current), loadedAt: time.Now(),
+		isDamaged: d.AffectsLatest}
 	b.mu.Lock()
 	b.stored[dir] = state
 	b.mu.Unlock()
-	d := h.damage()
 	if d.Files == 0 {
 		b.Alerts.Clear(alerts.BackupDamaged, dir)
 		return

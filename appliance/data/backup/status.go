@@ -63,6 +63,7 @@ func (b *Backups) set(edit func(*apitypes.OfficeBackup)) {
 func (b *Backups) noteListed(to string, x Summary) {
 	b.mu.Lock()
 	isKnown := b.is.To == to && b.is.At.Equal(x.At) && !b.is.IsUnknown
+	hadBackup := b.is.To == to && !b.is.At.IsZero()
 	b.start = x.Start
 	b.mu.Unlock()
 	if x.Tail != b.continuous.currentProgress().sent && b.writerSettings() == "" { // an idle office would not notice a lost tail
@@ -72,6 +73,9 @@ func (b *Backups) noteListed(to string, x Summary) {
 		return
 	}
 
+	if x.At.IsZero() && hadBackup {
+		b.Log.Warn("the backup and its restore points are no longer at their location", "to", to)
+	}
 	b.set(func(is *apitypes.OfficeBackup) {
 		if x.At.After(is.At) { // the failed attempt may have been due only because this backup was unknown
 			is.Error = ""
@@ -104,6 +108,12 @@ func (b *Backups) judge() {
 		WithNext("Check that the backup location is available and has free space. The backup is retried automatically."))
 }
 
+// isGone reports whether a backup location is an office that has left the company.
+func (b *Backups) isGone(location string) bool {
+	_, isOffice := b.state.NodeByName(location)
+	return !isOffice && !filepath.IsAbs(location)
+}
+
 // OfficeStatus implements api.OfficeBackup.
 func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, error) {
 	b.recheck()
@@ -118,8 +128,9 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		out.Progress = progress.WithEstimate()
 	}
 	to, dial, on := b.target(link.Bulk)
-	isUnconfirmed := !isLoaded && (out.At.IsZero() || out.To == to)
-	if on && isUnconfirmed && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
+	isUnconfirmed := !isLoaded && (out.At.IsZero() || out.To == to) // in the first minute after a start
+	mayHaveMoved := !out.At.IsZero() && b.isGone(out.To)
+	if on && (isUnconfirmed || mayHaveMoved) && b.Lifecycle.CheckReady() == nil {
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting
 		defer cancel()
 		if x, err := b.describeOwn(ctx, dial); err == nil {
@@ -138,7 +149,7 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 	if DestinationOf(b.state).IsLost {
 		out.Error = "No other office is available to store the backup."
 	}
-	if _, there := b.state.NodeByName(out.To); !there && !filepath.IsAbs(out.To) {
+	if b.isGone(out.To) {
 		setMissing(&out) // it was lost with the office that stored it
 	}
 	out.IsMissing = out.IsMissing && out.At.IsZero() && b.PublicKey() != ""
@@ -150,9 +161,7 @@ func (b *Backups) OfficeStatus(ctx context.Context) (apitypes.OfficeBackup, erro
 		out.To = to
 	} else if to != out.To {
 		out.NextDestination = to
-		if out.Continuous != nil && out.Continuous.BehindSince.IsZero() { // it begins after the first backup there
-			out.Continuous = nil
-		}
+		out.Continuous = nil // it begins after the first backup there
 	}
 	if on && !out.At.IsZero() {
 		out.Due = next(out.At.In(b.Company.TimeZone()))

@@ -42,6 +42,8 @@ type Store struct {
 	onChange func(dir string)
 	// knownPoints, if not nil, returns the restore points of a NODE directory as of its last change.
 	knownPoints func(dir string) ([]Point, bool)
+	// isKnownDamaged, if not nil, reports whether the last check of a NODE directory found its latest backup damaged.
+	isKnownDamaged func(dir string) bool
 	// pinned, if not nil, caches history.pinned by NODE directory while a backup replaces files. busy guards it.
 	pinned map[string]map[string]*pointFile
 	// known, if not nil, holds the knownManifests of each NODE directory.
@@ -251,6 +253,7 @@ func (s *Store) serveList(peer, of mesh.NodeID, point int, args []string, w io.W
 	}
 	x.Protocol = protocol
 	if slices.Contains(args, "short") {
+		x.IsDamaged = isSender && s.isLatestDamaged(dir, x)
 		x = x.short()
 	}
 	if isBrief && point == 0 {
