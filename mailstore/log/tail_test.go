@@ -184,7 +184,8 @@ func TestExtentsStayInTheLog(t *testing.T) {
 	if err := fs.MkdirAll("/log"); err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range []log.Extent{{Name: "../node.key"}, {Name: "000000000001.seg", Offset: 1 << 40}, {Name: "000000000001.seg", Offset: -1}} {
+	const segment = "000000000001.seg"
+	for _, e := range []log.Extent{{Name: "../node.key"}, {Name: segment, Offset: 1 << 40}, {Name: segment, Offset: -1}} {
 		if err := log.WriteExtents(fs, "/log", []log.Extent{e}); !errors.Is(err, log.ErrDamaged) {
 			t.Errorf("%+v: %v", e, err)
 		}

@@ -99,6 +99,7 @@ func (b *Backups) continuousConditions(add func(alerts.Condition)) {
 	}
 
 	cause := cmp.Or(p.problem, phrase.New("The line or the copy limit is too slow for the new mail."))
-	add(alerts.Warningf(alerts.BackupBehind, "", "Changes at this office since %s are not backed up. %v", apitypes.FormatTime(since, now), cause).
+	at := apitypes.FormatTime(since, now)
+	add(alerts.Warningf(alerts.BackupBehind, "", "Changes at this office since %s are not backed up. %v", at, cause).
 		WithNext("Check the line and the backup location. If they work, start a complete backup: posthouse backup now"))
 }

@@ -14,7 +14,7 @@ func (b *Backups) Metrics() []metrics.Metric {
 		return nil
 	}
 	if isMissing {
-		return []metrics.Metric{{Name: "backup_missing", Help: "1 if the backup location has lost this office's backup.", IsGauge: true, Value: 1}}
+		return []metrics.Metric{{Name: "backup_missing", Help: "1 if this office's backup has been lost.", IsGauge: true, Value: 1}}
 	}
 	if last.IsZero() {
 		return nil
@@ -23,7 +23,8 @@ func (b *Backups) Metrics() []metrics.Metric {
 	all := []metrics.Metric{{Name: "backup_last_success_timestamp_seconds", Help: "When this office was last backed up.", IsGauge: true,
 		Value: float64(last.Unix())}}
 	if status := b.continuousStatus(last); status != nil {
-		behind := metrics.Metric{Name: "backup_behind_seconds", Help: "How far the continuous backup is behind; 0 within a minute.", IsGauge: true}
+		behind := metrics.Metric{Name: "backup_behind_seconds", Help: "How far the continuous backup is behind; 0 within a minute.",
+			IsGauge: true}
 		if !status.BehindSince.IsZero() {
 			behind.Value = b.Company.Now().Sub(status.BehindSince).Seconds()
 		}
