@@ -72,6 +72,7 @@ func (d *disaster) restoreOnNewMachine() {
 	d.hq.shell(`systemctl kill --signal=KILL posthouse; systemctl stop posthouse; apt-get purge -y posthouse
 		rm -rf /var/lib/posthouse /etc/posthouse`)
 	d.logStep("hq is destroyed")
+	d.keeper.shell("rm -f /var/lib/posthouse/backups/*/tail-*")              // it may or may not have the last changes
 	d.keeper.waitForOutput("hq has been unreachable", "posthouse", "status") // only then does it try hq's public address
 
 	b := (&quickStartReader{customer: d.customer}).openSetup(d.hq)
