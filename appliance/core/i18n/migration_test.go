@@ -12,7 +12,7 @@ import (
 func TestSieveReasonsAreTranslated(t *testing.T) {
 	reasons := []string{
 		sieve.ReasonDisabled, sieve.ReasonCondition, sieve.ReasonAction, sieve.ReasonSize, sieve.ReasonCopies,
-		sieve.ReasonOverlap, sieve.ReasonOrder, sieve.ReasonDependent, sieve.ReasonReply, sieve.ReasonReplyDetails,
+		sieve.ReasonOverlap, sieve.ReasonOrder, sieve.ReasonDependent, sieve.ReasonReply, sieve.ReasonReplyOnly, sieve.ReasonReplyDetails,
 	}
 	for _, script := range []string{"\xff", "keep", "if true { keep;"} {
 		_, err := sieve.Convert([]byte(script), sieve.Options{Folder: strings.Clone})

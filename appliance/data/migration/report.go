@@ -172,7 +172,11 @@ func (r *runner) report(u *domain.User) (apitypes.ImportReport, error) {
 	out.State = state
 	out.State.Rules = script.ImportedRules
 	stored, err := r.d.readReport(u.Mailbox, state.From, state.Login)
-	for _, s := range []section{stored.Mail, stored.DAV, {LeftOut: script.LeftOut, Notes: script.Script.Notes}} {
+	converted := section{LeftOut: script.LeftOut}
+	for _, changed := range script.Script.Changed {
+		converted.Notes = append(converted.Notes, changed.Reason)
+	}
+	for _, s := range []section{stored.Mail, stored.DAV, converted} {
 		out.AtSource.Add(s.AtSource)
 		out.Imported.Add(s.Imported)
 		out.Folders, out.LeftOut = append(out.Folders, s.Folders...), append(out.LeftOut, s.LeftOut...)

@@ -132,7 +132,6 @@ func (r *runner) applyScripts(ctx context.Context, u *domain.User, login string,
 
 	result := r.convert(u, box, mail, q.Scripts)
 	after := storedRules{IsRead: true, Converted: result.Converted, Login: login, Script: result}
-	var leftovers strings.Builder
 	for _, left := range result.Left {
 		after.LeftOut = append(after.LeftOut, apitypes.ImportLeftOut{Kind: "rule", Title: left.Name, Reason: left.Reason, IsPermanent: true})
 		for _, match := range redirectAction.FindAllStringSubmatch(left.Text, -1) {
@@ -140,15 +139,16 @@ func (r *runner) applyScripts(ctx context.Context, u *domain.User, login string,
 				after.StoppedForwarding = append(after.StoppedForwarding, match[1])
 			}
 		}
-		fmt.Fprintf(&leftovers, "\n\n%s\n%s\n\n%s", left.Name, r.d.Notify.Language(u.Mailbox).Translate(left.Reason), left.Text)
 	}
 	if q.DryRun {
 		return after.ImportedRules, nil
 	}
 
 	err = r.mergeSettings(ctx, u, box, before.Script, result)
-	if err == nil && len(result.Left) > 0 && encode(result.Left) != encode(before.Script.Left) {
-		err = r.notifyOfLeftovers(ctx, u, box, leftovers.String())
+	leftovers := slices.Concat(result.Left, result.Changed)
+	reported := slices.Concat(before.Script.Left, before.Script.Changed)
+	if err == nil && len(leftovers) > 0 && !slices.Equal(leftovers, reported) {
+		err = r.notifyOfLeftovers(ctx, u, box, leftovers)
 	}
 	if err != nil {
 		return none, err
@@ -260,15 +260,21 @@ func mergeRules(list, before, after []rules.Rule) []rules.Rule {
 }
 
 // notifyOfLeftovers stores a message in the inbox. If it were delivered, the imported settings could forward or discard it.
-func (r *runner) notifyOfLeftovers(ctx context.Context, u *domain.User, box *mailstore.Mailbox, leftovers string) error {
+func (r *runner) notifyOfLeftovers(ctx context.Context, u *domain.User, box *mailstore.Mailbox, leftovers []sieve.Leftover) error {
 	l := r.d.Notify.Language(u.Mailbox)
+	var text strings.Builder
+	text.WriteString(l.T("These rules from the old server were not imported, or work differently here. You can create rules in Settings."))
+	for _, left := range leftovers {
+		fmt.Fprintf(&text, "\n\n%s\n%s\n\n%s", left.Name, l.Translate(left.Reason), left.Text)
+	}
+
 	message := plainmail.Message{
 		From:    officemail.Postmaster(r.d.Host),
 		To:      u.Address,
-		Subject: l.T("Some of your mail rules were not imported"),
+		Subject: l.T("Some of your mail rules have changed or were not imported"),
 		ID:      rand.Text() + "." + u.Address,
 		Date:    r.d.Now(),
-		Text:    l.T("These rules from the old server do not work here. You can create rules in Settings.") + leftovers,
+		Text:    text.String(),
 	}
 	draft, structure, err := officemail.NewDraft(ctx, r.d.Store.Journal(), bytes.NewReader(message.Bytes()))
 	if err != nil {

@@ -129,12 +129,14 @@ func TestScriptShowsItsSeparatorAndMayMixEncodings(t *testing.T) {
 	})
 }
 
-func TestConvertedReplyIsOnlyANote(t *testing.T) {
+func TestUserIsToldOnceThatAConvertedReplyHasChanged(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
 		c.old.SetScript(boris, requireLine+`vacation :subject "Away" "Gone";`)
 		c.startNightly()
 		c.wantItem("imported", "rules", "absent")
-		c.wantInbox("without a notice", boris, 3)
+		c.wantInbox("with a notice", boris, 4)
+		c.importScript(boris, requireLine+`vacation :subject "Away" "Gone";`)
+		c.wantInbox("imported again", boris, 4)
 
 		report := call(c, api.ImportReport, apitypes.ImportRequest{User: boris})
 		if len(report.LeftOut) > 0 || !slices.Contains(report.Notes, sieve.ReasonReplyDetails) {

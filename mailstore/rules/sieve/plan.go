@@ -148,7 +148,7 @@ func (s *step) rules(isForwarding bool) (list []rules.Rule) {
 	return list
 }
 
-// setReply takes the text and the dates of a vacation action (RFC 5230), and adds a note if it has other settings.
+// setReply takes the text and the dates of a vacation action (RFC 5230), and lists it as changed if it has other settings.
 func (c *converter) setReply(s *step) {
 	c.Reply.Text = strings.TrimSpace(s.vacation.args[0][0])
 	for _, limit := range s.when[0] {
@@ -161,6 +161,6 @@ func (c *converter) setReply(s *step) {
 
 	hasInterval := s.vacation.has("seconds") || s.vacation.has("days") && s.vacation.tags["days"][0] != "7"
 	if hasInterval || s.vacation.has("subject") || s.vacation.has("from") {
-		c.Notes = append(c.Notes, ReasonReplyDetails)
+		c.Changed = append(c.Changed, Leftover{Name: s.Name, Text: s.Text, Reason: ReasonReplyDetails})
 	}
 }

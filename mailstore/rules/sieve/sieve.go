@@ -38,18 +38,18 @@ type Result struct {
 	Converted int
 	// Left lists the other rules, in order, including those that were converted only in part.
 	Left []Leftover
-	// Notes says how converted rules differ from the script's.
-	Notes []string
+	// Changed lists the converted rules that work differently here.
+	Changed []Leftover
 }
 
-// Leftover is a rule of the script that was not converted.
+// Leftover is a rule of the script that was not converted, or not exactly.
 type Leftover struct {
 	Name   string // from the editor's comment, or ""
 	Text   string // as in the script
 	Reason string // one of the constants below
 }
 
-// The reasons why a rule is left. With ReasonReplyOnly, it also counts as converted. ReasonReplyDetails is only a note.
+// The reasons why a rule is left. With ReasonReplyOnly, it also counts as converted. ReasonReplyDetails is for Result.Changed.
 const (
 	ReasonDisabled     = "It was turned off."
 	ReasonCondition    = "It has a condition that rules here do not have, or that works differently here."

@@ -151,13 +151,16 @@ func TestRoundcubeVacation(t *testing.T) {
 
 		var want sieve.Result
 		if tc.isConverted {
-			want = sieve.Result{Reply: reply, Converted: 1, Notes: []string{sieve.ReasonReplyDetails}}
+			want = sieve.Result{Reply: reply, Converted: 1, Changed: []sieve.Leftover{{Reason: sieve.ReasonReplyDetails}}}
 		}
 		for _, reason := range tc.left {
 			want.Left = append(want.Left, sieve.Leftover{Reason: reason})
 		}
 		for i := range got.Left {
 			got.Left[i].Text = ""
+		}
+		for i := range got.Changed {
+			got.Changed[i].Text = ""
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%+v: %s", tc, diff)
