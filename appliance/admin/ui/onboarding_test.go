@@ -124,7 +124,7 @@ func TestPartThePreviewShowsColumnsAndAliases(t *testing.T) {
 	b.Fill("[name=cells]", "Name,Email,Manager Email,Aliases,Password\nJan Kos,jan@x,olga@x,kos@x,{SHA}hvfkN/qlp/zhXR3cuerq6jd2Z7g=")
 	b.Click("[action='/act/list-read'] button.main")
 
-	row := b.WaitText("table.people tbody", "password hash")
+	row := b.WaitText("table.people tbody", "has a password (SHA)")
 	if !strings.Contains(row, "kos@x") || strings.Contains(row, "olga@x") {
 		t.Errorf("the row is %q", row)
 	}
