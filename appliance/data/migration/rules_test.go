@@ -181,7 +181,7 @@ func TestMergeRules(t *testing.T) {
 // The fields of sieve.Result are stored under their names.
 func TestStoredScriptKeepsItsFormat(t *testing.T) {
 	got := encode(sieve.Result{Left: []sieve.Leftover{{}}})
-	for _, name := range strings.Fields("Rules ForwardTo KeepCopy Reply Left Notes Name Text Reason") {
+	for _, name := range strings.Fields("Rules ForwardTo KeepCopy Reply Left Changed Name Text Reason") {
 		if !strings.Contains(got, `"`+name+`":`) {
 			t.Errorf("%s lacks %s", got, name)
 		}
