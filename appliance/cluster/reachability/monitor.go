@@ -42,12 +42,19 @@ type Monitor struct {
 	Log        *slog.Logger
 	// Retest, if set, starts a retestPeriod.
 	Retest *task.Signal
+	// IsMX makes an office that has never been probed start with a retestPeriod.
+	IsMX bool
 }
 
 // Run periodically asks other offices to probe this one, until ctx is canceled.
 func (k *Monitor) Run(ctx context.Context) error {
 	started := true
 	var retestUntil time.Time
+	_, wasProbed := k.LastResult()
+	if k.IsMX && !wasProbed {
+		retestUntil = time.Now().Add(retestPeriod)
+	}
+
 	for wait := firstCheck; ; wait = min(2*wait, checkInterval) {
 		select {
 		case <-time.After(wait):

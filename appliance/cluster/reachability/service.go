@@ -133,9 +133,11 @@ func (r *Service) run(ctx context.Context) error {
 		r.h.Log.Warn("cannot test external reachability: the join address has no valid port", "address", address)
 		return nil
 	}
+	self, isMember := r.state.Node(r.h.Offices.Self())
 	monitor := Monitor{Port: uint16(number), JoinAddress: address, Peers: r.peers, RequestProbe: r.ask,
 		IndirectPeers: r.indirect,
 		Retest:        &r.retest,
+		IsMX:          isMember && self.MX,
 		LastResult:    func() (Result, bool) { return r.Of(r.h.Offices.Self()) },
 		SaveResult: func(ctx context.Context, x Result) error {
 			data, err := x.Encode()
