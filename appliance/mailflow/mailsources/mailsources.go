@@ -357,10 +357,11 @@ func (s *Service) companySightings() sightings {
 
 // publish stores this office's sightings at intervals, and when the node stops.
 func (s *Service) publish(ctx context.Context) error {
-	for ctx.Err() == nil {
+	for isLast := false; !isLast; { // a stop during a write is followed by one more
 		select {
 		case <-time.After(interval):
 		case <-ctx.Done():
+			isLast = true
 		}
 
 		if list := s.ownSightings(); len(list)+len(s.published(s.h.Offices.Self())) > 0 {
