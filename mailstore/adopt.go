@@ -103,7 +103,7 @@ type adoption struct {
 }
 
 // Adopt adds the messages for which Store.Delivered is false, and makes it true in the same write. It ignores the
-// quota, and omits keywords for which a folder has no room. When it returns nil, all messages are or were
+// quota, and the folders' limit of keywords. When it returns nil, all messages are or were
 // in the mailbox. The caller discards the drafts afterward.
 func (mb *Mailbox) Adopt(ctx context.Context, messages []Adoption) error {
 	all, size := make([]adoption, len(messages)), int64(0)
@@ -245,7 +245,7 @@ func (mb *Mailbox) placeAdoption(a *adoption) (entries []log.Entry, effects []*r
 	if r.UID, err = f.reserveUIDs(1); err != nil {
 		return nil, nil, err
 	}
-	_ = f.reserveKeywords(r.Keywords) // Apply omits those that do not fit
+	_ = f.reserveKeywords(r.Keywords) // those that do not fit become excess
 	r.Folder, r.ModSeq = f.id, f.reserveMod()
 	entries = []log.Entry{{Kind: log.KindAppend, Meta: encode(r), Body: a.Draft}}
 	effects = []*recordEffect{{reserved: r.Size, folders: [2]*Folder{f}}}

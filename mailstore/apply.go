@@ -150,8 +150,9 @@ func (mb *Mailbox) applyAppend(ref log.Ref, r *appendRecord, res *result, b *bat
 	if err := f.loadIfKeywordsOverflow(r.Keywords); err != nil {
 		return err
 	}
-	flags := r.System&systemMask | f.addKeywords(r.Keywords, b)
-	m := msg{uid: r.UID, mod: r.ModSeq, created: r.ModSeq, flags: flags, size: r.Size, received: r.Time}
+	m := msg{uid: r.UID, mod: r.ModSeq, created: r.ModSeq, size: r.Size, received: r.Time}
+	f.addKeywords(r.Keywords)
+	m.flags, m.excess = f.represent(r.System, r.Keywords, b)
 	if r.Created != 0 {
 		m.created = r.Created
 	}
@@ -170,7 +171,7 @@ func (mb *Mailbox) applyFlags(r *flagsRecord, res *result, b *batch) error {
 	if r.Op == FlagsRemove {
 		arg |= f.keywords.known(r.Keywords)
 	} else {
-		arg |= f.addKeywords(r.Keywords, b)
+		arg |= f.addKeywords(r.Keywords)
 	}
 	f.applyFlags(r, uids, arg, res.flags, b)
 	return nil
@@ -218,6 +219,9 @@ func (f *Folder) count(m *msg, by int) {
 		f.deleted += uint32(by)
 	}
 	f.countKeywords(m.flags, by)
+	if by > 0 {
+		f.noteExcess(m)
+	}
 }
 
 // add adds a message, normally at the end, which needs no messages loaded. Only the repair of a
@@ -333,8 +337,14 @@ func (mb *Mailbox) applyCopy(r *copyRecord, res *result, b *batch) error {
 		res.gone = true
 		return nil
 	}
+	arriving := keywordTable(from.keywords.words(from.usedKeywords()))
+	for m := range from.each(uids) {
+		if len(arriving) <= MaxKeywords { // more would only slow the search
+			arriving = arriving.with(m.excess.words())
+		}
+	}
 	from.pending++ // stays loaded while the mailbox is unlocked
-	err = to.loadIfKeywordsOverflow(from.keywords.words(from.usedKeywords()))
+	err = to.loadIfKeywordsOverflow(arriving)
 	if from.pending--; err != nil {
 		return err
 	}
@@ -347,7 +357,9 @@ func (mb *Mailbox) applyCopy(r *copyRecord, res *result, b *batch) error {
 		}
 		m := from.msgs[i]
 		if to != from {
-			m.flags = m.flags&systemMask | to.addKeywords(from.keywords.words(m.flags), b)
+			words := from.keywords.keywordsOf(&m)
+			to.addKeywords(words)
+			m.flags, m.excess = to.represent(m.flags, words, b)
 		}
 		m.uid, m.mod, m.created = r.First+UID(n), r.ToModSeq, r.ToModSeq
 		to.add(&m, b)

@@ -84,9 +84,9 @@ func (f *Folder) Replace(ctx context.Context, old UID, m AppendMessage) (uidVali
 
 // preparedAppend is a message and its record, which still lacks the UID and the ModSeq.
 type preparedAppend struct {
-	record      appendRecord
-	draft       *log.Draft
-	omitsExcess bool
+	record       appendRecord
+	draft        *log.Draft
+	allowsExcess bool
 }
 
 func (p *preparedAppend) quotaBytes() int64 { return p.record.Size + int64(len(p.record.Structure)) }
@@ -103,7 +103,7 @@ func (f *Folder) prepareAppend(m AppendMessage) (preparedAppend, error) {
 	if m.Received.IsZero() {
 		m.Received = f.mb.s.opt.Now()
 	}
-	return preparedAppend{draft: m.Draft, omitsExcess: m.OmitsExcess, record: appendRecord{
+	return preparedAppend{draft: m.Draft, allowsExcess: m.AllowsExcess, record: appendRecord{
 		Version: recordVersion, Mailbox: f.mb.id, Folder: f.id,
 		System: sys, Keywords: words, Size: m.Draft.Size(), Time: m.Received.Unix(), Structure: structure,
 	}}, nil
@@ -127,12 +127,12 @@ func (f *Folder) appendPrepared(ctx context.Context, msgs []preparedAppend, old 
 		freed += m.Size
 	}
 	var words keywordTable
-	omitsExcess := !slices.ContainsFunc(msgs, func(m preparedAppend) bool { return !m.omitsExcess })
+	allowsExcess := !slices.ContainsFunc(msgs, func(m preparedAppend) bool { return !m.allowsExcess })
 	for i := range msgs {
 		if len(words) <= MaxKeywords { // more would only slow the search in words
 			words = words.with(msgs[i].record.Keywords)
 		}
-		if len(msgs[i].record.Keywords) > MaxKeywords || len(words) > MaxKeywords && !omitsExcess {
+		if len(msgs[i].record.Keywords) > MaxKeywords || len(words) > MaxKeywords && !allowsExcess {
 			return 0, nil, ErrTooMany
 		}
 		size += msgs[i].quotaBytes()
@@ -150,7 +150,7 @@ func (f *Folder) appendPrepared(ctx context.Context, msgs []preparedAppend, old 
 		f.mb.mu.Unlock()
 		return 0, nil, ErrQuota
 	}
-	if err := f.reserveKeywords(words); err != nil && !omitsExcess {
+	if err := f.reserveKeywords(words); err != nil && !allowsExcess {
 		f.mb.mu.Unlock()
 		return 0, nil, err
 	}
@@ -259,7 +259,7 @@ func (f *Folder) expunge(uids []UID, force bool, day uint32, res *result) (entri
 }
 
 // Copy atomically copies messages, with their flags and internal dates, to a folder of the same mailbox. It skips
-// messages that no longer exist and keywords for which that folder has no room.
+// messages that no longer exist.
 //
 // A copy may exceed the quota, because many mail clients delete by copying to Trash, and users must be able to empty a
 // full mailbox. Copies share their bodies on disk but count in full, so new mail is still refused until there is space.

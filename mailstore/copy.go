@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	mathbits "math/bits"
 	"slices"
 	"time"
 
@@ -42,6 +41,8 @@ type FolderState struct {
 	// Messages has four uvarints per message: the gap from the previous UID, the ModSeq, the ModSeq minus that of its
 	// creation, and the flags.
 	Messages []byte `cbor:"7,keyasint,omitempty"`
+	// Excess has the keywords of Messages that have no bit; see packExcess.
+	Excess []byte `cbor:"8,keyasint,omitempty"`
 }
 
 const deliveredSize = 4 + 16
@@ -66,7 +67,7 @@ func (mb *Mailbox) State() (*State, error) {
 		}
 		x := &st.Folders[i]
 		x.UIDNext, x.ModSeq, x.Keywords = f.uidNext, f.mod, slices.Clone(f.keywords)
-		x.Messages = packMessages(f.msgs)
+		x.Messages, x.Excess = packMessages(f.msgs), packExcess(f.msgs)
 		mb.mu.Unlock()
 	}
 	st.Folders = slices.DeleteFunc(st.Folders, func(f FolderState) bool { return f.ID == 0 })
@@ -98,7 +99,7 @@ func packMessages(msgs []msg) []byte {
 
 var errState = errors.New("the description of a mailbox makes no sense")
 
-func unpackMessages(b []byte, next UID) (ms []msg, err error) {
+func unpackMessages(b, packedExcess []byte, next UID) (ms []msg, err error) {
 	r := rowReader{b: b}
 	uid := uint64(0)
 	for len(r.b) > 0 && !r.bad {
@@ -116,7 +117,7 @@ func unpackMessages(b []byte, next UID) (ms []msg, err error) {
 	if r.bad {
 		return nil, errState
 	}
-	return ms, nil
+	return ms, unpackExcess(packedExcess, ms)
 }
 
 // Numbered returns the folder with the given FolderState.ID, or ErrNoFolder.
@@ -203,7 +204,7 @@ func (s *Store) Receive(ctx context.Context, id mesh.MailboxID, st *State) (*Inc
 	}
 	in := &Incoming{st: st, all: map[uint32][]msg{}, last: map[uint32]UID{}}
 	for _, f := range st.Folders {
-		ms, err := unpackMessages(f.Messages, f.UIDNext)
+		ms, err := unpackMessages(f.Messages, f.Excess, f.UIDNext)
 		if err != nil {
 			return nil, err
 		}
@@ -361,7 +362,7 @@ func (in *Incoming) Add(ctx context.Context, cs []Copied) error {
 			return errState // it was not missing
 		}
 		in.last[c.Folder] = c.UID
-		sys, words := in.flags(c.Folder, ms[i].flags)
+		sys, words := in.flags(c.Folder, &ms[i])
 		structure, err := c.Structure.MarshalBinary()
 		if err != nil {
 			return fmt.Errorf("structure of a copied message: %w", err)
@@ -377,13 +378,13 @@ func (in *Incoming) Add(ctx context.Context, cs []Copied) error {
 	return in.mb.write(ctx, entries, acts)
 }
 
-func (in *Incoming) flags(folder uint32, b bits) (sys bits, words []string) {
+func (in *Incoming) flags(folder uint32, m *msg) (sys bits, words []string) {
 	for i := range in.st.Folders {
 		if f := &in.st.Folders[i]; f.ID == folder {
-			words = keywordTable(f.Keywords).words(b)
+			words = keywordTable(f.Keywords).keywordsOf(m)
 		}
 	}
-	return b & systemMask, words
+	return m.flags & systemMask, words
 }
 
 // ErrIncomplete means that the copy lacks some of the source's messages.
@@ -405,11 +406,7 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 	if err != nil {
 		return err
 	}
-	type group struct {
-		mod   ModSeq
-		flags bits
-	}
-	groups := map[group][]UID{}
+	groups := map[msg][]UID{} // by mod-sequence and flags
 	there := map[UID]bool{}
 	for _, m := range in.all[x.ID] {
 		there[m.uid] = true
@@ -421,11 +418,9 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 		if !ok { // expunged at the source meanwhile
 			continue
 		}
-		sys, words := in.flags(x.ID, m.flags)
-		is := sys | f.keywords.known(words)
-		if have := &f.msgs[i]; have.mod != m.mod || have.flags != is ||
-			mathbits.OnesCount64(uint64(is)) != mathbits.OnesCount64(uint64(m.flags)) {
-			g := group{m.mod, m.flags}
+		sys, words := in.flags(x.ID, &m)
+		if have := &f.msgs[i]; have.mod != m.mod || !f.hasFlags(have, sys, words) {
+			g := msg{mod: m.mod, flags: m.flags, excess: m.excess}
 			groups[g] = append(groups[g], m.uid)
 		}
 	}
@@ -441,7 +436,7 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 			Version: recordVersion, Mailbox: in.mb.id, Folder: x.ID, ModSeq: x.ModSeq, UIDs: packUIDs(part), Force: true})})
 	}
 	for g, uids := range groups {
-		sys, words := in.flags(x.ID, g.flags)
+		sys, words := in.flags(x.ID, &g)
 		for part := range slices.Chunk(uids, perRecord) {
 			entries = append(entries, log.Entry{Kind: log.KindFlags, Meta: encode(&flagsRecord{
 				Version: recordVersion, Mailbox: in.mb.id, Folder: x.ID, ModSeq: g.mod, Op: FlagsSet, System: sys, Keywords: words,

@@ -94,7 +94,7 @@ func (f *Folder) Reinstate(ctx context.Context, m AppendMessage, damaged UID) er
 	case mb.s.IsLeaving(mb.id): // unlike commit, this admits the mailbox of a deleted user
 		err = ErrNotHome
 	case isFound:
-		r.System, r.Keywords = f.msgs[i].flags&systemMask, f.keywords.words(f.msgs[i].flags)
+		r.System, r.Keywords = f.msgs[i].flags&systemMask, f.keywords.keywordsOf(&f.msgs[i])
 	case damaged != 0:
 		err = ErrExpunged
 	}

@@ -45,7 +45,7 @@ type Place struct {
 	Use SpecialUse
 	// Folders overrides Use: each of them that exists gets a copy. If none exists, Use applies.
 	Folders []string
-	// Flags are the initial flags. Keywords for which the folder has no room are omitted.
+	// Flags are the initial flags. Keywords are accepted as with FlagChange.AllowsExcess.
 	Flags []Flag
 	// Done means that the message was already processed, so no copy is stored.
 	Done bool
@@ -224,7 +224,7 @@ func (p *Pending) finish(mb *Mailbox, f *Folder, uid UID, flags []Flag, more []*
 		}
 	}
 	if sys, words, err := splitFlags(flags); err == nil && len(flags) > 0 {
-		_ = f.reserveKeywords(words) // Apply omits those that do not fit
+		_ = f.reserveKeywords(words) // those that do not fit become excess
 		add([]log.Entry{{Kind: log.KindFlags, Meta: encode(&flagsRecord{
 			Version: recordVersion, Mailbox: mb.id, Folder: f.id, ModSeq: f.reserveMod(), Op: FlagsAdd, System: sys, Keywords: words,
 			UIDs: packUIDs([]UID{uid}),

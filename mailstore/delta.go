@@ -83,6 +83,8 @@ type FolderDelta struct {
 	// HasAllExpunges reports, along with ListsAll, that Expunged is complete too. A message that is in neither list is then one that
 	// the source does not know.
 	HasAllExpunges bool `cbor:"8,keyasint,omitempty"`
+	// Excess belongs to Changed, in the format of FolderState.Excess.
+	Excess []byte `cbor:"9,keyasint,omitempty"`
 }
 
 // DeltaMessage describes a message that a replica may lack.
@@ -182,7 +184,7 @@ func (d *Delta) addEvents(events []Event) {
 
 func describeMessage(folder uint32, m *msg, keywords keywordTable) DeltaMessage {
 	return DeltaMessage{Folder: folder, UID: m.uid, ModSeq: m.mod, Created: m.created, System: uint8(m.flags & systemMask),
-		Keywords: keywords.words(m.flags), Size: m.size, Received: m.received, ref: m.ref()}
+		Keywords: keywords.keywordsOf(m), Size: m.size, Received: m.received, ref: m.ref()}
 }
 
 // snapshot describes the folders at one instant. It loads the folders that it needs, and starts again
@@ -344,7 +346,7 @@ func (f *Folder) changesSince(from FolderPosition, listsAll bool) FolderDelta {
 		}
 	}
 	if len(changed) > 0 {
-		x.Changed, x.Keywords = packMessages(changed), slices.Clone(f.keywords)
+		x.Changed, x.Excess, x.Keywords = packMessages(changed), packExcess(changed), slices.Clone(f.keywords)
 	}
 	return x
 }

@@ -33,7 +33,8 @@ type Folder struct {
 	deleted       uint32
 	size          int64
 	keywords      keywordTable
-	touchedAt     uint64 // sequence number of the last record that changed it
+	excessNames   keywordTable // the latest keywords that messages have had as excess
+	touchedAt     uint64       // sequence number of the last record that changed it
 
 	// Reservations are ahead of the state while records are pending.
 	nextUID          UID
@@ -79,12 +80,20 @@ func (f *Folder) status() Status {
 
 func (f *Folder) info(m *msg) Info {
 	return Info{
-		UID: m.uid, ModSeq: m.mod, Flags: f.flags(m.flags), Size: m.size, Received: time.Unix(m.received, 0).UTC(),
+		UID: m.uid, ModSeq: m.mod, Flags: f.flags(m), Size: m.size, Received: time.Unix(m.received, 0).UTC(),
 		Record: m.seq, RecordCRC: m.crc,
 	}
 }
 
-func (f *Folder) flags(b bits) []Flag {
+func (f *Folder) flags(m *msg) []Flag {
+	flags := f.flagsOfBits(m.flags)
+	for _, w := range m.excess.words() {
+		flags = append(slices.Clip(flags), Flag(w))
+	}
+	return flags
+}
+
+func (f *Folder) flagsOfBits(b bits) []Flag {
 	if b == 0 {
 		return nil
 	}

@@ -13,8 +13,9 @@ func (s *Store) OnKeywords(f func(m mesh.MailboxID, keywords []string)) {
 	s.onKeywords = append(s.onKeywords, f)
 }
 
-// OnOmittedKeyword sets the function that is called for each keyword that a message loses because a folder has no room for it.
-// keyword is "" if its name is no longer known. A replay of the log does not call it. The rules of OnKeywords apply.
+// OnOmittedKeyword sets the function that is called for each keyword that a message does not get because it has MaxKeywords.
+// keyword is "" if a recovered message's is no longer known. A replay of the log does not call it.
+// The rules of OnKeywords apply.
 func (s *Store) OnOmittedKeyword(f func(m mesh.MailboxID, folder string, use SpecialUse, keyword string)) {
 	s.onOmitted = f
 }
@@ -27,11 +28,11 @@ func (f *Folder) reportOmitted(keyword string) {
 }
 
 // Keywords returns all keywords that messages in the folder have, and possibly some that they no
-// longer have. It loads no messages.
+// longer have. Of those beyond MaxKeywords, it knows the latest 256. It loads no messages.
 func (f *Folder) Keywords() []string {
 	f.mb.mu.Lock()
 	defer f.mb.mu.Unlock()
-	return slices.Clone(f.keywords)
+	return slices.Clone(f.keywords.with(f.excessNames))
 }
 
 // countKeywords adds a message's keywords to keywordUses, or subtracts them.
@@ -82,22 +83,10 @@ func (f *Folder) lockForKeywords(words []string) error {
 	return f.lockLoaded()
 }
 
-// CheckKeywords returns ErrTooMany if the folder has no room for the keywords at present.
-func (f *Folder) CheckKeywords(words []string) error {
-	if err := f.lockForKeywords(words); err != nil {
-		return err
-	}
-	defer f.mb.mu.Unlock()
-
-	if f.loaded && len(keywordTable(f.keywords.words(f.usedKeywords())).with(words)) > MaxKeywords {
-		return ErrTooMany
-	}
-	return nil
-}
-
 // reserveKeywords checks that the words fit together with the keywords that are in use or that pending records may set.
-// If the folder is not loaded, Apply omits the words that do not fit. mb.mu is held.
+// A word that is in the folder as excess always fits. Nothing is checked if the folder is not loaded. mb.mu is held.
 func (f *Folder) reserveKeywords(words []string) error {
+	words = f.excessNames.without(words)
 	if f.pending == 0 {
 		f.reservedKeywords = nil
 	}
@@ -110,8 +99,8 @@ func (f *Folder) reserveKeywords(words []string) error {
 }
 
 // addKeywords returns the bits of the words and adds new ones to the table. In a full table, a new
-// keyword replaces one that no message has; if there is none, it is left out and reported. Only Apply calls it.
-func (f *Folder) addKeywords(words []string, b *batch) bits {
+// keyword replaces one that no message has; if there is none, it gets no bit; see represent. Only Apply calls it.
+func (f *Folder) addKeywords(words []string) bits {
 	if len(words) == 0 {
 		return 0
 	}
@@ -129,9 +118,6 @@ func (f *Folder) addKeywords(words []string, b *batch) bits {
 		} else if i = mathbits.TrailingZeros64(^uint64((f.usedKeywords() | result) >> systemBits)); i < MaxKeywords {
 			f.keywords[i], f.sets = w, nil
 		} else {
-			if b.isLive {
-				f.reportOmitted(w)
-			}
 			continue
 		}
 		result |= 1 << (systemBits + i)

@@ -105,7 +105,7 @@ func TestRecoveredMessageHasItsKeywords(t *testing.T) {
 	}
 }
 
-func TestEveryWriteReportsTheKeywordsThatItOmits(t *testing.T) {
+func TestMessagesKeepTheirKeywordsInAFullFolder(t *testing.T) {
 	flags := []mailstore.Flag{"tag1", "new"}
 	inSent := func(w *world) []mailstore.UID {
 		uid, err := w.appendMessage("Sent", time.Time{}, flags...)
@@ -131,7 +131,7 @@ func TestEveryWriteReportsTheKeywordsThatItOmits(t *testing.T) {
 			return err
 		},
 		"append": func(w *world) error {
-			m := mailstore.AppendMessage{Draft: w.draft(text("x")), Structure: structure(text("x")), Flags: flags, OmitsExcess: true}
+			m := mailstore.AppendMessage{Draft: w.draft(text("x")), Structure: structure(text("x")), Flags: flags, AllowsExcess: true}
 			_, _, err := w.folder(1, "INBOX").Append(t.Context(), []mailstore.AppendMessage{m})
 			return err
 		},
@@ -143,9 +143,10 @@ func TestEveryWriteReportsTheKeywordsThatItOmits(t *testing.T) {
 	} {
 		w := newWorld(t, mailstore.Options{KeepDeleted: 2, Now: time.Now})
 		omitted := make(chan string, 10)
-		w.s.OnOmittedKeyword(func(_ mesh.MailboxID, folder string, _ mailstore.SpecialUse, keyword string) {
+		report := func(_ mesh.MailboxID, folder string, _ mailstore.SpecialUse, keyword string) {
 			omitted <- folder + ":" + keyword
-		})
+		}
+		w.s.OnOmittedKeyword(report)
 		w.create(1)
 		_, err := w.appendMessage("INBOX", time.Time{}, numberedKeywords(mailstore.MaxKeywords)...)
 		w.check(err)
@@ -153,9 +154,12 @@ func TestEveryWriteReportsTheKeywordsThatItOmits(t *testing.T) {
 
 		_, infos, err := w.folder(1, "INBOX").List()
 		w.check(err)
-		if len(infos) != 2 || fmt.Sprint(infos[1].Flags) != "[tag1]" || len(omitted) != 1 || <-omitted != "INBOX:new" {
+		if len(infos) != 2 || !slices.Equal(infos[1].Flags, flags) || len(omitted) != 0 {
 			t.Fatalf("%s: got %v and %d reports", name, infos[1:], len(omitted))
 		}
+
+		w.sameAfterReplay(1)
+		w.s.OnOmittedKeyword(report)
 
 		if name == "copy" {
 			continue // a message is not recoverable while its original exists
@@ -164,5 +168,50 @@ func TestEveryWriteReportsTheKeywordsThatItOmits(t *testing.T) {
 		if len(omitted) != 1 || <-omitted != "INBOX:" {
 			t.Errorf("%s: a recovery from a full folder reports no unknown keyword", name)
 		}
+	}
+}
+
+func TestKeywordBeyondTheFolderLimitIsAnOrdinaryOne(t *testing.T) {
+	w, other := newWorld(t, mailstore.Options{}), newWorld(t, mailstore.Options{})
+	w.create(1)
+	full, err := w.appendMessage("Trash", time.Time{}, numberedKeywords(mailstore.MaxKeywords)...)
+	w.check(err)
+	uid, err := w.appendMessage("INBOX", time.Time{}, "VIP", "Work")
+	w.check(err)
+	moved, err := w.folder(1, "INBOX").Move(t.Context(), []mailstore.UID{uid}, "Trash")
+	w.check(err)
+
+	for _, step := range []struct {
+		op    mailstore.FlagOp
+		flags []mailstore.Flag
+		want  string
+	}{
+		{mailstore.FlagsAdd, []mailstore.Flag{mailstore.Seen, "vip"}, `[\Seen VIP Work]`},
+		{mailstore.FlagsRemove, []mailstore.Flag{"vip"}, `[\Seen Work]`},
+		{mailstore.FlagsSet, []mailstore.Flag{"tag1", "VIP"}, "[tag1 VIP]"},
+	} {
+		_, _, err := w.folder(1, "Trash").SetFlags(t.Context(), moved.Dest, step.op, step.flags, 0)
+		w.check(err)
+		w.crash(false)
+		w.copyTo(other, 1, true)
+
+		for _, x := range []*world{w, other} {
+			infos, err := x.folder(1, "Trash").Infos(moved.Dest)
+			if err != nil || fmt.Sprint(infos[0].Flags) != step.want || !slices.Contains(x.folder(1, "Trash").Keywords(), "Work") {
+				t.Fatalf("after %v: got %v, %v", step, infos, err)
+			}
+		}
+	}
+
+	_, _, err = w.folder(1, "Trash").SetFlags(t.Context(), []mailstore.UID{full}, mailstore.FlagsAdd, []mailstore.Flag{"VIP"}, 0)
+	if !errors.Is(err, mailstore.ErrTooMany) {
+		t.Errorf("a keyword beyond the limit of a message: %v", err)
+	}
+
+	back, err := w.folder(1, "Trash").Move(t.Context(), moved.Dest, "INBOX")
+	w.check(err)
+	infos, err := w.folder(1, "INBOX").Infos(back.Dest)
+	if err != nil || fmt.Sprint(infos[0].Flags) != "[VIP tag1]" {
+		t.Errorf("back in the inbox: got %v, %v", infos, err)
 	}
 }

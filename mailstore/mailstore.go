@@ -117,8 +117,8 @@ type AppendMessage struct {
 	Structure *mime.Structure
 	Flags     []Flag
 	Received  time.Time // zero: now
-	// OmitsExcess is as in FlagChange. A message that alone has more than MaxKeywords is still refused.
-	OmitsExcess bool
+	// AllowsExcess is as in FlagChange. A message that alone has more than MaxKeywords is still refused.
+	AllowsExcess bool
 }
 
 // FlagOp says how SetFlags combines the given flags with the existing ones.
@@ -141,7 +141,7 @@ type CopyResult struct {
 // Limits of a mailbox.
 const (
 	MaxFolders         = 2000      // of a mailbox
-	MaxKeywords        = 59        // in use in a folder at one time
+	MaxKeywords        = 59        // of a message, and that users can set in a folder; messages bring theirs along
 	MaxKeyword         = 128       // bytes
 	MaxName            = 1000      // bytes of a folder's name
 	MaxLevels          = 50        // of a folder's name

@@ -25,8 +25,8 @@ type RefileStep struct {
 
 // Refile applies the steps of each message in one atomic change, and reports for which messages it did. It skips a message
 // if any of its copies has changed or a folder is gone, and overtakes no change that a session has begun. Every copy in a step
-// gets a new mod-sequence, even if its flags stay the same. Refile removes no message, ignores the quota, and omits keywords
-// for which a folder has no room. A copy may have only one step without IsCopy, and one with IsCopy for each other folder.
+// gets a new mod-sequence, even if its flags stay the same. Refile removes no message, and ignores the quota and the
+// folders' limit of keywords. A copy may have only one step without IsCopy, and one with IsCopy for each other folder.
 func (mb *Mailbox) Refile(ctx context.Context, messages [][]RefileStep) (isApplied []bool, err error) {
 	steps := slices.Concat(messages...)
 	isLoaded := map[*Folder]bool{}
@@ -142,7 +142,7 @@ func (mb *Mailbox) refileRecords(steps []RefileStep) (entries []log.Entry, effec
 		}
 
 		system, keywords, _ := splitFlags(groups[k][0].Flags) // Refile has checked them
-		_ = k.to.reserveKeywords(keywords)                    // Apply omits those that do not fit
+		_ = k.to.reserveKeywords(keywords)                    // those that do not fit become excess
 		for part := range slices.Chunk(uids, perRecord) {
 			r := flagsRecord{Version: recordVersion, Mailbox: mb.id, Folder: k.to.id, ModSeq: k.to.reserveMod(), Op: FlagsSet,
 				System: system, Keywords: keywords, UIDs: packUIDs(part), Exact: true}

@@ -74,13 +74,14 @@ type claimKey struct {
 	mailbox mesh.MailboxID
 }
 
-// msg is one message of a folder in memory: 80 bytes.
+// msg is one message of a folder in memory: 88 bytes.
 type msg struct {
 	uid      UID
 	crc      uint32
 	mod      ModSeq
 	created  ModSeq // the ModSeq of its arrival
 	flags    bits
+	excess   excess
 	size     int64
 	received int64 // Unix seconds
 	segment  uint64
@@ -110,8 +111,11 @@ func (m *msg) appendRow(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(m.offset))
 	b = binary.AppendUvarint(b, m.seq)
 	b = binary.LittleEndian.AppendUint32(b, m.crc)
-	if m.source != 0 {
+	if m.source != 0 || !m.excess.isEmpty() {
 		b = binary.AppendUvarint(b, m.seq-m.source)
+	}
+	if !m.excess.isEmpty() {
+		b = appendStrings(b, m.excess.words())
 	}
 	return b
 }
@@ -136,6 +140,10 @@ func (m *msg) parse(uid UID, row []byte) error {
 	m.source = 0
 	if len(r.b) > 0 {
 		m.source = m.seq - r.uint()
+	}
+	m.excess = excess{}
+	if len(r.b) > 0 {
+		m.excess = newExcess(r.strings())
 	}
 	if r.bad {
 		return fmt.Errorf("message row: %w", errRow)
@@ -192,6 +200,24 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
+// strings reads what appendStrings wrote. More than maxExcessNames, the longest list in a row, are an error.
+func (r *rowReader) strings() (list []string) {
+	n := r.uint()
+	r.bad = r.bad || n > maxExcessNames
+	for ; n > 0 && !r.bad; n-- {
+		list = append(list, r.string())
+	}
+	return list
+}
+
+func appendStrings(b []byte, list []string) []byte {
+	b = binary.AppendUvarint(b, uint64(len(list)))
+	for _, s := range list {
+		b = appendString(b, s)
+	}
+	return b
+}
+
 // row encodes the folder without its messages.
 func (f *Folder) row() []byte {
 	b := make([]byte, 0, 96)
@@ -205,9 +231,9 @@ func (f *Folder) row() []byte {
 	b = binary.AppendUvarint(b, uint64(f.unseen))
 	b = binary.AppendUvarint(b, uint64(f.deleted))
 	b = binary.AppendUvarint(b, uint64(f.size))
-	b = binary.AppendUvarint(b, uint64(len(f.keywords)))
-	for _, k := range f.keywords {
-		b = appendString(b, k)
+	b = appendStrings(b, f.keywords)
+	if len(f.excessNames) > 0 {
+		b = appendStrings(b, f.excessNames)
 	}
 	return b
 }
@@ -224,8 +250,9 @@ func (f *Folder) parse(row []byte) error {
 	f.unseen = uint32(r.uint())
 	f.deleted = uint32(r.uint())
 	f.size = int64(r.uint())
-	for n := r.uint(); n > 0 && !r.bad; n-- {
-		f.keywords = append(f.keywords, r.string())
+	f.keywords = r.strings()
+	if len(r.b) > 0 {
+		f.excessNames = r.strings()
 	}
 	f.nextUID, f.nextMod = f.uidNext, f.mod+1
 	if r.bad || len(f.keywords) > MaxKeywords {

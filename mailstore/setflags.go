@@ -17,8 +17,9 @@ type FlagChange struct {
 	// UnchangedSince, unless it is 0, excludes messages with a larger ModSeq (RFC 7162 section 3.1.3).
 	UnchangedSince ModSeq
 	WantsInfos     bool // see FlagResult.Infos
-	// OmitsExcess leaves out the keywords that do not fit, instead of returning ErrTooMany; see Store.OnOmittedKeyword.
-	OmitsExcess bool
+	// AllowsExcess accepts keywords beyond the folder's MaxKeywords, instead of returning ErrTooMany. A message still gets no more
+	// than MaxKeywords; see Store.OnOmittedKeyword.
+	AllowsExcess bool
 }
 
 // FlagResult is the outcome of ChangeFlags.
@@ -87,7 +88,13 @@ func (f *Folder) changeFlags(ctx context.Context, c FlagChange, out *flagOutcome
 	for m := range f.each(uids) {
 		existing = append(existing, m.uid)
 		isExcluded := c.UnchangedSince > 0 && m.mod > c.UnchangedSince
-		isNoOp = isNoOp && (isExcluded || !hasNewKeyword && c.Op.combine(m.flags, arg) == m.flags)
+		isNoOp = isNoOp && (isExcluded || !hasNewKeyword && m.excess.isEmpty() && c.Op.combine(m.flags, arg) == m.flags)
+
+		mayOverflow := !c.AllowsExcess && (len(f.excessNames) > 0 || !m.excess.isEmpty())
+		if mayOverflow && len(c.Op.combineWords(f.keywords.keywordsOf(m), words)) > MaxKeywords {
+			f.mb.mu.Unlock()
+			return ErrTooMany
+		}
 	}
 	if out.wantsInfos && len(existing) > 0 {
 		out.Infos = make([]Info, 0, len(existing))
@@ -98,7 +105,7 @@ func (f *Folder) changeFlags(ctx context.Context, c FlagChange, out *flagOutcome
 		return nil
 	}
 	if c.Op != FlagsRemove {
-		if err := f.reserveKeywords(words); err != nil && !c.OmitsExcess {
+		if err := f.reserveKeywords(words); err != nil && !c.AllowsExcess {
 			f.mb.mu.Unlock()
 			return err
 		}
@@ -149,18 +156,24 @@ func (f *Folder) applyFlags(r *flagsRecord, uids []UID, arg bits, out *flagOutco
 		out = &flagOutcome{seen: maxModSeq}
 	}
 	rows := messageRows{folder: f, batch: b, expected: len(uids)}
+	lacksBits := len(f.keywords.without(r.Keywords)) > 0 && r.Op != FlagsRemove
 	for m := range f.each(uids) {
 		out.Found++
 		if r.UnchangedSince > 0 && m.mod > r.UnchangedSince {
 			out.Modified = append(out.Modified, m.uid)
 			continue
 		}
-		if flags := r.Op.combine(m.flags, arg); (flags != m.flags || r.Exact) && b != nil {
+
+		flags, extra := r.Op.combine(m.flags, arg), m.excess
+		if b != nil && (lacksBits || !extra.isEmpty()) {
+			flags, extra = f.represent(flags, r.Op.combineWords(f.keywords.keywordsOf(m), r.Keywords), b)
+		}
+		if (flags != m.flags || extra != m.excess || r.Exact) && b != nil {
 			if m.mod > out.seen {
 				out.Overtaken = append(out.Overtaken, m.uid)
 			}
 			f.count(m, -1)
-			m.flags, m.mod = flags, r.ModSeq
+			m.flags, m.excess, m.mod = flags, extra, r.ModSeq
 			f.count(m, 1)
 			f.note(m)
 			rows.put(m)

@@ -133,7 +133,7 @@ func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 		out = append(out, DeletedMessage{Key: string(k[18:]), Day: time.Unix(int64(deletedDay(k))*24*3600, 0).UTC(),
 			Folder: names[binary.BigEndian.Uint32(k[22:])],
 			Info:   Info{UID: m.uid, Size: m.size, Received: time.Unix(m.received, 0).UTC()}, flags: m.flags, mod: m.mod, ref: m.ref(), mb: mb,
-			keywords: tables[binary.BigEndian.Uint32(k[22:])].words(m.flags)})
+			keywords: tables[binary.BigEndian.Uint32(k[22:])].keywordsOf(&m)})
 		return bad == nil
 	})
 	if err = errors.Join(err, bad); err != nil {
@@ -212,7 +212,7 @@ func (f *Folder) restoreKeywords(ctx context.Context, uids []UID, keys []string,
 			f.mb.mu.Unlock()
 			continue
 		}
-		change := FlagChange{UIDs: owners[keyword], Op: FlagsAdd, Flags: []Flag{Flag(keyword)}, OmitsExcess: true}
+		change := FlagChange{UIDs: owners[keyword], Op: FlagsAdd, Flags: []Flag{Flag(keyword)}, AllowsExcess: true}
 		f.ChangeFlags(ctx, change, maxModSeq) // a failure must not end the recovery
 	}
 }

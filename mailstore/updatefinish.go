@@ -78,7 +78,7 @@ func (u *Update) updateFolder(x *FolderDelta) error {
 	if err != nil || len(x.Changed) == 0 && len(x.Expunged) == 0 && !x.ListsAll {
 		return err
 	}
-	changed, err := unpackMessages(x.Changed, x.UIDNext)
+	changed, err := unpackMessages(x.Changed, x.Excess, x.UIDNext)
 	if err != nil {
 		return err
 	}
@@ -127,12 +127,8 @@ func (u *Update) updateFolder(x *FolderDelta) error {
 
 // updateFlags writes one record for each combination of flags and mod-sequence that differs. mb.mu is held.
 func (u *Update) updateFlags(f *Folder, x *FolderDelta, changed []msg, since ModSeq) error {
-	type state struct {
-		mod   ModSeq
-		flags bits
-	}
-	var order []state
-	groups := map[state][]UID{}
+	var order []msg
+	groups := map[msg][]UID{}
 	for _, m := range changed {
 		if m.mod > x.ModSeq {
 			return errState
@@ -141,12 +137,11 @@ func (u *Update) updateFlags(f *Folder, x *FolderDelta, changed []msg, since Mod
 		if !ok {
 			continue // it was unreadable at the source
 		}
-		words := keywordTable(x.Keywords).words(m.flags)
-		if have := &f.msgs[i]; have.mod == m.mod && have.flags == m.flags&systemMask|f.keywords.known(words) &&
-			len(f.keywords.words(have.flags)) == len(words) {
+		words := keywordTable(x.Keywords).keywordsOf(&m)
+		if have := &f.msgs[i]; have.mod == m.mod && f.hasFlags(have, m.flags, words) {
 			continue
 		}
-		key := state{m.mod, m.flags}
+		key := msg{mod: m.mod, flags: m.flags, excess: m.excess}
 		if groups[key] == nil {
 			order = append(order, key)
 		}
@@ -156,7 +151,7 @@ func (u *Update) updateFlags(f *Folder, x *FolderDelta, changed []msg, since Mod
 		}
 	}
 	for _, key := range order {
-		u.setFlags(x.ID, groups[key], key.mod, key.flags, keywordTable(x.Keywords).words(key.flags))
+		u.setFlags(x.ID, groups[key], key.mod, key.flags, keywordTable(x.Keywords).keywordsOf(&key))
 	}
 	return nil
 }

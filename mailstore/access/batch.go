@@ -15,8 +15,8 @@ type Batch struct {
 	err      error // of the first Add that failed
 	// divertsMarks gives each message the effects of Mailbox.Add instead.
 	divertsMarks bool
-	// OmitsExcess is passed on as mailstore.AppendMessage.OmitsExcess.
-	OmitsExcess bool
+	// AllowsExcess is passed on as mailstore.AppendMessage.AllowsExcess.
+	AllowsExcess bool
 }
 
 // NewBatch returns an empty batch for an open folder.
@@ -67,7 +67,7 @@ func (b *Batch) add(ctx context.Context, n NewMessage) error {
 		b.mailbox.divertNewMarks(ctx, &m)
 	}
 	if err == nil {
-		m.OmitsExcess = b.OmitsExcess
+		m.AllowsExcess = b.AllowsExcess
 		err = b.messages.Add(m)
 	}
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/labels"
@@ -103,33 +102,6 @@ func keywordsOf(f *mailstore.Folder, err error) (keywords []mailstore.Flag) {
 		keywords = append(keywords, mailstore.Flag(keyword))
 	}
 	return keywords
-}
-
-// checkRoomForLabels returns mailstore.ErrTooMany if a move would remove labels from messages. It allows the moves that must never
-// fail: deleting, marking as junk, and the return of snoozed mail to the inbox.
-func (m *Mailbox) checkRoomForLabels(from *mailstore.Folder, uids []mailstore.UID, to string) error {
-	dest, err := m.Box.Folder(to)
-	if err != nil {
-		return err
-	}
-	isAlwaysAllowed := strings.EqualFold(to, inbox) || dest.Use() == mailstore.Trash || dest.Use() == mailstore.Junk
-	if isAlwaysAllowed || len(from.Keywords())+len(dest.Keywords()) <= mailstore.MaxKeywords {
-		return nil
-	}
-
-	infos, err := from.Infos(uids)
-	if err != nil {
-		return err
-	}
-	var keywords []string
-	for _, info := range infos {
-		for _, flag := range info.Flags {
-			if !slices.Contains(keywords, string(flag)) && labels.IsUsable(flag) {
-				keywords = append(keywords, string(flag))
-			}
-		}
-	}
-	return dest.CheckKeywords(keywords)
 }
 
 // ChangeLabel creates, changes or deletes a label. See Mail.ChangeLabel.

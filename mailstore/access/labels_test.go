@@ -69,21 +69,30 @@ func TestEditedDraftKeepsItsLabels(t *testing.T) {
 	m.wantFlags(second, mailstore.Seen, mailstore.Draft, "VIP")
 }
 
-func TestMoveThatWouldRemoveALabelIsRefused(t *testing.T) {
-	m := newMarkedMailbox(t)
+func TestMoveKeepsLabelsInAFullFolder(t *testing.T) {
+	m, other := newMarkedMailbox(t), newMarkedMailbox(t)
 	var keywords []mailstore.Flag
 	for i := range mailstore.MaxKeywords {
 		keywords = append(keywords, mailstore.Flag(fmt.Sprint("k", i)))
 	}
-	addMessage(t, m, `\Archive`, simple("full"), testDate, keywords...)
-	addMessage(t, m, `\Trash`, simple("full"), testDate, keywords...)
-	fitting := addMessage(t, m, inbox, simple("a"), testDate, "k1", "NonJunk").ID
-	other := addMessage(t, m, inbox, simple("b"), testDate, "VIP").ID
+	addMessage(t, other, inbox, simple("full"), testDate, keywords...)
+	id := addMessage(t, m, inbox, simple("a"), testDate, "k1", "VIP").ID
 
-	valueOf(m.Move(t.Context(), []ID{fitting}, `\Archive`))
-	if _, err := m.Move(t.Context(), []ID{other}, `\Archive`); !errors.Is(err, mailstore.ErrTooMany) {
-		t.Errorf("got %v", err)
+	for _, folder := range []string{"Archive", "Trash", "Junk"} {
+		addMessage(t, m, folder, simple("full"), testDate, keywords...)
+		id = moveMessage(t, m, id, folder)
+		m.wantFlags(id, "k1", "VIP")
+
+		found := valueOf(m.SearchIDs(t.Context(), folder, Query{WithFlags: []mailstore.Flag{"vip"}}, 10))
+		if len(found) != 1 || found[0].ID != id {
+			t.Errorf("a search of %s for the label finds %v", folder, found)
+		}
 	}
-	m.wantFlags(other, "VIP")
-	valueOf(m.Move(t.Context(), []ID{other}, `\Trash`))
+	other.wantFlags(valueOf(CopyBetween(t.Context(), m, other, []ID{id}, inbox))[0], "k1", "VIP")
+
+	other.s.d.LabelRows = other.rows
+	valueOf(other.ChangeLabel(t.Context(), "", labels.Label{Keyword: "VIP", IsDeleted: true}))
+	if found := valueOf(other.SearchIDs(t.Context(), inbox, Query{WithFlags: []mailstore.Flag{"VIP"}}, 10)); len(found) > 0 {
+		t.Errorf("a deleted label stays on %v", found)
+	}
 }

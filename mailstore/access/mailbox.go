@@ -299,10 +299,6 @@ const maxJunkReports = 50
 
 // MoveFrom moves messages from an open folder, for callers that work with UIDs.
 func (m *Mailbox) MoveFrom(ctx context.Context, f *mailstore.Folder, uids []mailstore.UID, to string) (mailstore.CopyResult, error) {
-	if err := m.checkRoomForLabels(f, uids, to); err != nil {
-		return mailstore.CopyResult{}, err
-	}
-
 	r, err := f.Move(ctx, uids, to)
 	if err != nil || m.s.d.OnJunkMove == nil {
 		return r, err
@@ -340,7 +336,7 @@ func (m *Mailbox) Add(ctx context.Context, name string, n NewMessage) (ID, error
 	}
 	return m.store(ctx, n, func(a mailstore.AppendMessage) (uint32, mailstore.UID, error) {
 		m.divertNewMarks(ctx, &a)
-		a.OmitsExcess = true
+		a.AllowsExcess = true
 		return appendOne(ctx, f.Folder, a)
 	})
 }

@@ -78,7 +78,7 @@ func (s *session) newBatch(x *Shared, inner, name string) (batch, error) {
 		return nil, err
 	}
 	b := s.mb.NewBatch(f)
-	b.OmitsExcess = true // setting the flags is only a SHOULD, and a client would leave a refused message behind
+	b.AllowsExcess = true // a client moves mail between accounts this way, and would leave a refused message behind
 	return b, nil
 }
 

@@ -17,13 +17,13 @@ func numberedKeywords(count int) string {
 	return "(" + strings.Join(keywords, " ") + ")"
 }
 
-func TestAppendLeavesOutTheKeywordsThatDoNotFit(t *testing.T) {
+func TestAppendKeepsItsKeywordsInAFullFolder(t *testing.T) {
 	eachKindOfFolder(t, func(t *testing.T, c, other *client, name string, _ uint32) {
 		other.ok("STORE 1 +FLAGS " + numberedKeywords(mailstore.MaxKeywords-1))
 		c.ok("APPEND " + name + ` (\Seen k00 last extra)` + literalOf(simple))
 		c.ok("APPEND " + name + " " + numberedKeywords(mailstore.MaxKeywords) + literalOf(simple) + " (more k01)" + literalOf(simple))
 		c.has("SELECT "+name, "* 7 EXISTS")
 		c.has("SELECT "+name, ` \*)] Permanent`) // Thunderbird needs it even to remove a tag
-		c.exactly("FETCH 5,7 FLAGS", `* 5 FETCH (FLAGS (\Seen k00 last))`, "* 7 FETCH (FLAGS (k01))", "OK")
+		c.exactly("FETCH 5,7 FLAGS", `* 5 FETCH (FLAGS (\Seen k00 last extra))`, "* 7 FETCH (FLAGS (k01 more))", "OK")
 	})
 }

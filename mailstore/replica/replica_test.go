@@ -397,3 +397,30 @@ func TestARoundIsDatedFromItsDescription(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicaHasTheKeywordsOfAMessageInAFullFolder(t *testing.T) {
+	p := newPair(t)
+	var used []mailstore.Flag
+	for i := range mailstore.MaxKeywords {
+		used = append(used, mailstore.Flag(fmt.Sprint("k", i)))
+	}
+	for name, flags := range map[string][]mailstore.Flag{"Trash": used, "INBOX": {"VIP", "Work"}} {
+		draft, structure := newDraft(t, p.home, p.nextText(100))
+		_, _, err := folderOf(t, p.box, name).Append(t.Context(), []mailstore.AppendMessage{{Draft: draft, Structure: structure, Flags: flags}})
+		must(t, err)
+	}
+	moved, err := folderOf(t, p.box, "INBOX").Move(t.Context(), uidsUpTo(1), "Trash")
+	must(t, err)
+	p.catchUp()
+	p.checkEqual()
+
+	infos, _, err := folderOf(t, p.box, "Trash").SetFlags(t.Context(), moved.Dest, mailstore.FlagsRemove, []mailstore.Flag{"VIP"}, 0)
+	if err != nil || fmt.Sprint(infos[0].Flags) != "[Work]" {
+		t.Fatalf("got %v, %v", infos, err)
+	}
+	p.catchUp()
+	p.checkEqual()
+	if n := p.verify(); n != 0 {
+		t.Errorf("a current replica needed %d repairs", n)
+	}
+}

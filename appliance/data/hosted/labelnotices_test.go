@@ -44,35 +44,35 @@ func TestOneNoticeNamesTheLabelsThatDidNotFit(t *testing.T) {
 		for i := range mailstore.MaxKeywords {
 			used = append(used, mailstore.Flag(fmt.Sprint("k", i)))
 		}
-		add("Trash", used...)
-		add("INBOX", "k1", "Big=20deal", "$Forwarded")
-		inbox := add("INBOX", "$label1")
-		copyEach := func(wantNotices int) {
+		trash := add("Trash", used...)
+		label := func(flags ...mailstore.Flag) {
 			t.Helper()
-			for _, uid := range []mailstore.UID{1, 2} {
-				_, err := inbox.Copy(t.Context(), []mailstore.UID{uid}, "Trash")
-				check(err)
-				time.Sleep(time.Second)
-			}
+			change := mailstore.FlagChange{UIDs: []mailstore.UID{1}, Op: mailstore.FlagsAdd, Flags: flags, AllowsExcess: true}
+			_, err := trash.ChangeFlags(t.Context(), change, 0)
+			check(err)
+			time.Sleep(time.Second)
+		}
+		labelTwice := func(wantNotices int) {
+			t.Helper()
+			label("k1", "Big=20deal", "$Forwarded")
+			label("$label1")
 			time.Sleep(time.Minute)
 			if len(o.Sent()) != wantNotices {
 				t.Fatalf("want %d notices: %q", wantNotices, o.Sent())
 			}
 		}
 
-		copyEach(1)
+		labelTwice(1)
 		notice := o.Sent()[0]
 		if notice.To != anna.Address || !strings.Contains(notice.Text, "\n\n- Trash: $Forwarded\n- Trash: Big deal\n- Trash: Important\n\n") {
 			t.Errorf("got %q", notice)
 		}
-		copyEach(1)
+		labelTwice(1)
 		time.Sleep(noticeInterval)
-		copyEach(2)
+		labelTwice(2)
 
 		time.Sleep(noticeInterval)
-		_, err = inbox.Copy(t.Context(), []mailstore.UID{2}, "Trash")
-		check(err)
-		time.Sleep(time.Second)
+		label("$label1")
 		o.Stop()
 		if len(o.Sent()) != 3 {
 			t.Errorf("a stop loses the notice that is due: %q", o.Sent())

@@ -191,7 +191,7 @@ func (cs *copySources) restore(ctx context.Context, box *mailstore.Mailbox, want
 
 	c.folder = to
 	cs.restored = append(cs.restored, c)
-	change := mailstore.FlagChange{UIDs: []mailstore.UID{c.info.UID}, Op: mailstore.FlagsSet, Flags: want.Flags, OmitsExcess: true}
+	change := mailstore.FlagChange{UIDs: []mailstore.UID{c.info.UID}, Op: mailstore.FlagsSet, Flags: want.Flags, AllowsExcess: true}
 	_, err = to.ChangeFlags(ctx, change, 0)
 	return &c, err
 }

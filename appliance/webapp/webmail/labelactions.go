@@ -66,7 +66,7 @@ func applyLabel(v *request, result *actionResult, action string, sel *selection)
 	return explainLabelLimit(v, changeFlag(v.Context(), v.Mail, result, sel.messages, op, l.Keyword))
 }
 
-// explainLabelLimit names the limit in the error of labeling or moving messages.
+// explainLabelLimit names the limit in the error of labeling messages.
 func explainLabelLimit(v *request, err error) error {
 	if !errors.Is(err, mailstore.ErrTooMany) {
 		return err

@@ -129,7 +129,7 @@ func applyMove(v *request, result *actionResult, action string, sel *selection) 
 	if a.to == "" && action != "notjunk" && hasOneDestination {
 		result.Message = v.Lang.Count(result.N, "%d message moved to “%s”|%d messages moved to “%s”", title(to))
 	}
-	return explainLabelLimit(v, err)
+	return err
 }
 
 // move moves messages to a folder and describes the action in result.
