@@ -172,13 +172,8 @@ func (s *Server) move(me Principal, t *resource, w http.ResponseWriter, r *http.
 	case d.obj != nil && r.Header.Get("Overwrite") == "F":
 		return refuse(http.StatusPreconditionFailed, "")
 	}
-	// The object is written first and then deleted. Attendees are not notified, because it still exists.
-	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: d.owner, Collection: d.id, Name: d.name, Data: t.obj.Data,
-		UID: t.obj.UID, Colleague: d.colleague(), Sender: d.sender()}); err != nil {
-		return err
-	}
-	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name,
-		Colleague: t.colleague()}); err != nil {
+	from := calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Colleague: t.colleague()}
+	if err := s.d.Store.Move(r.Context(), from, d.id, d.name); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusCreated)
