@@ -95,6 +95,7 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 // pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.
 func pushPart(n *Node) (Part, error) {
 	p, err := push.New(n.host("push"), push.Deps{Portal: n.webSignIn.Portal(), MessagePath: webmail.Notified, MeetingPath: calendar.Notified,
+		TaskPath:  calendar.TaskURL,
 		Calendars: func() push.Calendars { return n.Calendars() },
 		Language:  func(m mesh.MailboxID) (string, error) { return n.mailSettings.Rules().Language(m) },
 		Display:   n.webSignIn.Display})

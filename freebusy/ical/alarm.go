@@ -19,7 +19,8 @@ const (
 	DefaultReminder = 10 * time.Minute
 )
 
-// Reminder is a time at which a user wants to be reminded of one occurrence of an event.
+// Reminder is a time at which a user wants to be reminded of one occurrence of an event or task. For a task, End is when it is
+// due, or zero.
 type Reminder struct {
 	At time.Time
 	Occurrence
@@ -104,7 +105,12 @@ func ReminderReach(w freebusy.Interval) freebusy.Interval {
 // those that the user has declined, have none; see Busy for me. An occurrence without a usable alarm gets the default
 // reminder if it makes the user busy for less than a day. An alarm at an absolute time belongs to one occurrence: the
 // next that has not ended by then, or else the last. A rule that is not expanded yields only its first date.
+// A task has reminders until it is completed, and no default.
 func (c *Component) Reminders(w freebusy.Interval, home *time.Location, me func(address string) bool) (out []Reminder) {
+	if c.isOpenTask() {
+		return c.taskReminders(w, home)
+	}
+
 	alarms, period := map[*Component][]alarm{}, freebusy.Interval{Start: w.Start, End: w.End.Add(DefaultReminder)}
 	for _, e := range c.Events() {
 		if alarms[e] = c.alarms(e, home); len(alarms[e]) > 0 {

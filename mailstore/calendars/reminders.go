@@ -11,7 +11,7 @@ import (
 	"posthouse/mesh"
 )
 
-// Reminder is a time at which a user wants to be reminded of one occurrence of an event.
+// Reminder is a time at which a user wants to be reminded of one occurrence of an event or task.
 type Reminder struct {
 	At                time.Time
 	freebusy.Interval // of the occurrence
@@ -20,6 +20,8 @@ type Reminder struct {
 	Title     string
 	AllDay    bool
 	IsDefault bool // see ical.Reminder
+	// List and Name locate a task. They are "" for an event.
+	List, Name string
 }
 
 // Revision returns a value that changes whenever a user's calendars do. It reads no events.
@@ -67,6 +69,9 @@ func (s *Store) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(Reminder
 			}
 			for _, r := range data.Reminders(w, zone, p.Mine) {
 				reminder := Reminder{At: r.At, Interval: r.Interval, UID: o.UID, AllDay: r.AllDay, IsDefault: r.IsDefault}
+				if r.Event.Name == "VTODO" {
+					reminder.List, reminder.Name = c.ID, o.Name
+				}
 				if c.Feed != nil {
 					reminder.Title = c.Name
 				} else if !data.IsPrivate(r.Event) {

@@ -18,6 +18,11 @@ func Notified(begins time.Time) string {
 	return Path + "?" + url.Values{notified: {strconv.FormatInt(begins.Unix(), 10)}}.Encode()
 }
 
+// TaskURL returns the URL of the form for an object of a task list.
+func TaskURL(list, name string) string {
+	return Path + "/task?" + url.Values{"in": {list}, "name": {name}}.Encode()
+}
+
 // meeting redirects to the user's event with the given start time, or to that day unless there is exactly one.
 func (s *Pages) meeting(v *visit, begins string) error {
 	to := Path

@@ -54,6 +54,8 @@ type Deps struct {
 	MessagePath func(*mime.Envelope, time.Time) string
 	// MeetingPath returns the URL path that shows a meeting starting at the given time.
 	MeetingPath func(start time.Time) string
+	// TaskPath returns the URL path that opens an object of a task list.
+	TaskPath func(list, name string) string
 }
 
 // Push sends notifications to the users of an office. It is safe for concurrent use.

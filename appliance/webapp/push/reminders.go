@@ -20,6 +20,9 @@ const (
 	// minLife and maxLife bound how long after it was due a reminder is still sent.
 	minLife = 10 * time.Minute
 	maxLife = 24 * time.Hour
+	// maxTaskDelay is how late a task's reminder may be when it is first read. It covers a restart, but keeps an update or an
+	// import from sending a day's reminders at once.
+	maxTaskDelay = time.Hour
 	// planPeriod is the least time for which a user's reminders are read ahead. It is up to twice as long, depending on the
 	// mailbox, so that the users' calendars are not all read again in the same minute.
 	planPeriod = 12 * time.Hour
@@ -102,6 +105,9 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 		if !expiry(r).After(now) || r.IsDefault && !r.At.After(pl.checked) {
 			return
 		}
+		if r.List != "" && now.Sub(r.At) > maxTaskDelay {
+			return
+		}
 		r.Title = truncate(r.Title)
 		if list = append(list, r); len(list) == 2*maxPlanned {
 			keepEarliest()
@@ -130,8 +136,13 @@ func (pl *plan) takeDue(now time.Time) map[string]calendars.Reminder {
 	return due
 }
 
-// expiry returns when a reminder is no longer worth sending: when its event starts, or an all-day event ends.
+// expiry returns when a reminder is no longer worth sending: when its event starts, or an all-day event ends. A task
+// remains to be done after it is due.
 func expiry(r calendars.Reminder) time.Time {
+	if r.List != "" {
+		return r.At.Add(maxLife)
+	}
+
 	until := r.Start
 	if r.AllDay {
 		until = r.End
@@ -153,6 +164,10 @@ func (p *Push) reminderNote(l *i18n.Language, m mesh.MailboxID, r calendars.Remi
 		n.Title = cmp.Or(r.Title, l.T("Meeting"))
 	} else if showsTitle {
 		n.Title = cmp.Or(r.Title, n.Title)
+	}
+	if r.List != "" {
+		n.Open, n.Text = p.d.TaskPath(r.List, r.Name), dueText(l, r, p.h.Notify.TimeZone(m))
+		return n
 	}
 	if r.AllDay {
 		// Midday is on the same date in the user's zone. The extra second opens the day instead of a meeting at noon.
@@ -192,4 +207,16 @@ func (p *Push) reminderNote(l *i18n.Language, m mesh.MailboxID, r calendars.Remi
 		n.Text = l.T("Ends at %s", n.Clock)
 	}
 	return n
+}
+
+// dueText says when the task of a reminder is due.
+func dueText(l *i18n.Language, r calendars.Reminder, zone *time.Location) string {
+	switch {
+	case r.End.IsZero():
+		return l.T("Task")
+	case r.AllDay:
+		return l.T("Due on %s", l.Date(r.End, "Monday, 2 January"))
+	}
+	due := r.End.In(zone)
+	return l.T("Due on %s", l.Date(due, "Monday, 2 January")+", "+l.Time(due)+due.Format(" MST"))
 }

@@ -206,3 +206,24 @@ func BenchmarkReminders(b *testing.B) {
 		}
 	})
 }
+
+func TestTaskReminders(t *testing.T) {
+	o := newOffice(t)
+	o.push.d.TaskPath = func(list, name string) string { return list + "/" + name }
+	save := func(title, lines, trigger string) {
+		data := "BEGIN:VCALENDAR BEGIN:VTODO UID:" + title + " SUMMARY:" + title + " " + lines +
+			" BEGIN:VALARM ACTION:DISPLAY TRIGGER" + trigger + " END:VALARM END:VTODO END:VCALENDAR "
+		w := calendars.Write{Mailbox: o.user.Mailbox, Collection: "tasks", Name: title, Data: []byte(strings.ReplaceAll(data, " ", "\r\n"))}
+		if _, err := o.Write(t.Context(), w); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save("Old", "DUE;VALUE=DATE:20270104", ";RELATED=END:-PT5H") // was due before the update
+	save("Rent", "DUE;VALUE=DATE:20270105", ";RELATED=END:PT8H")
+	save("Call", "DUE:20270104T150000Z", ";RELATED=END:-PT10M")
+	save("Idea", "PRIORITY:1", ";VALUE=DATE-TIME:20270104T085000Z")
+	o.expect(7*time.Hour, "04 09:00 Idea: Task", "04 14:50 Call: Due on Monday, 4 January, 15:00 UTC")
+
+	save("Call", "DUE:20270104T170000Z STATUS:COMPLETED", ";RELATED=END:-PT10M")
+	o.expect(24*time.Hour, "05 08:00 Rent: Due on Tuesday, 5 January")
+}
