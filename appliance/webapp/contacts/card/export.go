@@ -4,6 +4,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -30,22 +31,23 @@ func unescapeFormula(s string) string {
 	return s
 }
 
-// phoneCell formats a phone number like +420 555 000 000. With only spaces between the digits, a
-// spreadsheet neither evaluates it nor drops leading zeros, and other programs still import it.
+var (
+	// spacedNumber matches a phone number such as +420 555 000 000, which is no valid formula.
+	spacedNumber = regexp.MustCompile(`^\+\d+( \d+)+$`)
+	// numericCell matches what a spreadsheet may convert to a number or a date.
+	numericCell = regexp.MustCompile(`^[\d(][\d\-/().]*$`)
+)
+
+// phoneCell returns a phone number as it is. Other programs import an apostrophe as part of the number, so it gets one only if a
+// spreadsheet would evaluate it or drop its leading zeros.
 func phoneCell(s string) string {
-	digits, ok := strings.CutPrefix(s, "+")
-	if strings.Trim(digits, "0123456789 -/().\u00a0") != "" || digits == "" {
-		return escapeFormula(s)
+	switch {
+	case spacedNumber.MatchString(s):
+		return s
+	case numericCell.MatchString(s):
+		return "'" + s
 	}
-	groups := strings.FieldsFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
-	if len(groups) == 1 {
-		all := groups[0]
-		for groups = nil; len(all) > 4; all = all[:len(all)-3] {
-			groups = append([]string{all[len(all)-3:]}, groups...)
-		}
-		groups = append([]string{all}, groups...)
-	}
-	return map[bool]string{true: "+"}[ok] + strings.Join(groups, " ")
+	return escapeFormula(s)
 }
 
 // WriteTable writes an address book as CSV with the headings of Outlook, which Google also reads.

@@ -31,3 +31,28 @@ func TestExportedTableKeepsWhatTheImportReads(t *testing.T) {
 		}
 	}
 }
+
+func TestExportedTableKeepsPhoneNumbers(t *testing.T) {
+	for number, cell := range map[string]string{
+		"+49 (0) 221 123-45": "'+49 (0) 221 123-45",
+		"+420555000000":      "'+420555000000",
+		"+420 555 000 000":   "+420 555 000 000",
+		"0170123456":         "'0170123456",
+		"12-11":              "'12-11",
+		"(030) 123/45":       "(030) 123/45",
+	} {
+		var b bytes.Buffer
+		err := WriteTable(&b, []Card{read(t, "BEGIN:VCARD\nVERSION:3.0\nUID:1\nFN:Jan\nTEL:"+number+"\nEND:VCARD\n")})
+		if err != nil || !strings.Contains(b.String(), ","+cell+",") {
+			t.Errorf("%s is exported as %s (%v)", number, &b, err)
+		}
+
+		found, _, err := readFile(b.Bytes(), Options{})
+		if err != nil || len(found) != 1 {
+			t.Fatalf("%s: %d contacts, %v", number, len(found), err)
+		}
+		if phones := found[0].Card.Contact().Phones; len(phones) != 1 || phones[0].Value != number {
+			t.Errorf("%s is imported as %v", number, phones)
+		}
+	}
+}

@@ -304,7 +304,7 @@ func (r *rowReader) addLine(c column, value, kind string) {
 		r.addProperty("URL", escapeLineBreaks.Replace(value), "")
 	case c.role == rolePhone && strings.ContainsAny(value, "0123456789") && !roundedNumber.MatchString(value) &&
 		!strings.Contains(value, "@"):
-		r.addProperty("TEL", escape.Replace(value), kind)
+		r.addProperty("TEL", escape.Replace(strings.TrimPrefix(value, "'")), kind) // see phoneCell
 	case c.role == rolePhone:
 		r.omit(c, value)
 	case hasPrefixFold(value, "/o="):
