@@ -245,7 +245,6 @@ func (mb *Mailbox) placeAdoption(a *adoption) (entries []log.Entry, effects []*r
 	if r.UID, err = f.reserveUIDs(1); err != nil {
 		return nil, nil, err
 	}
-	_ = f.reserveKeywords(r.Keywords) // those that do not fit become excess
 	r.Folder, r.ModSeq = f.id, f.reserveMod()
 	entries = []log.Entry{{Kind: log.KindAppend, Meta: encode(r), Body: a.Draft}}
 	effects = []*recordEffect{{reserved: r.Size, folders: [2]*Folder{f}}}

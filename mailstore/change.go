@@ -150,7 +150,7 @@ func (f *Folder) appendPrepared(ctx context.Context, msgs []preparedAppend, old 
 		f.mb.mu.Unlock()
 		return 0, nil, ErrQuota
 	}
-	if err := f.reserveKeywords(words); err != nil && !allowsExcess {
+	if err := f.checkKeywords(words); err != nil && !allowsExcess {
 		f.mb.mu.Unlock()
 		return 0, nil, err
 	}

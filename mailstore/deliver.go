@@ -224,7 +224,6 @@ func (p *Pending) finish(mb *Mailbox, f *Folder, uid UID, flags []Flag, more []*
 		}
 	}
 	if sys, words, err := splitFlags(flags); err == nil && len(flags) > 0 {
-		_ = f.reserveKeywords(words) // those that do not fit become excess
 		add([]log.Entry{{Kind: log.KindFlags, Meta: encode(&flagsRecord{
 			Version: recordVersion, Mailbox: mb.id, Folder: f.id, ModSeq: f.reserveMod(), Op: FlagsAdd, System: sys, Keywords: words,
 			UIDs: packUIDs([]UID{uid}),

@@ -54,10 +54,8 @@ func (op FlagOp) combineWords(old, arg []string) []string {
 		return arg
 	case FlagsAdd:
 		return keywordTable(old).with(arg)
-	case FlagsRemove:
-		return keywordTable(arg).without(old)
 	}
-	return old
+	return keywordTable(arg).without(old)
 }
 
 // represent returns the stored form of a message's flags, after addKeywords has seen the words. It leaves out and reports the

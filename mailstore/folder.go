@@ -37,10 +37,9 @@ type Folder struct {
 	touchedAt     uint64       // sequence number of the last record that changed it
 
 	// Reservations are ahead of the state while records are pending.
-	nextUID          UID
-	nextMod          ModSeq
-	pending          int          // pending records, and callers that need the messages loaded
-	reservedKeywords keywordTable // keywords that pending records may set
+	nextUID UID
+	nextMod ModSeq
+	pending int // pending records, and callers that need the messages loaded
 
 	// The messages, while loaded.
 	loaded            bool

@@ -74,27 +74,22 @@ func (f *Folder) loadIfKeywordsOverflow(words []string) error {
 	return f.load()
 }
 
-// lockForKeywords takes mb.mu, unless it fails, in preparation for reserveKeywords.
+// lockForKeywords takes mb.mu, unless it fails, in preparation for checkKeywords.
 func (f *Folder) lockForKeywords(words []string) error {
-	if err := f.lock(); err != nil || len(words) == 0 || len(f.keywords.with(f.reservedKeywords).with(words)) <= MaxKeywords {
+	if err := f.lock(); err != nil || len(words) == 0 || len(f.keywords.with(words)) <= MaxKeywords {
 		return err
 	}
 	f.mb.mu.Unlock()
 	return f.lockLoaded()
 }
 
-// reserveKeywords checks that the words fit together with the keywords that are in use or that pending records may set.
-// A word that is in the folder as excess always fits. Nothing is checked if the folder is not loaded. mb.mu is held.
-func (f *Folder) reserveKeywords(words []string) error {
-	words = f.excessNames.without(words)
-	if f.pending == 0 {
-		f.reservedKeywords = nil
-	}
-	reserved := f.reservedKeywords.with(words)
-	if f.loaded && len(words) > 0 && len(reserved.with(f.keywords.words(f.usedKeywords()))) > MaxKeywords {
+// checkKeywords returns ErrTooMany if the words do not fit together with the keywords in use. A word that is in the folder as
+// excess always fits, and one that a pending record displaces becomes excess. Only a loaded folder is checked. mb.mu is held.
+func (f *Folder) checkKeywords(words []string) error {
+	used := keywordTable(f.keywords.words(f.usedKeywords()))
+	if f.loaded && len(used.with(f.excessNames.without(words))) > MaxKeywords {
 		return ErrTooMany
 	}
-	f.reservedKeywords = reserved
 	return nil
 }
 

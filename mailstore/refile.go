@@ -142,7 +142,6 @@ func (mb *Mailbox) refileRecords(steps []RefileStep) (entries []log.Entry, effec
 		}
 
 		system, keywords, _ := splitFlags(groups[k][0].Flags) // Refile has checked them
-		_ = k.to.reserveKeywords(keywords)                    // those that do not fit become excess
 		for part := range slices.Chunk(uids, perRecord) {
 			r := flagsRecord{Version: recordVersion, Mailbox: mb.id, Folder: k.to.id, ModSeq: k.to.reserveMod(), Op: FlagsSet,
 				System: system, Keywords: keywords, UIDs: packUIDs(part), Exact: true}

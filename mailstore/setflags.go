@@ -105,7 +105,7 @@ func (f *Folder) changeFlags(ctx context.Context, c FlagChange, out *flagOutcome
 		return nil
 	}
 	if c.Op != FlagsRemove {
-		if err := f.reserveKeywords(words); err != nil && !c.AllowsExcess {
+		if err := f.checkKeywords(words); err != nil && !c.AllowsExcess {
 			f.mb.mu.Unlock()
 			return err
 		}

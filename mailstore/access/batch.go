@@ -15,8 +15,6 @@ type Batch struct {
 	err      error // of the first Add that failed
 	// divertsMarks gives each message the effects of Mailbox.Add instead.
 	divertsMarks bool
-	// AllowsExcess is passed on as mailstore.AppendMessage.AllowsExcess.
-	AllowsExcess bool
 }
 
 // NewBatch returns an empty batch for an open folder.
@@ -67,7 +65,7 @@ func (b *Batch) add(ctx context.Context, n NewMessage) error {
 		b.mailbox.divertNewMarks(ctx, &m)
 	}
 	if err == nil {
-		m.AllowsExcess = b.AllowsExcess
+		m.AllowsExcess = true // a batch is usually a move from another mailbox or account
 		err = b.messages.Add(m)
 	}
 	if err != nil {

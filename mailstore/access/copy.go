@@ -137,7 +137,6 @@ func (m *Mailbox) addAll(ctx context.Context, name string, messages rawMessages)
 	}
 	b := m.NewBatch(f.Folder)
 	b.divertsMarks = true
-	b.AllowsExcess = true
 	defer b.Discard()
 	for x, err := range messages {
 		if err == nil {

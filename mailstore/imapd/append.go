@@ -77,9 +77,7 @@ func (s *session) newBatch(x *Shared, inner, name string) (batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := s.mb.NewBatch(f)
-	b.AllowsExcess = true // a client moves mail between accounts this way, and would leave a refused message behind
-	return b, nil
+	return s.mb.NewBatch(f), nil
 }
 
 // appendMessage reads one message with its flags and date, and adds it unless the command has

@@ -63,12 +63,7 @@ func applyLabel(v *request, result *actionResult, action string, sel *selection)
 		result.Message = v.Lang.T("Label “%s” removed", l.Title(v.Lang.Code))
 	}
 
-	return explainLabelLimit(v, changeFlag(v.Context(), v.Mail, result, sel.messages, op, l.Keyword))
-}
-
-// explainLabelLimit names the limit in the error of labeling messages.
-func explainLabelLimit(v *request, err error) error {
-	if !errors.Is(err, mailstore.ErrTooMany) {
+	if err := changeFlag(v.Context(), v.Mail, result, sel.messages, op, l.Keyword); !errors.Is(err, mailstore.ErrTooMany) {
 		return err
 	}
 	return &userError{http.StatusUnprocessableEntity,
