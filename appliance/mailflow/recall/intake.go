@@ -8,6 +8,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
 	"posthouse/transport"
 	"posthouse/transport/intake"
@@ -64,6 +65,14 @@ type plan struct {
 // Take implements intake.Plan. A failure to record the message is only logged.
 func (p plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string) (string, error) {
 	p.sent.MessageID = s.Envelope.MessageID
+	for _, from := range s.Envelope.From {
+		r := p.s.h.Company.State().Resolve(mesh.Address{Local: from.Mailbox, Domain: from.Host})
+		isOneUser := r.Kind == domain.Inside && !r.Expanded && len(r.Recipients) == 1
+		if isOneUser && r.Recipients[0].Mailbox != p.sent.Sender && !slices.Contains(p.sent.Authors, r.Recipients[0].Mailbox) {
+			p.sent.Authors = append(p.sent.Authors, r.Recipients[0].Mailbox)
+		}
+	}
+
 	var recordErr error
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -21,6 +21,7 @@ type Sent struct {
 	MessageID string              // the Message-ID header field, without angle brackets
 	Mailboxes []mesh.MailboxID    // the recipients within the company, with groups and aliases expanded
 	External  []string            // recipient addresses that are external, or that expand to an external address
+	Authors   []mesh.MailboxID    // the other mailboxes that From names, which get a copy in Sent
 }
 
 // RecordSent stores a message's sender and recipients. A message can be recalled only if it was recorded.
@@ -28,8 +29,9 @@ func (s *Service) RecordSent(ctx context.Context, m Sent) error {
 	now := s.h.Now()
 	row := sentDayPrefix(now) + messageKey(m.Sender, m.MessageID).String() + "/" + m.ID.String()
 	return s.h.Store.Rows().Update(ctx, row, func(t *rows.Tx) error {
-		return put(t, row, sentRecord{m.Sender,
-			submission{identity: identity{m.ID, s.h.Offices.Self()}, SentAt: now.Unix(), Mailboxes: m.Mailboxes, External: m.External}})
+		x := submission{identity: identity{m.ID, s.h.Offices.Self()}, SentAt: now.Unix(), Mailboxes: m.Mailboxes, External: m.External}
+		x.Authors = m.Authors
+		return put(t, row, sentRecord{m.Sender, x})
 	})
 }
 

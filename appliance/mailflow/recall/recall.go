@@ -130,10 +130,11 @@ func New(h part.Host, d Deps) *Service {
 // Part returns the handlers for other offices, the hooks and the background task that the node
 // registers for recalls.
 func (s *Service) Part() part.Part {
+	status := statusCall.Handle(s.h.Offices, s.serveStatus)
 	return part.Part{
 		Name:        "recall",
 		Securing:    part.NothingToSecure("a recall sends nothing and gives no access"),
-		Calls:       []peer.Endpoint{s.endpoint(findPath), s.endpoint(relayPath), s.endpoint(withdrawPath)},
+		Calls:       []peer.Endpoint{s.endpoint(findPath), s.endpoint(relayPath), s.endpoint(withdrawPath), status},
 		Tasks:       []task.Task{{Name: "message recall", Wake: &s.wake, Step: s.retryAndSweep}},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{rowPrefix(m)} },
 		HandoverRules: []part.HandoverRule{{Prefix: recallsPrefix, Apply: acceptRecall,
@@ -195,7 +196,11 @@ func (s *Service) Status(sender mesh.MailboxID, messageID string) (result Result
 	if r == nil {
 		return Result{}, false, err
 	}
-	result = Result{RequestedAt: time.Unix(r.RequestedAt, 0), Err: r.Failure.err()}
+	return s.resultOf(r), true, nil
+}
+
+func (s *Service) resultOf(r *recall) Result {
+	result := Result{RequestedAt: time.Unix(r.RequestedAt, 0), Err: r.Failure.err()}
 	for _, office := range r.Unanswered {
 		result.WaitingFor = append(result.WaitingFor, s.h.Company.State().OfficeName(office))
 	}
@@ -217,7 +222,7 @@ func (s *Service) Status(sender mesh.MailboxID, messageID string) (result Result
 		return cmp.Or(strings.Compare(strings.ToLower(a.Address), strings.ToLower(b.Address)), cmp.Compare(a.State, b.State))
 	})
 	result.Recipients = slices.CompactFunc(result.Recipients, func(a, b Recipient) bool { return a == b && a.State == External })
-	return result, true, nil
+	return result
 }
 
 func (s *Service) describe(x *submission, m mesh.MailboxID) Recipient {

@@ -65,6 +65,7 @@ type submission struct {
 	SentAt    int64            `json:"sent"` // Unix time, by the clock of the office that stores it
 	Mailboxes []mesh.MailboxID `json:"mailboxes,omitempty"`
 	External  []string         `json:"external,omitempty"`
+	Authors   []mesh.MailboxID `json:"authors,omitempty"` // see Sent
 	// States holds the final outcomes, only at the sender's home.
 	States states `json:"states,omitempty"`
 }
