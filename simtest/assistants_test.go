@@ -60,6 +60,37 @@ func (s assistantStory) schedule(subject string) {
 	s.assistant.undoToken(s.assistant.post(draft, "schedule"))
 }
 
+func TestManagerSeesTheReplyAndTheRecallOfHerAssistant(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		s := newAssistantStory(t, w)
+		s.setRights(url.Values{"calendar": {""}, "send": {"on"}})
+		shows := func(search, text string) bool {
+			return strings.Contains(s.manager.get("/webmail?open="+s.manager.firstResult(search)).body, text)
+		}
+		question := newWebDraft("question", plzenUser, managerAddress)
+		s.assistant.undoToken(s.assistant.post(question, "send"))
+		time.Sleep(30 * time.Second)
+
+		reply := newWebDraft("answer", managerAddress, "hq@"+Domain)
+		reply.Set("inreplyto", question.Get("id"))
+		s.assistant.post(reply, "save")
+		if !shows("subject:question", "Reply in progress by") {
+			t.Error("the manager does not see that her assistant is replying")
+		}
+		s.assistant.undoToken(s.assistant.post(reply, "send"))
+		time.Sleep(30 * time.Second)
+		if shows("subject:question", "Reply in progress by") {
+			t.Error("a sent reply is still in progress")
+		}
+
+		s.assistant.submit("/webmail/act?id="+s.assistant.firstResult("subject:answer"), url.Values{"do": {"recall"}})
+		time.Sleep(10 * time.Second)
+		if !shows("subject:answer", "Message recalled") {
+			t.Error("the manager's copy does not show the recall")
+		}
+	})
+}
+
 func TestEveryPathNamesTheAssistant(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {
 		const to = "hq@" + Domain

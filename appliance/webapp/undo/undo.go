@@ -70,6 +70,18 @@ func (s *Store[T]) Get(token string, mailbox mesh.MailboxID) *T {
 	return nil
 }
 
+// Latest returns the token of a mailbox's newest action if that is younger than maxAge, or else "".
+func (s *Store[T]) Latest(mailbox mesh.MailboxID, maxAge time.Duration) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range slices.Backward(s.entries) {
+		if e.mailbox == mailbox && time.Since(e.created) < maxAge {
+			return e.token
+		}
+	}
+	return ""
+}
+
 // Take is like Get but also removes the action. putBack stores it again, with its token and its age.
 func (s *Store[T]) Take(token string, mailbox mesh.MailboxID) (action *T, putBack func()) {
 	s.mu.Lock()

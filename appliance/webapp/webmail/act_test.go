@@ -55,9 +55,10 @@ func TestNextMessageOpensAfterAMove(t *testing.T) {
 		t.Error("a later page repeats the notice")
 	}
 	client.press("/webmail/act", "do", "undo", "did", token, "back", "/webmail")
-	if strings.Contains(client.page, `value="undo"`) {
+	if strings.Contains(client.page, token) {
 		t.Error("the action can be undone twice")
 	}
+	client.wantText("Undone. Previous action: 1 message marked as unread")
 	if got := subjects(t, mail, inbox); !slices.Equal(got, []string{"last"}) {
 		t.Errorf("the inbox has %q", got)
 	}
@@ -262,4 +263,22 @@ func TestUnreadMessagesOfAConversationAreExpanded(t *testing.T) {
 	client.open(html.UnescapeString(link[1])).wantText("end-of-old")
 	client.wantText("end-of-unread")
 	client.wantText("end-of-newest")
+}
+
+func TestQuickActionsAreUndoneOneByOne(t *testing.T) {
+	server, mail, _ := newWebmail(t)
+	client := newFormClient(t, server)
+	for _, subject := range []string{"a", "b", "c"} {
+		client.press("/webmail/act", "do", "archive", "id", add(t, mail, inbox, subject).String(), "back", "/webmail")
+	}
+
+	for want := 1; want <= 3; want++ {
+		client.undo()
+		if got := subjects(t, mail, inbox); len(got) != want {
+			t.Errorf("after undo %d, the inbox has %q", want, got)
+		}
+	}
+	if strings.Contains(client.page, `value="undo"`) {
+		t.Error("an action can be undone twice")
+	}
 }

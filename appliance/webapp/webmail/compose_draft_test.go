@@ -150,24 +150,24 @@ func (c *composeTest) reloadAndLeaving() {
 
 	b.Click("[data-draft]")
 	b.WaitVisible(".compose-live")
-	b.Type("Two ")
+	b.Type(" Two")
 	b.Click(".who summary")
 	b.ClickText(".who button", "Sign out")
 	b.Wait(`location.pathname === "/me/logout"`)
-	c.wantDraft("Two One")
+	c.wantDraft("One Two")
 
 	c.openPage("to=tom@example.net")
 	b.Type("Three")
 	b.Reload()
 	b.WaitText(".compose-editor", "Three")
-	b.Type("Four ")
+	b.Type(" Four")
 	b.Click(`.top nav a[href="/webmail"]`)
 	b.WaitVisible("#list")
 	drafts := c.storedDrafts()
 	if len(drafts) != 2 {
 		c.Fatalf("%d drafts, want 2: %q", len(drafts), drafts)
 	}
-	c.wantTexts(strings.Join(drafts, ""), "Four Three")
+	c.wantTexts(strings.Join(drafts, ""), "Three Four")
 }
 
 // signedOut lets the session expire while the user is typing.

@@ -23,7 +23,7 @@ func (c *composeTest) linkBack() {
 	b.ClickText("#left-draft a", "Continue your draft")
 	b.WaitText(".compose-editor", "One")
 	b.WaitGone("#left-draft a")
-	b.Type("Two ")
+	b.Type(" Two")
 
 	b.Phone()
 	b.Screenshot(filepath.Join(c.ArtifactDir(), "form-phone.png"))
@@ -33,10 +33,10 @@ func (c *composeTest) linkBack() {
 	b.WaitVisible("#left-draft a")
 	b.Screenshot(filepath.Join(c.ArtifactDir(), "left-phone.png"))
 	b.Click("#left-draft a")
-	b.WaitText(".compose-editor", "Two One")
+	b.WaitText(".compose-editor", "One Two")
 	c.closeForm()
 	b.WaitGone("#left-draft a") // the user has closed it on purpose
-	c.wantDraft("Two One", "In-Reply-To: <order@example.net>")
+	c.wantDraft("One Two", "In-Reply-To: <order@example.net>")
 
 	b.Desktop()
 	c.openPage("to=tom@example.net")
@@ -82,13 +82,13 @@ func (c *composeTest) ownWindow() {
 	popup.WaitText(".compose-editor", "One")
 	b.ClickText(".row a", "Offer for the new hall")
 	b.WaitText("#read .msg", "As agreed")
-	popup.Type("Two ")
+	popup.Type(" Two")
 	popup.Reload()
-	popup.WaitText(".compose-editor", "Two One")
+	popup.WaitText(".compose-editor", "One Two")
 	popup.Press("Control+s")
 	popup.WaitText("#saved", "Saved")
 	popup.WaitGone(".compose-notice") // there is no conflict
-	c.wantDraft("Two One", "In-Reply-To: <order@example.net>")
+	c.wantDraft("One Two", "In-Reply-To: <order@example.net>")
 
 	// The window closes, and the mail page offers to undo.
 	popup.Hover("[value=send]")
@@ -96,5 +96,5 @@ func (c *composeTest) ownWindow() {
 	b.WaitText(".did", "sent")
 	b.WaitText("#read .msg", "As agreed")
 	b.Click(".did [value=undo]")
-	b.WaitText(".compose-editor", "Two One")
+	b.WaitText(".compose-editor", "One Two")
 }

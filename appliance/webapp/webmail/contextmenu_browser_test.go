@@ -58,7 +58,7 @@ func (b mailPageBrowser) entriesOf(menu string) []string {
 func testMenuOfRow(t *testing.T, b mailPageBrowser) {
 	b.storeOnOneDay(4)
 	b.store(inbox, offerWithFiles, time.Minute)
-	b.visitInbox()
+	b.visit("/webmail") // the click is the first use of the mouse
 	b.RightClick(".row a", "Re: Offer")
 	inContext := b.entriesOf(openMenu)
 	b.Press("Escape")

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/mailstore"
@@ -147,7 +146,7 @@ func (s *Webmail) loadConversation(v *request, p *readPage, ref access.Ref) erro
 	}
 	box := s.sharedMailbox(v.User, id.SharedNumber)
 	c := &conversation{Subject: cmp.Or(opened.Envelope.Subject, v.Lang.T("(no subject)")), opened: id,
-		Replying: strings.Join(box.replyingMembers(v, all), ", "), folder: s.folderTraits(v, p, opened.Folder)}
+		Replying: strings.Join(s.replyingColleagues(v, box, all), ", "), folder: s.folderTraits(v, p, opened.Folder)}
 	if opened.Folder != p.Folder {
 		c.Folder = p.placeTitle(v, opened.Folder)
 	}
@@ -175,8 +174,7 @@ func (s *Webmail) loadConversation(v *request, p *readPage, ref access.Ref) erro
 		keys[m.Key] = true
 		m.IsCurrent, m.handling = m.ID == current, box.handling(m.Flags)
 		if writer := sharing.WrittenBy.Address(m.Flags); box == nil && writer != "" && !p.user.owns(writer) { // the user's assistant
-			name, _, _ := s.d.Directory.Colleague(writer)
-			m.WrittenBy = cmp.Or(name, binding.Display(writer))
+			m.WrittenBy = s.colleagueName(writer)
 		}
 		s.addRecall(v, p, &m)
 		if m.Scheduled, err = s.loadScheduledBar(v, p, &m.Message, m.ID == id); err != nil {

@@ -50,7 +50,10 @@ func (s *Webmail) addDeliveryStatus(v *request, user identity, messages []messag
 		i := slices.IndexFunc(report.Messages, func(d apitypes.MessageDelivery) bool { return d.ID == m.Envelope.MessageID })
 		switch {
 		case i >= 0:
-			m.Delivery = s.deliveryLines(v, user, &m.Message, report.Messages[i].Recipients)
+			isInRecall := func(r apitypes.RecipientDelivery) bool { // its result says who has the message now
+				return m.Recall != nil && len(m.Recall.Groups) > 0 && r.State != apitypes.DeliveryFailed && s.d.Directory.IsOwnAddress(r.Address)
+			}
+			m.Delivery = s.deliveryLines(v, user, &m.Message, slices.DeleteFunc(slices.Clone(report.Messages[i].Recipients), isInRecall))
 		case len(report.Unreachable) > 0:
 			m.Delivery = []deliveryLine{{Text: v.Lang.T("Delivery status is temporarily unavailable because these offices did not respond: %s.",
 				strings.Join(report.Unreachable, ", "))}}

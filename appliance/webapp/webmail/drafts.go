@@ -95,6 +95,9 @@ func (s *Webmail) saveForm(v *request, f *postedForm) error {
 	case do != "save" || f.Has("close") || !f.Has("script"):
 		e.Reason = compose.Close
 	}
+	if e.Draft.InReplyTo != "" {
+		s.exchangeReplies(v, e.Draft.From, replyNote{MessageID: e.Draft.InReplyTo, HasEnded: do == "discard" || e.Reason == compose.Send})
+	}
 	account := s.account(v.User, v.Mail)
 	if do == "discard" {
 		return s.discardDraft(v, account, f, e)

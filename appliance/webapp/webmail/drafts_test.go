@@ -245,3 +245,13 @@ func TestSendingWhileHomeIsUnreachable(t *testing.T) {
 		t.Errorf("sent %+v", sent)
 	}
 }
+
+func TestImageIsFoundAfterItsDraftWasSavedAgain(t *testing.T) {
+	f := newFormFixture(t)
+	tab := f.openTab(offerQuery).write(`<img src="blob:https://mail.test/1#logo">`)
+	tab.press("save", formUpload{"cid:logo", "logo.png", "image/png", "\x89PNG\r\n\x1a\n"})
+
+	query := url.Values{"id": {"1-999"}, "cid": {"logo"}, "draft": {tab.fields.Get("id")}}
+	location := f.get("/webmail/view?"+query.Encode()).want(t, http.StatusSeeOther).Header().Get("Location")
+	f.get(location).want(t, http.StatusOK, "PNG")
+}

@@ -36,6 +36,7 @@ type messageList struct {
 	DocumentGap access.DocumentGap // why some attachments were not searched
 
 	namesScope  bool // the search has a term such as in:sent
+	isTree      bool // that folder has subfolders, which are searched too
 	isCutOff    bool // more results follow, but cannot be listed
 	order       access.Order
 	found       []access.Message
@@ -95,9 +96,10 @@ func (s *Webmail) loadList(v *request, p *readPage) error {
 		return err
 	}
 	p.listed, p.Hints, p.namesScope = s.listTraits(v, p), q.Hints, q.In != ""
+	p.isTree = q.tree != nil
 	p.RetentionDays = s.retentionDays(v, p)
 	q.Order = p.Sort.searchOrder(p.folders[p.Folder].Use)
-	page, err := s.search(v, p, q.Query)
+	page, err := s.search(v, p, q)
 	if err != nil {
 		return err
 	}

@@ -28,8 +28,9 @@ func (s *Webmail) ParseSearch(who portal.User, lang *i18n.Language, now time.Tim
 	}
 
 	named := findFolder(v, folders, q.In, inbox)
+	names = withSubfolders(folders, named)
 	for _, f := range folders {
-		if f.Name == named || named == everywhere && !f.NoSelect {
+		if named == everywhere && !f.NoSelect {
 			names = append(names, f.Name)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 func (s *Webmail) prefetchPage(v *request, p *readPage, withConversation bool) {
 	at := p.location
 	q, err := s.query(v, &at)
-	if err != nil {
-		return // loadList reports it
+	if err != nil || q.tree != nil {
+		return // loadList reports the error, and a view has only one folder
 	}
 	var folders folderList
 	if at.Sort == sortSender { // the only order that depends on the folder; listing them may take a round trip

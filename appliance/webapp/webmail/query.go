@@ -55,6 +55,8 @@ type query struct {
 	Hints []string // about terms that were searched for as text, although they look like operators
 	// refusal says why the search cannot be run as typed. Ignoring terms would change its results, and with them an action on all results.
 	refusal string
+	// tree lists the folder that In names and its subfolders, if it has any. Webmail.query sets it.
+	tree []string
 }
 
 // searchParser parses the searches of a user.
@@ -123,11 +125,12 @@ func (b *queryBuilder) all(terms []string) (q access.Query) {
 	return q
 }
 
-// next converts the first term, or the first two if they name a month, and returns the rest.
+// next converts the first term, or the first few if they spell a date, and returns the rest.
 func (b *queryBuilder) next(terms []string) (q access.Query, rest []string) {
 	if b.terms > maxSearchTerms {
 		return q, nil
 	}
+	terms = b.joinDate(terms)
 	term, isNegated := strings.CutPrefix(terms[0], "-")
 	switch {
 	case slices.Contains([]string{"-in:trash", "-in:spam", "-in:junk"}, strings.ToLower(terms[0])):
@@ -141,14 +144,35 @@ func (b *queryBuilder) next(terms []string) (q access.Query, rest []string) {
 		b.hasFolderCondition = b.hasFolderCondition || len(b.folders) > folders
 		return q, terms[1:]
 	}
-	if month := b.month(terms[0]); month > 0 && len(terms) > 1 { // "March 2026"
-		if year, err := time.ParseInLocation("2006", terms[1], b.now.Location()); err == nil && b.isPlausible(year) {
-			from := year.AddDate(0, int(month)-1, 0)
-			b.terms += 2
-			return textOrDate(terms[0]+" "+terms[1], from, from.AddDate(0, 1, 0)), terms[2:]
+	return b.term(terms[0]), terms[1:]
+}
+
+// joinDate makes one term of the first two or three if they spell a date, as in "5. 3. 2019" or "after:March 2019".
+func (d searchParser) joinDate(terms []string) []string {
+	for n := min(len(terms), 3); n > 1; n-- {
+		joined := strings.Join(terms[:n], " ")
+		value := strings.TrimPrefix(joined, "-")
+		if name, rest, hasColon := strings.Cut(value, ":"); hasColon && operatorExamples[strings.ToLower(name)] == exampleDate {
+			value = rest
+		}
+		if from, _, isDate := parsePeriod(d.numericDate(value), d.now.Location()); isDate && d.isPlausible(from) {
+			return append([]string{joined}, terms[n:]...)
 		}
 	}
-	return b.term(terms[0]), terms[1:]
+	return terms
+}
+
+// numericDate rewrites a date with spaces or a month's name, such as "5. 3. 2019", "5. März 2019" or "March 5, 2019", as 5.3.2019.
+func (d searchParser) numericDate(text string) string {
+	parts := strings.FieldsFunc(text, func(r rune) bool { return r == '.' || r == ',' || unicode.IsSpace(r) })
+	if len(parts) == 3 && d.month(parts[0]) > 0 {
+		parts[0], parts[1] = parts[1], parts[0]
+	}
+	if i := len(parts) - 2; i >= 0 && d.month(parts[i]) > 0 {
+		parts[i] = strconv.Itoa(int(d.month(parts[i])))
+		return strings.Join(parts, ".")
+	}
+	return strings.ReplaceAll(strings.Join(strings.Fields(text), " "), ". ", ".")
 }
 
 // term converts a term that is not negated.
@@ -183,7 +207,7 @@ func (b *queryBuilder) operator(name, value string) (q access.Query, ok bool) {
 		return q, false
 	}
 	lower, size := strings.ToLower(value), parseSize(value)
-	from, until, isDate := parseDate(value, b.now.Location())
+	from, until, isDate := parseDate(b.numericDate(value), b.now.Location())
 	ago, isAgo := parseAge(lower, b.now)
 	isState := name == "is" || name == "label" || name == "in"
 	switch {
@@ -219,10 +243,10 @@ func (b *queryBuilder) operator(name, value string) (q access.Query, ok bool) {
 		q.LargerThanBytes = size
 	case name == "smaller" && size > 0:
 		q.SmallerThanBytes = size
-	case (name == "before" || name == "older" || name == "until") && isDate:
+	case (name == "before" || name == "older") && isDate:
 		q.Before = from
-	case (name == "after" || name == "newer") && isDate && until.After(from.AddDate(0, 0, 1)): // a month or a year
-		q.Since = until
+	case name == "until" && isDate:
+		q.Before = until
 	case (name == "after" || name == "newer" || name == "since") && isDate: // as in Gmail, after the midnight that starts the day
 		q.Since = from
 	case (name == "on" || name == "date" || name == "received" || name == "sent") && isDate:
@@ -300,7 +324,7 @@ func (d searchParser) text(term string) access.Query {
 	if plain == "" || term == "*" {
 		return access.Query{}
 	}
-	from, until, isDate := parsePeriod(plain, d.now.Location())
+	from, until, isDate := parsePeriod(d.numericDate(plain), d.now.Location())
 	if month := d.month(plain); month > 0 && month != time.May { // "may" is also a common word
 		from = time.Date(d.now.Year(), month, 1, 0, 0, 0, 0, d.now.Location())
 		if from.After(d.now) {

@@ -31,6 +31,7 @@ type Recaller interface {
 	IsEnabled() bool
 	Recall(ctx context.Context, sender mesh.MailboxID, messageID string) (recall.Result, error)
 	Status(sender mesh.MailboxID, messageID string) (_ recall.Result, wasRequested bool, _ error)
+	StatusFor(ctx context.Context, reader, writer, messageID string) (_ recall.Result, wasRequested bool, _ error)
 }
 
 // recallReport is the result of a recall, as the sent message shows it.
@@ -67,15 +68,28 @@ func recallURL(ref access.Ref, back string) string {
 	return "/webmail?" + url.Values{panelParam: {"recall"}, "id": {ref.String()}, "back": {back}}.Encode()
 }
 
-// addRecall gives a message that the user sent the result of its recall, or else the offer to recall it.
+// recallStatus returns the result of a message's recall by the user, or by the colleague who wrote it.
+func (s *Webmail) recallStatus(v *request, user identity, m *access.Message) (_ recall.Result, wasRequested bool, _ error) {
+	writer := sharing.WrittenBy.Address(m.Flags)
+	if writer == "" || user.owns(writer) {
+		return s.d.Recall.Status(v.User.Mailbox, m.Envelope.MessageID)
+	}
+	if isRefresh(v) || v.Now.Sub(m.Received) > deliveryRetention || !s.hasInternalRecipient(m) {
+		return recall.Result{}, false, nil
+	}
+	return s.d.Recall.StatusFor(v.Context(), v.User.Address, writer, m.Envelope.MessageID)
+}
+
+// addRecall gives a sent message the result of its recall, or else the offer to recall it.
 func (s *Webmail) addRecall(v *request, p *readPage, m *message) {
 	if v.Replica != nil {
 		return
 	}
-	if s.d.Recall == nil || !m.IsOutgoing || m.Envelope.MessageID == "" || m.HasFlag(mailstore.Draft) {
+	isSent := m.IsOutgoing || m.WrittenBy != ""
+	if s.d.Recall == nil || !isSent || m.Envelope.MessageID == "" || m.HasFlag(mailstore.Draft) {
 		return
 	}
-	result, wasRequested, err := s.d.Recall.Status(v.User.Mailbox, m.Envelope.MessageID)
+	result, wasRequested, err := s.recallStatus(v, p.user, &m.Message)
 	switch {
 	case err != nil: // the message stays readable
 		s.h.Log.Warn("cannot read recall status", "user", v.User.Address, "err", err)
@@ -90,10 +104,14 @@ func (s *Webmail) addRecall(v *request, p *readPage, m *message) {
 // seemsRecallable judges an outgoing message by the sender's copy, which may have left Sent. The office
 // that accepted the message has the last word.
 func (s *Webmail) seemsRecallable(v *request, user identity, m *access.Message) bool {
-	age, writer, e := v.Now.Sub(m.Received), sharing.WrittenBy.Address(m.Flags), &m.Envelope
-	isInternal := func(a mime.Address) bool { return isMailbox(a) && s.d.Directory.IsOwnAddress(email(a)) }
+	age, writer := v.Now.Sub(m.Received), sharing.WrittenBy.Address(m.Flags)
 	return -maxClockSkew < age && age < recall.Window && m.Folder != outbox.ScheduledFolder && (writer == "" || user.owns(writer)) &&
-		slices.ContainsFunc(slices.Concat(e.To, e.Cc, e.Bcc), isInternal)
+		s.hasInternalRecipient(m)
+}
+
+func (s *Webmail) hasInternalRecipient(m *access.Message) bool {
+	isInternal := func(a mime.Address) bool { return isMailbox(a) && s.d.Directory.IsOwnAddress(email(a)) }
+	return slices.ContainsFunc(slices.Concat(m.Envelope.To, m.Envelope.Cc, m.Envelope.Bcc), isInternal)
 }
 
 func newRecallReport(v *request, m *access.Message, result recall.Result, back string) *recallReport {
@@ -200,7 +218,7 @@ func (s *Webmail) confirmRecall(v *request) error {
 	if err != nil {
 		return err
 	}
-	result, wasRequested, err := s.d.Recall.Status(v.User.Mailbox, m.Envelope.MessageID)
+	result, wasRequested, err := s.recallStatus(v, s.identity(v), m)
 	switch {
 	case err != nil:
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/recall"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/outbox"
@@ -59,6 +60,11 @@ func (r *fakeRecaller) Status(sender mesh.MailboxID, messageID string) (recall.R
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.result, sender == formUser.Mailbox && slices.Contains(r.requested, messageID), r.statusErr
+}
+
+// StatusFor knows that Ida has recalled all her messages.
+func (r *fakeRecaller) StatusFor(_ context.Context, _, writer, _ string) (recall.Result, bool, error) {
+	return mixedResult(recall.Recalled), writer == "ida@company.test", nil
 }
 
 // mixedResult has each of the usual results, with the given one for Ida.
@@ -140,6 +146,33 @@ func TestRecallIsOffered(t *testing.T) {
 		if menu == "" || strings.Contains(menu, "Recall message") != tc.want {
 			t.Errorf("%s: the menu has %q", tc.name, menu)
 		}
+	}
+}
+
+func TestCopyShowsTheRecallByItsWriter(t *testing.T) {
+	f := newRecallFixture(t)
+	id := f.add(`\Sent`, priceList, time.Minute, sharing.WrittenBy.Flag("ida@company.test"))
+	f.get("/webmail?open="+id).want(t, http.StatusOK, "Message partly recalled")
+}
+
+func TestRecalledMessageIsNotShownAsDelivered(t *testing.T) {
+	f := newRecallFixture(t)
+	f.deps.Sent = func(context.Context, apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
+		recipients := []apitypes.RecipientDelivery{
+			{Address: "eva@company.test", State: apitypes.DeliveryDelivered},
+			{Address: "petra@example.net", State: apitypes.DeliveryDelivered},
+		}
+		return apitypes.DeliveryReport{Messages: []apitypes.MessageDelivery{{ID: "prices@company.test", Recipients: recipients}}}, nil
+	}
+	f.pages = f.restart().Pages()
+	f.recaller.result = mixedResult(recall.Recalled)
+	id := f.add(`\Sent`, priceList, time.Minute)
+
+	before := f.page("/webmail?open=" + id).find(".fate").text()
+	f.recall(id)
+	after := f.page("/webmail?open=" + id).find(".fate").text()
+	if !strings.Contains(before, " and Petra") || !strings.Contains(after, "delivered to Petra") {
+		t.Errorf("before the recall: %q, after it: %q", before, after)
 	}
 }
 

@@ -25,6 +25,33 @@ func testParser(language string) searchParser {
 		[]string{"anna@company.test", "info@company.test"}, func(string) bool { return false }}
 }
 
+func TestDateOperatorsBeginWithTheFirstDay(t *testing.T) {
+	march5, march, year := [2]string{"2019-03-05", "2019-03-06"}, [2]string{"2019-03-01", "2019-04-01"}, [2]string{"2019-01-01", "2020-01-01"}
+	for language, dates := range map[string]map[string][2]string{
+		"en": {"2019/03/05": march5, "5 March 2019": march5, "March 5, 2019": march5, "2019/03": march, "March 2019": march, "2019": year},
+		"cs": {"5. 3. 2019": march5, `"5. 3. 2019"`: march5, "5.3. 2019": march5, "5. března 2019": march5, "březen 2019": march},
+		"de": {"05.03.2019": march5, "5. März 2019": march5, "März 2019": march, "3.2019": march},
+	} {
+		for date, period := range dates {
+			from, _ := time.Parse(time.DateOnly, period[0])
+			until, _ := time.Parse(time.DateOnly, period[1])
+			for operator, want := range map[string]access.Query{
+				"after:":  {Since: from},
+				"newer:":  {Since: from},
+				"before:": {Before: from},
+				"until:":  {Before: until},
+				"on:":     {Since: from, Before: until},
+				"-on:":    {Not: []access.Query{{Since: from, Before: until}}},
+			} {
+				want.Text = []string{"offer"}
+				if got := testParser(language).parse(operator + date + " offer"); !reflect.DeepEqual(got.Query, want) {
+					t.Errorf("%s%s:\n%+v, want\n%+v", operator, date, got.Query, want)
+				}
+			}
+		}
+	}
+}
+
 func TestGmailOperators(t *testing.T) {
 	d := testParser("en")
 	for typed, same := range map[string]string{
@@ -161,6 +188,29 @@ func (f searchFixture) subjects(query string) string {
 		found = append(found, subject.text())
 	}
 	return strings.Join(found, " ")
+}
+
+func TestSearchInAFolderIncludesItsSubfolders(t *testing.T) {
+	f := newSearchFixture(t)
+	for i, folder := range []string{"Projects", "Projects/Hall", "Projects 2"} {
+		if err := f.mail.CreateFolder(t.Context(), folder); err != nil {
+			t.Fatal(err)
+		}
+		f.store(folder, "Subject: plan"+strconv.Itoa(i)+"\n\nAbout the oak table\n", time.Duration(i+1)*time.Minute)
+	}
+
+	for query, want := range map[string]string{
+		"find=oak+in:projects": "plan0 plan1",
+		"find=oak+in:hall":     "plan1",
+		"find=oak&in=Projects": "plan0",
+	} {
+		if got := f.subjects(query); got != want {
+			t.Errorf("%s: got %q, want %q", query, got, want)
+		}
+	}
+	if got := f.get("/webmail?find=in:projects", "en").find("#scope").text(); !strings.Contains(got, "Projects and subfolders") {
+		t.Errorf("the scope is %q", got)
+	}
 }
 
 func TestSearchScopes(t *testing.T) {

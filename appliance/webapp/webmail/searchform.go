@@ -76,7 +76,12 @@ func (s *Webmail) showSearchForm(v *request) error {
 		return err
 	}
 	if page.Error == "" {
-		form, named := parseSearchForm(at.Search, parser, func(in string) string { return findFolder(v, folders, in, at.mailbox()) })
+		form, named := parseSearchForm(at.Search, parser, func(in string) string {
+			if name := findFolder(v, folders, in, at.mailbox()); len(withSubfolders(folders, name)) < 2 {
+				return name
+			}
+			return "" // the form's list has only single folders
+		})
 		if page.searchForm, at.Folder = form, cmp.Or(named, at.Folder); named == everywhere {
 			at.Folder, at.Scope = "", everywhere
 		}

@@ -63,6 +63,8 @@ func (s *Webmail) query(v *request, p *location) (query, error) {
 	switch name := findFolder(v, folders, q.In, p.mailbox()); {
 	case name == everywhere:
 		p.Folder, p.Scope = "", everywhere
+	case len(withSubfolders(folders, name)) > 1:
+		p.Folder, p.Scope, q.tree = "", name, withSubfolders(folders, name)
 	case name != "":
 		p.Folder, p.Scope = name, ""
 	default:
@@ -72,8 +74,21 @@ func (s *Webmail) query(v *request, p *location) (query, error) {
 	return q, err
 }
 
+// withSubfolders returns the folders that "in:" covers. An inbox stands alone, because all folders of a shared mailbox are below it.
+func withSubfolders(all []access.Folder, root string) (names []string) {
+	for _, f := range all {
+		if !f.NoSelect && (f.Name == root || isSubfolder(f.Name, root) && inboxOf(root) != root) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
 // searchedFolders returns the arguments of access.Mail.Search that together cover the list at p.
-func (s *Webmail) searchedFolders(v *request, p location) ([]string, error) {
+func (s *Webmail) searchedFolders(v *request, p location, q query) ([]string, error) {
+	if q.tree != nil {
+		return q.tree, nil
+	}
 	if p.Scope != everywhere {
 		return []string{p.searchedFolder()}, nil
 	}
@@ -86,9 +101,9 @@ func (s *Webmail) searchedFolders(v *request, p location) ([]string, error) {
 		if root.Use != mailstore.Junk && root.Use != mailstore.Trash {
 			continue
 		}
-		for _, f := range folders {
-			if (f.Name == root.Name || isSubfolder(f.Name, root.Name)) && !f.NoSelect && !slices.Contains(names, f.Name) {
-				names = append(names, f.Name)
+		for _, name := range withSubfolders(folders, root.Name) {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
 			}
 		}
 	}
@@ -96,8 +111,8 @@ func (s *Webmail) searchedFolders(v *request, p location) ([]string, error) {
 }
 
 // search returns the page of messages that p lists. A search omits a shared mailbox that fails, and says so in p.Warnings.
-func (s *Webmail) search(v *request, p *readPage, q access.Query) (access.Page, error) {
-	names, err := s.searchedFolders(v, p.location)
+func (s *Webmail) search(v *request, p *readPage, q query) (access.Page, error) {
+	names, err := s.searchedFolders(v, p.location, q)
 	if err != nil {
 		return access.Page{}, err
 	}
@@ -115,7 +130,7 @@ func (s *Webmail) search(v *request, p *readPage, q access.Query) (access.Page, 
 		slots <- struct{}{}
 		wg.Go(func() {
 			errs[i] = panics.Catch(s.h.Log, "search", func() (err error) {
-				q := bindLabels(q, v.Lang, v.knownFolders, name)
+				q := bindLabels(q.Query, v.Lang, v.knownFolders, name)
 				if p.shared.containing(name) == nil {
 					pages[i], err = v.Mail.Search(v.Context(), name, q, skip, limit)
 				} else {
@@ -232,7 +247,7 @@ func (p *readPage) ScopeLinks() (links []filter) {
 		}
 		links = append(links, filter{Title: title, Address: at.ListURL(), IsActive: isActive})
 	}
-	origin := cmp.Or(p.Folder, p.Scope)
+	origin, isWholeMailbox := cmp.Or(p.Folder, p.Scope), p.Folder == "" && !p.isTree
 	open := p.shared.containing(origin)
 	if f, ok := p.folders[origin]; ok {
 		title := p.titles[origin]
@@ -240,17 +255,20 @@ func (p *readPage) ScopeLinks() (links []filter) {
 			f.Name = cmp.Or(strings.TrimPrefix(f.Name[len(open.Name):], "/"), inbox)
 			title = open.Title + " / " + p.lang.FolderName(f.Name, string(f.Use))
 		}
+		if p.isTree {
+			links = append(links, filter{Title: p.lang.T("%s and subfolders", title), Address: p.ListURL(), IsActive: true})
+		}
 		add(title, origin, "", p.Folder != "")
 	}
 	if open != nil {
-		add(open.Title, "", origin, p.Folder == "")
+		add(open.Title, "", origin, isWholeMailbox)
 	}
 	own := p.lang.T("All folders")
 	if len(p.shared) > 0 {
 		own = p.lang.T("My mailbox")
 	}
 	if p.mailbox() == inbox && origin != everywhere {
-		add(own, "", origin, p.Folder == "")
+		add(own, "", origin, isWholeMailbox)
 	} else {
 		add(own, "", "", false)
 	}

@@ -81,7 +81,7 @@ func (s *Webmail) selectAll(v *request, sel *selection, back string, rendered ti
 	if (q.Before.IsZero() || q.Before.After(rendered)) && p.Folder != outbox.ScheduledFolder { // which is dated ahead
 		q.Before = rendered
 	}
-	names, err := s.searchedFolders(v, p)
+	names, err := s.searchedFolders(v, p, q)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package webmail
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -24,6 +25,8 @@ type SharedMailbox struct {
 	DisplayName string // the name that accompanies its address, or ""
 	Members     []Person
 	IsList      bool // it is the archive of a mailing list that the user moderates
+
+	nameOf func(address string) string // for those who are not Members, such as assistants
 }
 
 // replyingPeriod is how long after it was last saved a draft shows that its author is replying.
@@ -37,7 +40,9 @@ func (s *Webmail) sharedMailbox(user portal.User, number uint32) *SharedMailbox 
 	}
 	all := s.d.Directory.SharedMailboxes(user)
 	if i := slices.IndexFunc(all, func(x SharedMailbox) bool { return x.Number == number }); i >= 0 {
-		return &all[i]
+		box := all[i]
+		box.nameOf = s.colleagueName
+		return &box
 	}
 	return nil
 }
@@ -95,7 +100,13 @@ func (x *SharedMailbox) memberName(address string) string {
 			return m.Name
 		}
 	}
-	return binding.Display(address)
+	return x.nameOf(address)
+}
+
+// colleagueName returns the name of the user in a mark, or else the address.
+func (s *Webmail) colleagueName(address string) string {
+	name, _, _ := s.d.Directory.Colleague(address)
+	return cmp.Or(name, binding.Display(address))
 }
 
 // handling says who has dealt with a message in a shared mailbox. The strings are member names.

@@ -1,9 +1,12 @@
 package webmail
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/i18n"
@@ -14,18 +17,24 @@ import (
 // The oldest actions are forgotten beyond these numbers of actions and of messages in them.
 const maxUndos, maxUndoMessages = 10_000, 2_000_000
 
+// noticeLifetime is how long static/notice.js shows a notice.
+const noticeLifetime = 12 * time.Second
+
 // actionResult is a completed action: the notice that reports it, and the way to undo it.
 type actionResult struct {
 	Token   string
 	Text    string // plural forms for N, as in "%d message archived|%d messages archived"
 	N       int
 	Message string // a translated text that replaces Text
+	// IsOfferedAgain is set once the action that followed has been undone.
+	IsOfferedAgain atomic.Bool
 
 	mailbox   mesh.MailboxID
 	undo      func(context.Context, access.Mail) error // undoes the action; nil if it is final
 	nextPage  string                                   // the URL at which the action continues, instead of a notice
 	afterUndo string                                   // the URL to show after undo; "" for the current page
 	deadline  time.Time                                // the deadline for undo; zero for none
+	replaced  string                                   // the token of the action whose notice this one has cut short, or ""
 }
 
 // CanUndo reports whether the action can be undone.
@@ -47,7 +56,10 @@ func (d *actionResult) MillisecondsLeft() int64 {
 }
 
 // remember stores an action and assigns its token.
-func (s *Webmail) remember(d *actionResult) { d.Token = s.undo.Add(d.mailbox, d, d.N) }
+func (s *Webmail) remember(d *actionResult) {
+	d.replaced = s.undo.Latest(d.mailbox, noticeLifetime)
+	d.Token = s.undo.Add(d.mailbox, d, d.N)
+}
 
 // lastAction returns the action whose notice the page shows, or nil.
 func (s *Webmail) lastAction(v *request) *actionResult {
@@ -74,6 +86,12 @@ func (s *Webmail) undoAction(v *request, back string) error {
 			putBack()
 		}
 		return err
+	}
+
+	showsNotices := !strings.HasPrefix(d.afterUndo, "/webmail/")
+	if earlier := s.undo.Get(d.replaced, d.mailbox); earlier != nil && earlier.CanUndo() && showsNotices {
+		earlier.IsOfferedAgain.Store(true)
+		return s.redirect(v, cmp.Or(d.afterUndo, back), earlier.Token)
 	}
 	if d.afterUndo != "" {
 		http.Redirect(v.ResponseWriter, v.Request, d.afterUndo, http.StatusSeeOther)

@@ -1,12 +1,16 @@
 package webmail
 
 import (
+	"cmp"
 	"html"
 	"html/template"
 	"io"
+	"net/http"
+	"net/url"
 	"path"
 	"strings"
 
+	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/mailflow/content"
 	"posthouse/appliance/mailflow/content/quoting"
 	"posthouse/appliance/mailflow/content/sanitize"
@@ -63,7 +67,9 @@ func previewType(p *content.Part) string {
 // view serves a part of a message for a frame or an img element.
 func (s *Webmail) view(v *request) error {
 	m, err := requestedMessage(v)
-	if err != nil {
+	if err != nil && v.URL.Query().Has("draft") && v.Replica == nil {
+		return s.redirectToDraftImage(v)
+	} else if err != nil {
 		return err
 	}
 	c, err := content.LoadIndex(v.Context(), v.Mail, m)
@@ -102,6 +108,17 @@ func (s *Webmail) view(v *request) error {
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	_, err = io.WriteString(v.ResponseWriter, page)
 	return err
+}
+
+// redirectToDraftImage finds an image by the ID of its draft. A save, even by a page that is being closed, replaces the draft's message.
+func (s *Webmail) redirectToDraftImage(v *request) error {
+	q := v.URL.Query()
+	saved, err := s.openDraft(v, url.Values{"id": q["draft"], "from": q["from"]})
+	if err != nil || saved == nil {
+		return cmp.Or(explainDraftError(v, err), fileNotFound())
+	}
+	http.Redirect(v.ResponseWriter, v.Request, imageURL(&saved.Draft, compose.ContentURL(q.Get("cid"))), http.StatusSeeOther)
+	return nil
 }
 
 // renderFrame returns the page that displays the text part p.

@@ -12,6 +12,7 @@ import (
 	"embed"
 	"errors"
 	"net/http"
+	"sync"
 	"time"
 
 	"posthouse/appliance/core/i18n"
@@ -48,8 +49,9 @@ type Webmail struct {
 	undo   undo.Store[actionResult]
 	drafts *compose.Store
 
-	previews recent.Cache[previewKey, string]
-	rows     recent.Cache[rowKey, *renderedRow]
+	openReplies sync.Map // openReply by replier
+	previews    recent.Cache[previewKey, string]
+	rows        recent.Cache[rowKey, *renderedRow]
 }
 
 // New returns the pages. It fails only if a template is invalid.
@@ -76,7 +78,7 @@ func (s *Webmail) Part(sessions *portal.Portal) part.Part {
 	p.Name = "webmail"
 	p.Run = append(p.Run, s.Run)
 	p.HandoverRules = s.handoverRules()
-	p.Calls = s.d.Unsubscribe.Calls()
+	p.Calls = append(s.d.Unsubscribe.Calls(), replyingCall.Handle(s.h.Offices, s.serveReplying))
 	p.MailboxRows = func(m mesh.MailboxID) []string { return append(MailboxRows(m), outboxRows(m)...) }
 	p.PublicHandlers = sessions.RequireSessionsWithFallbacks(s.Pages(), s.d.Outage.Fallbacks(s.replicaPages(), s.Away()))
 	p.PublicHandlers["GET "+staticPath] = Static()

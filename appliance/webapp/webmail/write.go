@@ -66,6 +66,7 @@ type composeForm struct {
 
 	// HasOwnSignatures is set if the signature can depend on the sender and on the format of the body.
 	HasOwnSignatures bool
+	Signature        string // of From, as text; the caret of a continued draft goes above it
 
 	draft *compose.Draft // the source of Text and HTML
 }
@@ -352,11 +353,12 @@ func (s *Webmail) renderCompose(v *request, code int, form *composeForm) error {
 		form.OutageBanner = s.outageBanner(v)
 	}
 	if form.Away == nil || v.Replica != nil {
-		own, err := s.d.Signatures.Own(v.User)
+		author, err := s.signer(v.User)
 		if err != nil {
 			return err
 		}
-		form.HasOwnSignatures = len(own) > 0
+		form.HasOwnSignatures = len(author.OwnSignatures) > 0
+		form.Signature = author.SignatureOf(form.From).Text
 	}
 	d := form.draft
 	form.Text, form.Tab = d.PlainBody(), cmp.Or(form.Tab, newTab())

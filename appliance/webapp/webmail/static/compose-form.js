@@ -13,7 +13,7 @@ import { guardLeaving } from "./compose-leave.js";
 import { RecipientField } from "./compose-recipients.js";
 import { isHomeReachable, post } from "./compose-request.js";
 import { findBackup, restoreAttachments, restoreFields, takeEarlyText } from "./compose-restore.js";
-import { Signature } from "./compose-signature.js";
+import { moveCaretBehindOwnText, Signature } from "./compose-signature.js";
 import { find, View } from "./compose-view.js";
 
 /** @typedef {import("./compose-attachments.js").Attachment} Attachment */
@@ -90,14 +90,16 @@ export class Composer {
     state.remove();
     const isRestored = this.#restore(readAttachments(state));
 
-    const folds = form.dataset.kind === "reply";
+    const folds = form.dataset.kind === "reply", isContinued = isRestored || Boolean(this.#state.get("draft"));
     if (form.querySelector("[name=html]")) {
       const typed = takeEarlyText(form);
       this.#body = new RichBody(view, folds, changeBody, { admit: (file) => this.#admit(file), imageURL: (id) => this.#imageURL(id) });
+      if (isContinued) moveCaretBehindOwnText(this.#body);
       text.hidden = true;
       if (wasTyping || typed) this.#body.type(typed);
     } else {
       this.#body = new PlainBody(view, folds, changeBody);
+      if (isContinued && !isEdited) moveCaretBehindOwnText(this.#body);
     }
     this.#recipients = ["to", "cc", "bcc"]
       .map((name) => new RecipientField(view, this.#field(name), () => this.#change("recipients"), this.#lifetime.signal));
@@ -327,7 +329,8 @@ export class Composer {
   /** @param {string} id */
   #imageURL(id) {
     if (!this.#state.getAll("has").includes(id)) return "";
-    return `/webmail/view?${new URLSearchParams({ id: this.#state.get("draft") ?? "", cid: id })}`;
+    const query = new URLSearchParams({ id: this.#state.get("draft") ?? "", cid: id, draft: this.id, from: this.#field("from").value });
+    return `/webmail/view?${query}`;
   }
 
   // Saving and sending

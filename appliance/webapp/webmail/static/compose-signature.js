@@ -13,6 +13,7 @@ import { find } from "./compose-view.js";
 
 const separator = "-- "; // RFC 3676 section 4.3
 const forwardRule = /^-{8}[^-].*-{8}$/;
+const comparedLength = 20; // characters by which the caret's position recognizes a signature
 const timeoutMs = 15000; // Send waits for the request
 
 /**
@@ -41,6 +42,33 @@ function countOwnLines(lines) {
   const last = lines.findLastIndex((line, i) => contents[i] && !isQuote(line));
   if (!lines.slice(last + 1).some(isQuote)) return lines.length;
   return contents[last]?.endsWith(":") ? last : last + 1;
+}
+
+/**
+ * Puts the caret at the end of what the user has written, above the signature and any quoted or forwarded text.
+ * @param {RichBody | import("./compose-body.js").PlainBody} body
+ */
+export function moveCaretBehindOwnText(body) {
+  const lines = body instanceof RichBody ? [...body.element.children] : body.element.value.split("\n");
+  const contents = lines.slice(0, countOwnLines(lines)).map(contentOf);
+  // Only the beginning of a formatted signature is sure to read like its text.
+  const opening = contentOf(body.element.closest("[data-signature]")?.getAttribute("data-signature") ?? "").slice(0, comparedLength);
+  const textFrom = (/** @type {number} */ i) => contents.slice(i, i + comparedLength).join("").replaceAll("\ufffc", "");
+  const start = contents.findLastIndex((content, i) => opening && content && textFrom(i).startsWith(opening));
+  const signature = contents[start - 1] === separator.trim() ? start - 1 : start;
+  const last = contents.findLastIndex((content, i) => content && (signature < 0 || i < signature));
+  if (last < 0) return;
+
+  if (body instanceof RichBody) {
+    const line = body.element.children[last], range = new Range();
+    range.selectNodeContents([...line.querySelectorAll("div, p, li, td")].at(-1) ?? line);
+    if (range.endContainer.lastChild?.nodeName === "BR") range.setEndBefore(range.endContainer.lastChild);
+    range.collapse();
+    body.editor.setSelection(range);
+  } else {
+    const end = lines.slice(0, last + 1).join("\n").length;
+    body.element.setSelectionRange(end, end);
+  }
 }
 
 /**

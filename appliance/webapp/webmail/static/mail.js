@@ -309,12 +309,19 @@
   showToday();
   const loadForTouch = () => { for (const name of ["swipe", "touchselect"]) import(`./${name}.js${version}`).catch(console.warn); };
   if (matchMedia("(pointer: coarse)").matches) loadForTouch();
-  const loading = new AbortController();
+  const loading = new AbortController(), beforeRows = new AbortController();
+  const loadRows = () => import(`./rows.js${version}`).finally(() => beforeRows.abort());
+  addEventListener("contextmenu", (e) => { // the press that loads rows.js precedes its listener
+    const hasMenu = e.target.closest(".row, :is(#folders, .elsewhere > nav) > a[class*=level]:not([href*='find='])");
+    if (!hasMenu || e.defaultPrevented || e.shiftKey || e.pointerType === "touch") return;
+    e.preventDefault();
+    loadRows().then(({ openMenu }) => openMenu(e)).catch(console.warn);
+  }, { signal: beforeRows.signal });
   for (const type of ["pointermove", "pointerdown", "keydown"]) {
     addEventListener(type, (e) => {
       if (e.pointerType === "touch") return;
       loading.abort();
-      import(`./rows.js${version}`).catch(console.warn);
+      loadRows().catch(console.warn);
     }, { signal: loading.signal, capture: true });
   }
   addEventListener("touchstart", loadForTouch, { once: true, passive: true });

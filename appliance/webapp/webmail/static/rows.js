@@ -219,7 +219,7 @@ for (const type of ["pointerdown", "keydown"]) addEventListener(type, () => { me
  * Opens the context menu of a row or a folder, or the menu in a message's header. With Shift, a click opens the browser's own.
  * @param {MouseEvent | KeyboardEvent} event
  */
-function openMenu(event) {
+export function openMenu(event) {
   const { target } = event, isMouse = event instanceof MouseEvent && event.button === 2;
   const isTouch = event instanceof PointerEvent && event.pointerType === "touch"; // a long press selects
   if (!(target instanceof Element) || isTouch || isMouse && event.shiftKey) return;
