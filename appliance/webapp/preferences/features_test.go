@@ -116,7 +116,7 @@ func (s *site) SetWorkingHours(_ context.Context, _ portal.User, h scheduling.Wo
 }
 
 func (s *site) ChangeUser(context.Context, apitypes.UserChange) (apitypes.User, error) {
-	return apitypes.User{}, nil
+	return apitypes.User{}, s.settingsErr
 }
 
 func (s *site) SetOwnNumbers(_ context.Context, _, phone, mobile string) error {

@@ -252,7 +252,10 @@ func (p *Preferences) SetAutoReply(w http.ResponseWriter, r *http.Request, user 
 			p.refuse(w, r, user, err)
 			return
 		}
-		reply = stored.TurnedOff()
+		if !r.PostForm.Has("text") { // otherwise what the user has typed is kept
+			reply = stored
+		}
+		reply = reply.TurnedOff()
 		done = "novacation"
 	}
 
@@ -381,7 +384,11 @@ func (p *Preferences) changePassword(r *http.Request, who portal.User, old, pass
 		return err
 	}
 	ctx := context.WithoutCancel(r.Context()) // closing the connection must not suppress the message
-	if _, err := p.d.Accounts.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Password: &password}); err != nil {
+	_, err := p.d.Accounts.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Password: &password})
+	if x, ok := errors.AsType[*apitypes.Error](err); ok && x.Code == "mesh.no-master" {
+		return apitypes.Errorf(x.Kind, x.Code, i18n.Text("Your password was not changed, because the company’s other offices are unreachable. "+
+			"Keep using your current password, and try again in a few minutes."))
+	} else if err != nil {
 		return err
 	}
 	l := p.h.Notify.Language(who.Mailbox)

@@ -148,3 +148,18 @@ func TestSettingsShowTheSignaturesInUse(t *testing.T) {
 	s.has(s.get(200, "/me?tab=mail", nil), "Anna &lt;Sales&gt;",
 		`href="/me?signature=anna%40company.test"`, "No signature", "Default signature")
 }
+
+func TestARefusedPasswordChangeSaysThatThePasswordIsUnchanged(t *testing.T) {
+	s := openSite(t)
+	s.settingsErr = apitypes.Errorf(apitypes.Unavailable, "mesh.no-master", "No master is currently reachable.")
+	s.has(s.get(422, "/me/password", url.Values{"old": {"correct"}}), "Your password was not changed")
+}
+
+func TestTurningOffTheAutomaticReplyKeepsWhatWasTyped(t *testing.T) {
+	s := openSite(t)
+	s.get(200, "/me/vacation", url.Values{"text": {"Away"}})
+	s.get(200, "/me/vacation", url.Values{"text": {"Back in May"}, "end": {"yes"}})
+	if reply, err := s.AutoReply(anna); err != nil || !reply.IsOff || reply.Text != "Back in May" {
+		t.Errorf("the reply is %+v, %v", reply, err)
+	}
+}
