@@ -345,18 +345,18 @@ func (a *app) printStatus(s apitypes.Status) {
 	line := func(format string, args ...any) {
 		fmt.Fprintln(a.Out, printable(strings.TrimSpace(fmt.Sprintf(format, args...))))
 	}
-	problems := s.Problems()
+	problems := s.Group(s.Problems())
 	if len(problems) == 0 {
 		line("%s", s.Health.Summary)
 	}
-	for i, c := range problems {
-		line("%s", describeCondition(c))
+	for i, g := range problems {
+		line("%s", describeCondition(g.Combined()))
 		if i == 0 && s.Health.Impact != nil {
 			line("%s", describeImpact(s.Health.Impact))
 		}
 	}
-	for _, c := range append(s.Outages(), s.Notices()...) {
-		line("%s", describeCondition(c))
+	for _, g := range s.Group(s.Notices()) {
+		line("%s", describeCondition(g.Combined()))
 	}
 	if s.Health.OutboundSummary != "" {
 		line("%s", s.Health.OutboundSummary)

@@ -152,10 +152,10 @@ func (s *screen) codeRows(code string) []form.Row {
 
 // alertRows returns the alerts that anyone may read, and the number of the others.
 func (s *screen) alertRows() (rows []form.Row, hidden int) {
-	for _, c := range s.facts.status.Alerts() {
-		text := s.publicText(c)
+	remaining := slices.DeleteFunc(s.facts.status.Alerts(), s.facts.isShownElsewhere)
+	for _, g := range s.facts.status.Group(remaining) {
+		text := s.publicText(g.CombinedWith(apitypes.FormatList))
 		switch {
-		case s.facts.isShownElsewhere(c):
 		case text != "" && len(rows) < maxAlerts:
 			rows = append(rows, problem(text))
 		default:

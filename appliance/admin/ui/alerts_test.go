@@ -17,7 +17,7 @@ func TestOneCauseIsOneWarningInWords(t *testing.T) {
 			Text: "Cannot obtain a public certificate for " + name + ": " + why + ".", NextStep: next})
 	}
 	cs = append(cs, alerts.Condition{Name: "node.unreachable", Subject: "praha", Text: "praha cannot be reached."})
-	got := speaker{Language: i18n.ByCode("de")}.alarms(cs)
+	got := speaker{Language: i18n.ByCode("de")}.alarms(alerts.GroupByOffice(cs, "hq", []string{"hq", "praha"}))
 	if len(got) != 2 || got[1].Text != "praha ist nicht erreichbar." {
 		t.Fatalf("%+v", got)
 	}

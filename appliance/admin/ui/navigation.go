@@ -69,7 +69,7 @@ func siteMap() []navGroup {
 
 func meshSections() []navSection {
 	return []navSection{
-		{Title: "Overview", icon: "layout-dashboard", count: func(s apitypes.Status) int { return len(s.Problems()) }, Places: []place{
+		{Title: "Overview", icon: "layout-dashboard", count: countProblems, Places: []place{
 			{Title: "Overview", Path: "/", operation: api.Status, template: "overview"},
 		}},
 		{Title: "Offices", icon: "network", Places: []place{

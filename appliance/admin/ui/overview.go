@@ -65,7 +65,7 @@ type overviewBody struct {
 	HasReplicas, HasBackups bool
 	CanAskWhatIf            bool
 	// Decisions are the notices that wait for an administrator, and Notices the others.
-	Decisions, Notices []alerts.Condition
+	Decisions, Notices []alerts.Group
 	Pending            []apitypes.PendingJoin
 	Forked             []apitypes.DiscardedChange
 	BranchReports      []apitypes.BranchReport
@@ -95,7 +95,7 @@ func (s *Server) overviewPage(ctx context.Context, x *frame, r *http.Request) (e
 			return err
 		}
 	}
-	for _, c := range x.Status.Notices() {
+	for _, c := range x.Status.Group(x.Status.Notices()) {
 		switch {
 		case c.Name == alerts.MergeRequested || c.Name == alerts.PasswordsExposed || c.Name == alerts.CredentialsExposed:
 			b.Decisions = append(b.Decisions, c)

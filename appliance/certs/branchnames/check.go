@@ -110,6 +110,7 @@ func (s *Service) resolve(ctx context.Context, host string) target {
 func (s *Service) check(ctx context.Context) (time.Duration, error) {
 	names := clientnames.Key.Get(s.state)
 	if len(names) == 0 {
+		s.obstacles.Store(nil)
 		return task.UntilWoken, nil
 	}
 

@@ -158,6 +158,15 @@ func (b *Registry) Clear(name, subject string) {
 	}
 }
 
+// ClearUnless removes the alerts with a name whose subject no longer exists. exists is called with no lock held.
+func (b *Registry) ClearUnless(name string, exists func(subject string) bool) {
+	for _, c := range b.Conditions() {
+		if c.Name == name && !exists(c.Subject) {
+			b.Clear(c.Name, c.Subject)
+		}
+	}
+}
+
 // Conditions returns the active alerts, sorted by severity (highest first) and then by age (oldest
 // first).
 func (b *Registry) Conditions() []Condition {

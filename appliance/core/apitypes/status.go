@@ -167,6 +167,15 @@ func (s *Status) Problems() []alerts.Condition {
 	return slices.Insert(all, at, *s.Health.Outage)
 }
 
+// Group combines the alerts in cs, which are from this status, that differ only in their office.
+func (s *Status) Group(cs []alerts.Condition) []alerts.Group {
+	var offices []string
+	for _, m := range s.Members {
+		offices = append(offices, m.Name)
+	}
+	return alerts.GroupByOffice(cs, s.Node, offices)
+}
+
 // Outages returns the conditions that Health.Outage combines, if there are several.
 func (s *Status) Outages() []alerts.Condition {
 	if s.Health.Outage == nil || s.Health.Outage.Subject != "" {

@@ -131,8 +131,8 @@ func (w *Tracker) Update(cs []alerts.Condition, now time.Time) (out []Alert) {
 }
 
 // Format returns the subject and body of the alert's message. statusURL is the URL of the office's
-// status page.
-func (a *Alert) Format(statusURL string) (subject, text string) {
+// status page. others are the texts of further alerts that the message reports.
+func (a *Alert) Format(statusURL string, others ...string) (subject, text string) {
 	subject, next := a.Text, a.NextStep
 	if a.IsResolved {
 		subject = "Resolved: " + a.Text
@@ -144,6 +144,9 @@ func (a *Alert) Format(statusURL string) (subject, text string) {
 	text = clean(a.Text) + "\n\n"
 	if next != "" {
 		text += clean(next) + "\n\n"
+	}
+	for _, other := range others {
+		text += clean(other) + "\n\n"
 	}
 	text += "Status of all offices: " + statusURL + "\n"
 	if !a.IsResolved {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/laststatus"
@@ -26,11 +27,11 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 	}
 	offices := o.others()
 	own := slices.DeleteFunc(slices.Clone(s.Conditions), func(c alerts.Condition) bool { return !o.isSender(c, offices) })
-	words := i18n.CLIEnglish.WithOfficeNames(o.h.Company.State().OfficeDisplayName)
 
 	if o.emailed == nil {
 		o.emailed = alertmail.Restore(emailedKey.Get(o.h.LastStatus), s.AsOf)
 	}
+	var due []alertmail.Alert
 	for _, a := range o.emailed.Update(own, o.h.Company.Now()) {
 		isStillActive := slices.ContainsFunc(s.Conditions, func(c alerts.Condition) bool {
 			return c.Severity > alerts.SeverityNotice && alertmail.KeyOf(c) == alertmail.KeyOf(a.Condition)
@@ -41,10 +42,13 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 		if v := o.h.Offices.View(); a.IsResolved && (isInMaintenance(v) || concernsMaintenance(v, a.Condition)) {
 			continue // it may be only silenced
 		}
-		a.Text, a.NextStep = words.Render(a.TextPhrase()), words.Render(a.NextPhrase())
-		subject, text := a.Format("https://" + knownhosts.ConsoleHost(o.h) + "/")
-		if _, err := o.d.NotifyPostmaster(ctx, subject, text); err != nil && ctx.Err() == nil {
-			o.h.Log.Warn("cannot send alert email", "what", a.Text, "err", err)
+		due = append(due, a)
+	}
+
+	words := i18n.CLIEnglish.WithOfficeNames(o.h.Company.State().OfficeDisplayName)
+	for _, m := range composeAlertMail(&s, due, words, "https://"+knownhosts.ConsoleHost(o.h)+"/") {
+		if _, err := o.d.NotifyPostmaster(ctx, m.subject, m.text); err != nil && ctx.Err() == nil {
+			o.h.Log.Warn("cannot send alert email", "what", m.subject, "err", err)
 		}
 	}
 
@@ -52,6 +56,48 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 		emailedKey.Set(o.h.LastStatus, o.emailed.Reported())
 	}
 	return nil
+}
+
+type alertMessage struct{ subject, text string }
+
+// composeAlertMail returns one message for each group of raised alerts, and one for each group of resolved ones.
+func composeAlertMail(s *apitypes.Status, due []alertmail.Alert, words *i18n.Language, statusURL string) (messages []alertMessage) {
+	byKey := map[alertmail.Key]alertmail.Alert{}
+	var raised, resolved []alerts.Condition
+	for _, a := range due {
+		byKey[alertmail.KeyOf(a.Condition)] = a
+		if a.IsResolved {
+			resolved = append(resolved, a.Condition)
+		} else {
+			raised = append(raised, a.Condition)
+		}
+	}
+
+	for _, g := range append(s.Group(raised), s.Group(resolved)...) {
+		a := byKey[alertmail.KeyOf(g.Condition)]
+		a.Text, a.NextStep = words.Render(g.Combined().TextPhrase()), words.Render(g.NextPhrase())
+
+		var others []string
+		if !a.IsResolved {
+			for _, c := range g.Others {
+				others = append(others, words.Render(c.TextPhrase())+" "+words.Render(c.NextPhrase()))
+			}
+		}
+
+		subject, text := a.Format(statusURL, others...)
+		messages = append(messages, alertMessage{subject, text})
+	}
+	return messages
+}
+
+// endAlertsOfFormerOffices ends the alerts that only a contact with their office would end, once that office is removed.
+func (o *Monitor) endAlertsOfFormerOffices() {
+	for _, name := range []string{alerts.MasterRejected, alerts.ArchiveReplaced} {
+		o.h.Alerts.ClearUnless(name, func(office string) bool {
+			x, exists := o.h.Company.State().NodeByName(office)
+			return exists && x.Member()
+		})
+	}
 }
 
 // CompanyAlerts returns the alerts of all offices in a form that is the same at each of them: Office is "" only for an alert

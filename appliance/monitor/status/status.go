@@ -173,6 +173,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		s.JoinAnswer = o.d.Cluster.Members.JoinAnswer()
 	}
 	o.d.RefreshStoreAlerts()
+	o.endAlertsOfFormerOffices()
 	disk := o.h.Store.Journal().Disk()
 	s.Code, s.StoreBytes, s.StoreLiveBytes = identity.KeyCode(o.d.KeyHash()), disk.Bytes, disk.Live
 	state, m := o.h.Company.State(), o.refreshMesh(s.AsOf)

@@ -311,6 +311,17 @@ func (d *Directories) report(name string, err error) {
 		WithNext("%s", f.NextStep))
 }
 
+// endAlertsOfRemoved ends this office's alerts about directories that have been removed, at whichever office.
+func (d *Directories) endAlertsOfRemoved() {
+	exists := func(name string) bool {
+		return slices.ContainsFunc(d.sources(), func(s source) bool { return s.name == name })
+	}
+	names := []string{alerts.DirectoryUnavailable, alerts.DirectorySyncFailed, alerts.DirectoryRemovalsPending, alerts.DirectoryRightMissing}
+	for _, name := range names {
+		d.h.Alerts.ClearUnless(name, exists)
+	}
+}
+
 // lower converts the first letter to lowercase, so that a sentence can continue another.
 func lower(s string) string { return strings.ToLower(s[:1]) + s[1:] }
 
@@ -330,6 +341,7 @@ func faultOf(err error) *apitypes.Error {
 // syncAll syncs every directory at the syncer. At other offices, it checks whether their directory servers respond. It
 // only logs failures, because directories have their own alerts.
 func (d *Directories) syncAll(ctx context.Context) error {
+	d.endAlertsOfRemoved()
 	for _, s := range d.sources() {
 		x := d.syncer()
 		if d.isRelay() {

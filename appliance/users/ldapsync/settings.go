@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
@@ -275,9 +274,6 @@ func (d *Directories) delete(ctx context.Context, name string) error {
 	sourceKey.For(s.name + ".ca").Remove(command.Values)
 	bindPassword.For(s.name).Remove(command)
 	_, err = d.h.Company.Propose(ctx, command)
-	for _, c := range []string{alerts.DirectoryUnavailable, alerts.DirectorySyncFailed, alerts.DirectoryRemovalsPending,
-		alerts.DirectoryRightMissing} {
-		d.h.Alerts.Clear(c, s.name)
-	}
+	d.endAlertsOfRemoved()
 	return err
 }
