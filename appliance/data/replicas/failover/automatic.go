@@ -85,7 +85,7 @@ func (s *Service) watch(ctx context.Context) (time.Duration, error) {
 			s.mu.Unlock()
 
 			switch {
-			case len(hostedAt(state, x.ID)) == 0:
+			case !hostsUsers(state, x.ID):
 			case s.isDown(x):
 				o, followErr := s.follow(ctx, x, o.continued())
 				outages[x.ID] = o
@@ -151,14 +151,19 @@ func (s *Service) follow(ctx context.Context, x *domain.Node, o outage) (outage,
 	var err error
 	o.obstacle, err = s.failOverIfSafe(ctx, x, time.Since(o.began))
 	o.nextCheck = time.Now().Add(recheckInterval)
+	if replicas.IsLost(s.Company.State(), x.ID) { // the failover has settled the series, even if a new user has stayed behind
+		o.firstBegan, o.relapses = o.began, 0
+	}
 	return o, err
+}
+
+// hostsUsers reports whether an office has anything to fail over automatically. Rooms alone are no reason for that.
+func hostsUsers(state *domain.Machine, office mesh.NodeID) bool {
+	return slices.ContainsFunc(hostedAt(state, office), func(u *domain.User) bool { return !isRoom(u) })
 }
 
 // failOverIfSafe returns the obstacle if it has left users at the office.
 func (s *Service) failOverIfSafe(ctx context.Context, x *domain.Node, downFor time.Duration) (*phrase.Message, error) {
-	if !slices.ContainsFunc(hostedAt(s.Company.State(), x.ID), func(u *domain.User) bool { return !isRoom(u) }) {
-		return nil, nil
-	}
 	if obstacle := s.knownObstacle(x); obstacle != nil {
 		return obstacle, nil
 	}
@@ -297,7 +302,7 @@ func (s *Service) automaticConditions(add func(alerts.Condition)) {
 	s.mu.Unlock()
 	for _, x := range state.Members() {
 		switch {
-		case AutomaticDelay(state, x.ID) == 0:
+		case AutomaticDelay(state, x.ID) == 0, !hostsUsers(state, x.ID):
 		case outages[x.ID].obstacle != nil:
 			add(alerts.Warningf(alerts.FailoverBlocked, x.Name, "%s is unreachable, but is not failed over automatically. %v", x.Name,
 				outages[x.ID].obstacle).WithNext("If the office is lost, recover it: posthouse recover %s.", x.Name))

@@ -81,6 +81,30 @@ func TestAnOfficeThatKeepsRestartingIsReported(t *testing.T) {
 	})
 }
 
+func TestAFailoverEndsTheAlertAboutRelapses(t *testing.T) {
+	withCompany(t, "hq praha shop", func(c *company) {
+		u := c.automate("shop")
+		for range 2 {
+			c.setOff("shop", true)
+			time.Sleep(20 * time.Second)
+			c.setOff("shop", false)
+			time.Sleep(20 * time.Second)
+		}
+		c.setOff("shop", true)
+		time.Sleep(testDelay - time.Second)
+		c.addUser("newcomer", "shop") // who has no replica, and stays
+		time.Sleep(time.Minute)
+		c.expectHome(u, "hq")
+
+		c.setOff("shop", false)
+		time.Sleep(2 * watchInterval)
+		c.expectText(c.alert(alerts.FailedOver), "failed over to hq automatically")
+		if text := c.alert(alerts.FailoverBlocked); text != "" {
+			t.Errorf("after the failover: %s", text)
+		}
+	})
+}
+
 func TestAutomaticFailoverNamesItsObstacle(t *testing.T) {
 	edit := func(c *company, change func(shop, hq *office)) { c.with(func() { change(c.at("shop"), c.at("hq")) }) }
 	for want, prepare := range map[string]func(*company){
