@@ -57,7 +57,7 @@ type OfficeCopies struct {
 	Own OfficeProtection `json:"own"`
 	// Bucket is set at the office that copies the backups to a bucket.
 	Bucket *BucketStatus `json:"bucket,omitempty"`
-	// Stored has an entry for each office that is down and whose copies this office stores.
+	// Stored has an entry for each office whose backup this office stores. It counts replicas only for offices that are down.
 	Stored []StoredCopies `json:"stored,omitempty"`
 }
 

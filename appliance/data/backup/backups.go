@@ -227,6 +227,15 @@ func (b *Backups) keeperOf(office mesh.NodeID) (*domain.Node, bool) {
 	return KeeperOf(b.state, to, office)
 }
 
+// OfficeKeeperOf returns the office on whose own disk the settings place an office's backup. There is none for a folder or a bucket.
+func OfficeKeeperOf(state *domain.Machine, office mesh.NodeID) (*domain.Node, bool) {
+	to, err := mesh.ParseNodeID(placeOf(state))
+	if err != nil || BucketURL(state) != "" {
+		return nil, false
+	}
+	return KeeperOf(state, to, office)
+}
+
 // KeeperOf returns the node that stores an office's backup if the company's backups go to the office to.
 func KeeperOf(state *domain.Machine, to, office mesh.NodeID) (*domain.Node, bool) {
 	if x, ok := state.Node(to); ok && x.Member() && x.ID != office && !state.IsRelay(to) {

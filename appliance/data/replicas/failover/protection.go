@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 const (
@@ -29,6 +30,16 @@ type totals struct {
 	// situation describes what makes the totals obsolete at once: the offices that are down, the drills and the settings.
 	situation string
 	offices   map[string]apitypes.OfficeCopies
+}
+
+// hasBackupKeeperOf reports whether the office that would store the backup of x has responded.
+func (t *totals) hasBackupKeeperOf(state *domain.Machine, x *domain.Node) bool {
+	keeper, exists := backup.OfficeKeeperOf(state, x.ID)
+	if !exists {
+		return false
+	}
+	_, hasResponded := t.offices[keeper.Name]
+	return hasResponded
 }
 
 // describeCopies implements api.OfficeCopies.
@@ -64,28 +75,25 @@ func (s *Service) describeCopies(ctx context.Context) (c apitypes.OfficeCopies, 
 	c.Own.Continuous = backups.Continuous
 	c.Bucket = backups.Bucket
 	state := s.Company.State()
-	down := map[mesh.NodeID]*apitypes.StoredCopies{}
+	stored := map[mesh.NodeID]*apitypes.StoredCopies{}
+	down := map[mesh.NodeID]bool{}
 	for _, x := range state.Members() {
-		if s.isDown(x) {
-			down[x.ID] = &apitypes.StoredCopies{Office: x.Name}
-		}
-	}
-	if len(down) == 0 {
-		return c, err
+		stored[x.ID] = &apitypes.StoredCopies{Office: x.Name}
+		down[x.ID] = s.isDown(x)
 	}
 	for _, r := range s.Replicator.Stored() {
-		if u, ok := state.UserByMailbox(r.Mailbox); ok && u.Deleted == 0 && r.IsComplete && down[u.Home] != nil {
-			down[u.Home].Replicas++
-			down[u.Home].AgeSeconds = max(down[u.Home].AgeSeconds, seconds(r.Age))
+		if u, ok := state.UserByMailbox(r.Mailbox); ok && u.Deleted == 0 && r.IsComplete && down[u.Home] {
+			stored[u.Home].Replicas++
+			stored[u.Home].AgeSeconds = max(stored[u.Home].AgeSeconds, seconds(r.Age))
 		}
 	}
-	for _, b := range backups.Stored {
-		if d := down[b.Node]; d != nil && b.At.After(d.BackupAt) {
+	for _, b := range backups.Stored { // also of offices that are up, because the caller may not reach them
+		if d := stored[b.Node]; d != nil && b.At.After(d.BackupAt) {
 			d.BackupAt = b.At
 			d.ContinuousAt = b.ContinuousAt
 		}
 	}
-	for d := range maps.Values(down) {
+	for d := range maps.Values(stored) {
 		if d.Replicas > 0 || !d.BackupAt.IsZero() {
 			c.Stored = append(c.Stored, *d)
 		}
@@ -181,7 +189,7 @@ func (s *Service) describeProtection(ctx context.Context) (apitypes.Protection, 
 			p.BackupCheckedAt = s.backupCheckedAt(x.ID, p.BackupTo)
 		}
 		if out.HasBackups && p.BackupAt.IsZero() {
-			p.IsBackupUnknown = own.Own.IsBackupUnknown || !hasResponded
+			p.IsBackupUnknown = own.Own.IsBackupUnknown || !hasResponded && !t.hasBackupKeeperOf(state, x)
 		}
 		switch {
 		case !replicas.IsEnabled(state):

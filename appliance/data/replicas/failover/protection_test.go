@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/domain"
 )
 
 func TestProtectionHasCachedTotals(t *testing.T) {
@@ -78,5 +79,24 @@ func TestSummaryCountsQueuedAndQuarantinedMail(t *testing.T) {
 		withoutCounts := apitypes.ReplicaStatus{Mailboxes: 1, State: apitypes.ReplicasReplicating}
 		summary := c.at("hq").summarize(c.at("shop").node, &withoutCounts, protection{users: 1, offices: []string{"hq"}})
 		c.expectText(summary, "with all stored mail. Its queue and quarantine have no replica, and their size is unknown.")
+	})
+}
+
+func TestABackupIsUnknownOnlyWithoutItsKeeper(t *testing.T) {
+	withCompany(t, "hq plzen shop", func(c *company) {
+		c.with(func() { c.hasBackups = true })
+		c.propose(&domain.SetSettings{Values: map[string]string{"backup.place": c.at("plzen").node.ID.String()}})
+
+		for _, step := range []struct {
+			off       string
+			isUnknown bool
+		}{{"shop", false}, {"plzen", true}} {
+			c.setOff(step.off, true)
+			p, err := c.at("hq").describeProtection(c.ctx)
+			c.must(err)
+			if got := p.Offices[2]; got.IsBackupUnknown != step.isUnknown || !got.BackupAt.IsZero() {
+				t.Errorf("without %s: %+v", step.off, got)
+			}
+		}
 	})
 }
