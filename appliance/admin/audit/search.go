@@ -166,7 +166,11 @@ func isActor(actor, name string) bool {
 }
 
 func hasWords(e *apitypes.AuditEntry, words textsearch.Query) bool {
-	return words.Matches(append([]string{e.Text, e.By, e.From, e.Office}, e.Details...)...)
+	fields := append([]string{e.Text, e.By, e.From, e.Office}, e.Details...)
+	if strings.Contains(e.Text, "Failed over ") { // administrators search for the noun
+		fields = append(fields, "failover")
+	}
+	return words.Matches(fields...)
 }
 
 // VisibleEvents returns the recent actions at the offices that the caller in ctx may manage, oldest first. It omits the changes

@@ -56,7 +56,7 @@ func TestEachChangeIsShownOnceInWords(t *testing.T) {
 		hq.expect("raiser", "hq|raiser||The size limit for external mail from anna@company.test is now 2 MB|"+
 			"size limit for external mail: unlimited → "+apitypes.FormatSize(2<<20))
 		change("mover", accounts.FailoverAttribute.Command(anna, accounts.FailoverValue(praha.ID, 2)))
-		hq.expect("mover", "hq|mover||Changed the office before the failover of anna@company.test|office before the failover: none → praha")
+		hq.expect("mover", "hq|mover||Changed the office assignment of anna@company.test|")
 
 		// A change with an entry of its own is shown only if that entry is missing.
 		change("eva", credentials.AppPasswordsAttribute.Command(anna, "ogEB"))
@@ -66,6 +66,19 @@ func TestEachChangeIsShownOnceInWords(t *testing.T) {
 		settle()
 		praha.expect("eva", "hq|eva||Changed the app passwords of anna@company.test|",
 			"hq|eva|203.0.113.7|Created an app password for anna@company.test|")
+	})
+}
+
+func TestASearchForFailoverFindsOnlyFailovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hq, praha, _ := threeOffices(t)
+		note := accounts.FailoverAttribute.Command(hq.User("anna").ID, accounts.FailoverValue(praha.ID, 2))
+		_, err := hq.Host().Company.ProposeAs(t.Context(), "deleter", note)
+		must(t, err)
+		const failover = "Failed over 3 mailboxes from praha to hq, with replicas that were 2 s old"
+		hq.record("eva", failover)
+
+		hq.expect("failover", "hq|eva|203.0.113.7|"+failover+"|")
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 var (
 	// FailoverAttribute names the user's own office while a failover has moved the mailbox; see domain.FailoverAttribute.
 	FailoverAttribute = setting.Attribute{Name: domain.FailoverAttribute,
-		Label: setting.Label{Name: "office before the failover", IsSecondary: true, Show: setting.FirstWord}}
+		Label: setting.Label{Name: "office assignment", IsSecondary: true}} // deletions and restores set it too
 	// deletedOfficesKey is written by KeepDeletedOffices. Each value is a list of entries, separated by spaces. An entry is a
 	// deletionTag, "=", and the ID of that user's office.
 	deletedOfficesKey = setting.Key[string]{Name: "failover.deleted.", Codec: setting.Text,
