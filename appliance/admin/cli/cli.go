@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 	"strings"
 
@@ -224,10 +225,32 @@ const defaultConfigPath = "/etc/posthouse/posthouse.toml"
 // load reads the configuration.
 func (a *app) load() (*config.Config, error) {
 	cfg, err := config.Load(a.config)
-	if errors.Is(err, os.ErrNotExist) {
+	isMissing := errors.Is(err, os.ErrNotExist)
+	isOtherOffice := err == nil && a.socket != "" && !isSamePath(a.socket, cfg.ControlSocket)
+	hasOnlySocket := a.config == defaultConfigPath && (a.socket != "" || os.Getenv("POSTHOUSE_SOCKET") != "")
+	switch {
+	case isOtherOffice:
+		return nil, &ExitError{exUsage, fmt.Errorf("%s configures another control socket than %s; "+
+			"specify that office's configuration file with --config", a.config, a.socket)}
+	case isMissing && hasOnlySocket:
+		return nil, &ExitError{exConfig, errors.New("this command needs the office's configuration file, " +
+			"not only its control socket; specify the file with --config")}
+	case isMissing:
 		return nil, a.errNoConfig()
 	}
 	return cfg, err
+}
+
+// isSamePath reports whether two paths name one file, which need not exist.
+func isSamePath(a, b string) bool {
+	resolve := func(path string) string {
+		path, _ = filepath.Abs(path) // it fails only without a working directory
+		if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+			return filepath.Join(dir, filepath.Base(path))
+		}
+		return path
+	}
+	return resolve(a) == resolve(b)
 }
 
 func (a *app) errNoConfig() error {
