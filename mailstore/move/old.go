@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -234,13 +236,50 @@ func (c *Conn) readAnswer() error {
 // Merge receives what Give sends. Messages that the mailbox does not have yet go to the folder under and its subfolders
 // or, if under is "", to the folders that GivePart names. restore is called with the rows of the old mailbox.
 func Merge(ctx context.Context, d Deps, c *Conn, box *mailstore.Mailbox, under string, restore func(rows.Reader) error) error {
-	var have mailstore.Copies
+	var have holdings
 	return c.conclude(d.merge(ctx, c, box, &have, have.AddAll(box), under, restore))
+}
+
+// MergeBackup is Merge into the folders that GivePart names. It returns how many of the messages that it left out are in
+// Trash or one of its subfolders.
+func MergeBackup(ctx context.Context, d Deps, c *Conn, box *mailstore.Mailbox, restore func(rows.Reader) error) (inTrash int, err error) {
+	var have holdings
+	err = c.conclude(d.merge(ctx, c, box, &have, errors.Join(have.AddAll(box), have.addTrash(box)), "", restore))
+	return have.foundInTrash, err
+}
+
+// holdings are the messages that a merge leaves out.
+type holdings struct {
+	mailstore.Copies
+	trash        mailstore.Copies // a subset, or empty
+	foundInTrash int
+}
+
+func (h *holdings) addTrash(box *mailstore.Mailbox) error {
+	folders := box.Folders()
+	i := slices.IndexFunc(folders, func(x mailstore.FolderInfo) bool { return x.Use == mailstore.Trash })
+	if i < 0 {
+		return nil
+	}
+
+	for _, x := range folders {
+		if x.NoSelect || !strings.HasPrefix(x.Name+"/", folders[i].Name+"/") {
+			continue
+		}
+		f, err := box.Folder(x.Name)
+		if err == nil {
+			err = h.trash.Add(f)
+		}
+		if err != nil && !errors.Is(err, mailstore.ErrNoFolder) { // removed meanwhile
+			return err
+		}
+	}
+	return nil
 }
 
 // MergeExceptDeleted is like Merge, but also leaves out the mailbox's recoverable deleted messages.
 func MergeExceptDeleted(ctx context.Context, d Deps, c *Conn, box *mailstore.Mailbox, under string, restore func(rows.Reader) error) error {
-	var have mailstore.Copies
+	var have holdings
 	return c.conclude(d.merge(ctx, c, box, &have, errors.Join(have.AddAll(box), have.AddDeleted(box)), under, restore))
 }
 
@@ -255,7 +294,7 @@ func (c *Conn) conclude(err error) error {
 
 // merge adds the messages that have does not know. bad is the error from filling have.
 func (d *Deps) merge(
-	ctx context.Context, c *Conn, box *mailstore.Mailbox, have *mailstore.Copies, bad error, under string, restore func(rows.Reader) error,
+	ctx context.Context, c *Conn, box *mailstore.Mailbox, have *holdings, bad error, under string, restore func(rows.Reader) error,
 ) error {
 	deliveries := box.Deliveries()
 	for {
@@ -295,11 +334,14 @@ func (d *Deps) merge(
 }
 
 // findMissing returns the indexes of the messages that a mailbox has neither with the same content nor from the same delivery.
-func (b *folderBatch) findMissing(have *mailstore.Copies, deliveries *mailstore.Deliveries) ([]int, error) {
+func (b *folderBatch) findMissing(have *holdings, deliveries *mailstore.Deliveries) ([]int, error) {
 	missing := []int{}
 	for i, m := range b.Messages {
 		received := time.Unix(m.Received, 0)
 		if have.TakeSum(received, m.Size, m.Sum) {
+			if have.trash.TakeSum(received, m.Size, m.Sum) {
+				have.foundInTrash++
+			}
 			continue
 		}
 		if i < len(b.IDs) && !b.IDs[i].IsZero() {

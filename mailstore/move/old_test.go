@@ -176,3 +176,36 @@ func TestMergeRecognizesMailThatIsSentAgain(t *testing.T) {
 	restore() // an administrator may want deleted mail back
 	restored.check("INBOX: resent first", "INBOX: resent later", "deleted: resent first")
 }
+
+func TestMergeBackupCountsWhatIsInTrash(t *testing.T) {
+	backup := firstHome(t)
+	for _, subject := range []string{"kept", "deleted", "deleted with its folder", "in a similar folder"} {
+		backup.deliver(subject)
+	}
+	current, _ := backup.copied()
+	for name, use := range map[string]mailstore.SpecialUse{"Trash": mailstore.Trash, "Trashcans": ""} {
+		_, err := current.box().EnsureFolder(t.Context(), name, use)
+		current.must(err)
+	}
+	_, err := current.box().EnsureFolder(t.Context(), "Trash/Plans", "")
+	current.must(err)
+	current.move("deleted", "Trash")
+	current.move("deleted with its folder", "Trash/Plans")
+	current.move("in a similar folder", "Trashcans")
+
+	var existing, inTrash int
+	part := Part{
+		Folder:  func(x mailstore.FolderInfo) (string, mailstore.SpecialUse) { return x.Name, "" },
+		Message: func(*mailstore.Message) bool { return true },
+	}
+	backup.must(exchange(1<<30, func(c *Conn) (err error) {
+		existing, err = GivePart(t.Context(), backup.Deps, c, backup.box(), part, noProgress)
+		return err
+	}, func(c *Conn) (err error) {
+		inTrash, err = MergeBackup(t.Context(), current.Deps, c, current.box(), func(rows.Reader) error { return nil })
+		return err
+	}))
+	if existing != 4 || inTrash != 2 {
+		t.Errorf("%d messages existed, %d of them in Trash; want 4 and 2", existing, inTrash)
+	}
+}

@@ -427,6 +427,10 @@ user's home office. A branch-only office never needs or asks for the key.`,
 			fmt.Fprintf(a.Out, "Restored %s for %s (%d already present), and %s.\n", messages, apitypes.Pluralize(s.Users, "user", "users"),
 				s.Existing, entries)
 		}
+		if r.User != "" && s.InTrash > 0 {
+			fmt.Fprintf(a.Out, "Of the messages already present, %s in Trash. The user can move mail back from there.\n",
+				apitypes.Pluralize(s.InTrash, "is", "are"))
+		}
 		if hasReport {
 			a.printRestoreReport(report, s.Skipped)
 		} else {

@@ -323,6 +323,8 @@ type RestoreState struct {
 	Messages int `json:"messages"`
 	Existing int `json:"there"`   // number of messages skipped because they already existed
 	Entries  int `json:"entries"` // number of calendar and address book entries restored
+	// InTrash is the number of the existing messages that are in Trash or one of its subfolders.
+	InTrash int `json:"in_trash,omitempty"`
 	// RestartsAsOffice is true if a whole office has been restored onto this node, which now restarts to
 	// take over that office's identity.
 	RestartsAsOffice bool `json:"returns,omitempty"`

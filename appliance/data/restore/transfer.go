@@ -98,6 +98,7 @@ func (rs *Restorer) restoreDeleted(ctx context.Context, u *domain.User, backup *
 type restoredReply struct {
 	Entries int    `cbor:"1,keyasint,omitempty"` // number of calendar and address book entries restored
 	Error   string `cbor:"2,keyasint,omitempty"` // why some entries could not be restored
+	InTrash int    `cbor:"3,keyasint,omitempty"` // number of messages that were skipped because they are in Trash
 }
 
 // serve handles restoredPath.
@@ -143,7 +144,7 @@ func (rs *Restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 	}
 	var a restoredReply
 	stores := move.Deps{Store: rs.Store.Mail(), Rows: rs.Store.Rows(), Journal: rs.Store.Journal(), RowPrefixes: part.RowPrefixes}
-	err = move.Merge(ctx, stores, c, box, "", func(old rows.Reader) (err error) {
+	a.InTrash, err = move.MergeBackup(ctx, stores, c, box, func(old rows.Reader) (err error) {
 		if q.InPlace {
 			a.Entries, err = rs.restoreRows(ctx, u.Mailbox, old, q.BackupMailbox)
 			if err = errors.Join(err, rs.reattachShares(ctx, u, q)); err == nil {
@@ -272,6 +273,7 @@ func (rs *Restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 		if err == nil {
 			rs.job.step(func(s *apitypes.RestoreState) {
 				s.Existing += there - arrived
+				s.InTrash += min(max(a.InTrash, 0), there)
 				if s.Entries += a.Entries; a.Error != "" {
 					s.Skipped = append(s.Skipped, u.Address+": "+a.Error)
 				}
