@@ -108,3 +108,7 @@ func (m notifier) Send(ctx context.Context, address, subject, text string) error
 	_, err := m.n.mailer.Notify(ctx, address, subject, text)
 	return err
 }
+
+func (m notifier) SendToInbox(ctx context.Context, address, subject, text string) error {
+	return m.n.mailer.NotifyInInbox(ctx, address, subject, text)
+}

@@ -157,7 +157,10 @@ func TestSecuringRefusesBadRequests(t *testing.T) {
 	forwarding := apitypes.AccountSelection{Address: hijacked, IDs: []string{review.Removed[0].ID}}
 	expect("secure.item", api.RestoreAccountItems.Do(c.ctx, c.node, unknown))
 	expect("secure.none", api.RestoreAccountItems.Do(c.ctx, c.node, all))
-	expect("secure.mail", api.DeleteAccountMail.Do(c.ctx, c.node, unknown)) // the forwarded notice of the forwarding may be on hold
+	expect("secure.mail", api.DeleteAccountMail.Do(c.ctx, c.node, unknown))
+	if len(review.Mail) > 0 {
+		t.Errorf("the notice about the forwarding was forwarded: %+v", review.Mail)
+	}
 	expect("denied.office", api.ReviewAccount.Do(elsewhere, c.node, hijacked))
 	expect("denied.office", api.RestoreAccountItems.Do(elsewhere, c.node, forwarding))
 	expect("denied.office", api.ReleaseAccountMail.Do(elsewhere, c.node, all))

@@ -19,7 +19,6 @@ func TestAForwardingLoopWaitsAtTheHourlyLimit(t *testing.T) {
 		succeeds(t, api.ChangeFilter.Do(Ctx(), hq.API(), apitypes.FilterChange{Settings: map[string]string{"hourly": "4"}}))
 		succeeds(t, api.ChangeMailRules.Do(Ctx(), hq.API(), apitypes.MailRulesChange{Address: user, ForwardTo: new(desk), KeepCopy: new(false)}))
 		w.Until("all offices have the setting", time.Minute, w.Equal)
-		time.Sleep(time.Hour + time.Minute) // the notice about the new forwarding is forwarded too, and counts
 
 		round := 0
 		subject := func() string { return fmt.Sprint("ticket-", round) }
@@ -117,7 +116,6 @@ func TestAWaitingForwardStaysHeldOnceItsUserIsDisabled(t *testing.T) {
 		succeeds(t, api.ChangeFilter.Do(Ctx(), hq.API(), apitypes.FilterChange{Settings: map[string]string{"hourly": "4"}}))
 		succeeds(t, api.ChangeMailRules.Do(Ctx(), hq.API(), apitypes.MailRulesChange{Address: user, ForwardTo: new(desk), KeepCopy: new(false)}))
 		w.Until("all offices have the setting", time.Minute, w.Equal)
-		time.Sleep(time.Hour + time.Minute) // the notice about the new forwarding is forwarded too, and counts
 		for i := range 4 {
 			w.deliverFromOutside(t, desk, user, text(desk, user, fmt.Sprint("ticket-", i)))
 			time.Sleep(2 * time.Minute)

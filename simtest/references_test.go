@@ -27,7 +27,7 @@ func TestForwardToAUserDeletedMeanwhileComesBack(t *testing.T) {
 		succeeds(t, w.addUser("hq", "dana", "hq"))
 		w.Until("all offices know Dana", time.Minute, w.Equal)
 		succeeds(t, api.ChangeMailRules.Do(Ctx(), hq, apitypes.MailRulesChange{Address: "plzen@" + Domain, ForwardTo: &dana}))
-		time.Sleep(5 * time.Second) // the notice about the forwarding may itself be forwarded
+		time.Sleep(5 * time.Second) // for the notice about the forwarding to be delivered
 		before := w.inboxCount("hq", "dana")
 		w.Cut("plzen").From("hq", "praha")
 		succeeds(t, api.DeleteUser.Do(Ctx(), hq, dana))

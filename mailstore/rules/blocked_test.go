@@ -44,6 +44,29 @@ func TestBlockedForwardingKeepsTheMessage(t *testing.T) {
 	}
 }
 
+func TestOnlyAnOfficesOwnNoticeBypassesTheSettings(t *testing.T) {
+	forwardAndDelete := rules.Rule{
+		If:   []rules.Condition{{What: rules.Subject, Text: "forwarded"}},
+		Then: rules.Action{Forward: "thief@y", Trash: true},
+	}
+	for origin, want := range map[transport.Origin]struct {
+		where string
+		sent  int
+	}{
+		transport.OriginLocal:   {"INBOX []", 0},
+		transport.OriginOutside: {"Trash []", 1},
+	} {
+		o := openOffice(t)
+		if err := o.SetList(t.Context(), petr, []rules.Rule{forwardAndDelete}); err != nil {
+			t.Fatal(err)
+		}
+		where := o.delivers(transport.Envelope{Origin: origin, EnvID: rules.InboxOnlyID}, "Subject: Your email is forwarded\n\ntext\n")
+		if where != want.where || len(o.sent) != want.sent {
+			t.Errorf("origin %v: stored in %q, and sent %q", origin, where, o.sent)
+		}
+	}
+}
+
 func TestBlockNoticeFormat(t *testing.T) {
 	o := openOffice(t)
 	for _, want := range []string{"\x01", ""} {

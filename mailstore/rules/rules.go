@@ -320,11 +320,18 @@ func (s *Store) ForwardingAddresses(m mesh.MailboxID) []string {
 	return slices.DeleteFunc(all, func(a string) bool { return a == "" })
 }
 
+// InboxOnlyID is the Envelope.EnvID of an office's notice to which no settings apply, because an intruder may have made them.
+const InboxOnlyID = "posthouse-inbox-only"
+
 // Arrived applies a user's settings to a message that is about to be delivered, and sets place. Junk, and mail that a
 // rule deletes, is neither forwarded nor answered; only a colleague who receives a departed user's mail also gets the
 // junk, as junk. Nothing is sent twice if the message is delivered again. An error defers the message.
 func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.Envelope, st *mime.Structure, body transport.Body,
 	place *mailstore.Place) error {
+	if env.Origin == transport.OriginLocal && env.EnvID == InboxOnlyID {
+		return nil
+	}
+
 	r, err := s.settings(m)
 	if err != nil {
 		return err

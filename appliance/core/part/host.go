@@ -157,6 +157,8 @@ type Notifier interface {
 	// Send translates the English subject and text into the user's language and sends them. If address is "",
 	// the message goes to the postmaster.
 	Send(ctx context.Context, address, subject, text string) error
+	// SendToInbox is like Send for a user, whose forwarding and rules do not apply to the message.
+	SendToInbox(ctx context.Context, address, subject, text string) error
 	// Language returns the language that a local user has chosen, or else the company's.
 	Language(mesh.MailboxID) *i18n.Language
 	// TimeZone returns the time zone that a user has chosen, or else the company's. It decides when the user's days begin.

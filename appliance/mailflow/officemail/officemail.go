@@ -60,6 +60,23 @@ func (m *Mailer) NotifyOnce(ctx context.Context, id transport.MessageID, u *doma
 	return m.WriteOnce(ctx, id, l.T("Posthouse at %s", m.h.Config.Name), "", u.Address, l.Translate(subject), l.TranslateLines(text))
 }
 
+// NotifyInInbox is like Notify for a user, whose forwarding and rules do not apply to the message.
+func (m *Mailer) NotifyInInbox(ctx context.Context, address, subject, text string) error {
+	u, exists := m.h.Company.State().Login(address)
+	if !exists {
+		return fmt.Errorf("notify %s: no such user", address)
+	}
+
+	env := &transport.Envelope{EnvID: rules.InboxOnlyID, Body: transport.Body8Bit}
+	if _, err := io.ReadFull(m.h.Env.Random, env.ID[:]); err != nil {
+		return err
+	}
+
+	l := m.h.Notify.Language(u.Mailbox)
+	message := m.compose(env.ID, l.T("Posthouse at %s", m.h.Config.Name), u.Address, l.Translate(subject), l.TranslateLines(text))
+	return m.submit(ctx, m.intake(true), env, transport.Recipient{Address: u.Address}, bytes.NewReader(message))
+}
+
 // Write sends a message from the postmaster, with the given display name, to any address. bounces is the address for
 // delivery reports, or "" for none.
 func (m *Mailer) Write(ctx context.Context, name, bounces, address, subject, text string) (id transport.MessageID, err error) {

@@ -61,7 +61,7 @@ func (p *Service) SetRuleList(ctx context.Context, who portal.User, list []rules
 		if err := p.ConfirmForwarding(ctx, who, to); err != nil {
 			return err
 		}
-		if err := p.h.Notify.Send(ctx, who.Address, "Some of your email is being forwarded to "+to,
+		if err := p.h.Notify.SendToInbox(ctx, who.Address, "Some of your email is being forwarded to "+to,
 			fmt.Sprintf("One of your rules now forwards some of your email to %s.\n\n"+
 				"If you did not expect this, change your password now, delete the rule in Settings, and contact your administrator.\n",
 				to)); err != nil {

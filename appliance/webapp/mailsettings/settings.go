@@ -336,7 +336,7 @@ func (p *Service) recordForwarding(ctx context.Context, u *domain.User, was, is 
 	text := fmt.Sprintf("Your email is now forwarded to %s. This was set up by %s.\n\n"+
 		"If you did not expect this, change your password now, turn off forwarding in Settings, and contact your administrator.\n", where(is),
 		by)
-	if err := p.h.Notify.Send(ctx, u.Address, "Your email is being forwarded to "+is.ForwardTo, text); err != nil {
+	if err := p.h.Notify.SendToInbox(ctx, u.Address, "Your email is being forwarded to "+is.ForwardTo, text); err != nil {
 		p.h.Log.Warn("cannot notify user of forwarding", "user", u.Address, "err", err)
 	}
 	return nil

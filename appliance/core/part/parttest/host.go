@@ -221,6 +221,10 @@ func (n notifier) Send(_ context.Context, address, subject, text string) error {
 	return nil
 }
 
+func (n notifier) SendToInbox(ctx context.Context, address, subject, text string) error {
+	return n.Send(ctx, address, subject, text)
+}
+
 // files implements environment.Files in memory.
 type files struct{ content sync.Map }
 
