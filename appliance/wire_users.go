@@ -56,6 +56,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 		},
 		MailboxEpoch:      func(ctx context.Context, u *domain.User) uint32 { return n.mailboxes.Epoch(ctx, u) },
 		IsClockDisputed:   func(ctx context.Context) bool { return clocks.IsDisputed(ctx, n.host("clocks")) },
+		IsHeld:            func(m mesh.MailboxID) bool { return n.holds.IsHeld(m) },
 		CheckRehome:       replicaChecks{n}.CheckRehome,
 		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
 		StillActive: func(ctx context.Context, u *domain.User) []apitypes.AccountItem {

@@ -174,7 +174,7 @@ func (s *Server) confirmDeleting(ctx context.Context, who []string) (err error) 
 
 // describeDeletions extends the confirmation for one user to all selected users.
 func (s *Server) describeDeletions(ctx context.Context, asked *question, who []string) {
-	asked.Text = "Mail to these users will be rejected, and they will not be able to sign in. Their mailboxes are kept for 30 days."
+	asked.Text = "Mail to these users will be rejected, and they will not be able to sign in. Their mailboxes can be restored for 30 days."
 	asked.ActionLabel, asked.Lines = "Delete "+apitypes.Pluralize(len(who), "user", "users"), nil
 	for _, a := range who {
 		q, err := api.DeleteUser.FetchConfirmation(ctx, s.node, a)

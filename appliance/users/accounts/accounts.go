@@ -72,6 +72,8 @@ type Deps struct {
 	StillActive func(context.Context, *domain.User) []apitypes.AccountItem
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
+	// IsHeld, if not nil, reports whether a mailbox is on legal hold.
+	IsHeld func(mesh.MailboxID) bool
 	// IsClockDisputed reports whether more offices contradict this office's clock than confirm it.
 	IsClockDisputed func(context.Context) bool
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/security/credentials"
@@ -23,13 +24,17 @@ func (acc *Accounts) deletingUser(ctx context.Context, address string) (apitypes
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmf("Mail to %s will be rejected, and the user will no longer be able to sign in. The mailbox is kept for 30 days.",
-		u.Address).WithAction("Delete %s", u.Address).
+	q := apitypes.Confirmf("Mail to %s will be rejected, and the user will no longer be able to sign in. "+
+		"The mailbox can be restored for 30 days.", u.Address).WithAction("Delete %s", u.Address).
 		WithSuccess("%s was deleted. You can restore the user and the mailbox until %s.", u.Address,
 			acc.h.Company.Now().AddDate(0, 0, 30).Format("2 January"))
 	q.Lines = acc.refersTo(u)
 	if n := len(credentials.AppPasswordsOf(u)); n > 0 {
 		q.Lines = append(q.Lines, describeRevocation(n))
+	}
+	mayKnowOfHolds := api.IsAllowed(apitypes.ActorFromContext(ctx).Role, api.Holds)
+	if mayKnowOfHolds && acc.d.IsHeld != nil && acc.d.IsHeld(u.Mailbox) {
+		q = q.WithLine("The mailbox is on legal hold, so its contents stay in the archive at least until the hold ends.")
 	}
 	return q, acc.addDeparture(ctx, &q, u, true)
 }

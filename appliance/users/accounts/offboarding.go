@@ -208,7 +208,21 @@ func (acc *Accounts) asked(ctx context.Context, r *apitypes.Offboarding) (u *dom
 	if err == nil && l.ForwardTo != "" && acc.d.IsForwardingBlocked(l.ForwardTo) {
 		err = apitypes.ForwardingForbidden(l.ForwardTo)
 	}
+	if err == nil && acc.leadsOnlyTo(l.ForwardTo, u) {
+		err = apitypes.Errorf(apitypes.Usage, "leaving.self", "Mail to %s reaches only the user being offboarded. Specify a different user.",
+			l.ForwardTo)
+	}
 	return u, members, l, err
+}
+
+// leadsOnlyTo reports whether u is the only recipient of an address, as of an alias or of a group without other members.
+func (acc *Accounts) leadsOnlyTo(address string, u *domain.User) bool {
+	a, err := mesh.ParseAddress(address)
+	if err != nil {
+		return false
+	}
+	recipients := acc.state.Resolve(a).Recipients
+	return len(recipients) == 1 && recipients[0].User == u.ID
 }
 
 // confirmOffboarding builds the confirmation for api.OffboardUser.
