@@ -72,6 +72,17 @@ func HoldByRule(stored, names string) string {
 // IsHeldByRule reports whether a stored reason comes from HoldByRule.
 func IsHeldByRule(stored string) bool { return strings.HasPrefix(stored, unscannedPrefix+rulePrefix) }
 
+// MayBeHarmful reports whether a stored reason means that the message has a virus or could not be checked completely. Unlike
+// IsVirus, it does not count a company rule.
+func MayBeHarmful(stored string) bool {
+	if !IsHeldByRule(stored) {
+		return IsVirus(stored)
+	}
+	reasons := DisplayReason(stored)
+	isListed := func(prefix string) bool { return strings.Contains(reasons, "; "+prefix) }
+	return IsVirus(reasons) || slices.ContainsFunc([]string{reasonPrefix, collectedPrefix, scanPrefix}, isListed)
+}
+
 // CheckUserAttachments is the part of Check that rejects a user's message for its attachment types.
 func (f *Filter) CheckUserAttachments(ctx context.Context, body transport.Body) *transport.Fault {
 	_, fault := f.checkAttachments(ctx, f.d.Settings(), false, body)

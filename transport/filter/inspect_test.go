@@ -255,3 +255,20 @@ func FuzzInspect(f *testing.F) {
 		}
 	})
 }
+
+func TestARuleDoesNotMakeAMessageHarmful(t *testing.T) {
+	for before, want := range map[string]bool{
+		"":                                 false,
+		"spam score 9.0":                   false,
+		HoldByRule("", "Trainees"):         false,
+		unscannedPrefix + "spam score 9.0": true,
+		unscannedPrefix + reasonEncrypted:  true,
+		unscannedPrefix + reasonScanFailed: true,
+		virusSymbol + " Eicar":             true,
+	} {
+		held := HoldByRule(before, "Contracts")
+		if MayBeHarmful(before) != want || MayBeHarmful(held) != want || !IsVirus(held) {
+			t.Errorf("%q: harmful %t, for administrators only %t", held, MayBeHarmful(held), IsVirus(held))
+		}
+	}
+}
