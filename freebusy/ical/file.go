@@ -441,6 +441,8 @@ func (entry Entry) with(calendar *fileCalendar, events ...*Component) Entry {
 		}
 	}
 	o := New("", append(calendar.zonesOf(events), events...)...)
+	o.adoptAllDayFlags()
+	o.AdoptBusyStatus(nil)
 	if o.FileBytes() > 0 && len(o.Bytes()) > MaxSize {
 		o.fit()
 	}

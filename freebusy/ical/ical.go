@@ -56,8 +56,15 @@ func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// Parse reads one VCALENDAR.
-func Parse(b []byte) (*Component, error) { return parse(b, "VCALENDAR", false) }
+// Parse reads one VCALENDAR. Outlook's all-day events get dates in place of times.
+func Parse(b []byte) (*Component, error) {
+	c, err := parse(b, "VCALENDAR", false)
+	if err != nil {
+		return nil, err
+	}
+	c.adoptAllDayFlags()
+	return c, nil
+}
 
 // ParseCard reads one contact (vCard, RFC 6350), whose lines have the same syntax. The name of a grouped property
 // includes the group, as in "ITEM1.TEL".

@@ -14,7 +14,7 @@ import (
 type Occurrence struct {
 	freebusy.Interval
 	AllDay bool
-	// Event is the component that describes the occurrence: the series or an override.
+	// Event is the component that describes the occurrence: the series, its override, or an earlier one that IsRange.
 	Event *Component
 	// ID is the recurrence ID: the start that the series gives this occurrence, even if it was moved. It is zero for an
 	// event that does not recur.
@@ -163,8 +163,11 @@ func touches(i, w freebusy.Interval) bool {
 	return i.Overlaps(w) || i.Start.Equal(i.End) && !i.Start.Before(w.Start) && i.Start.Before(w.End)
 }
 
+// maxAdvance is how much earlier a range may make its dates. It bounds how far beyond a period a rule is expanded.
+const maxAdvance = 5 * freebusy.Known
+
 // Occurrences returns the occurrences of a calendar object between from and to, sorted by their start. An override
-// appears at its own time, and replaces one occurrence even if it has RANGE=THISANDFUTURE. home is the zone of dates
+// appears at its own time; with RANGE=THISANDFUTURE, it also moves and describes the later dates. home is the zone of dates
 // and of times without a zone; nil means UTC. If the error is freebusy.ErrRule, the returned occurrences are correct
 // but incomplete.
 func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []Occurrence, err error) {
@@ -172,77 +175,69 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 		home = time.UTC
 	}
 	w := freebusy.Interval{Start: from, End: to}
+	own := c.Series(home)
 	replaced := map[int64]bool{}
-	add := func(s Stamp, d span, e *Component, id time.Time) bool {
-		if i := d.from(s, home); touches(i, w) {
-			out = append(out, Occurrence{Interval: i, AllDay: s.Date, Event: e, ID: id})
-		}
-		return len(out) < maxOccurrences
-	}
-	var series, overrides []*Component
+	var series []*Series
 	for _, e := range c.Events() {
-		if _, ok := c.Stamp(e.Get("RECURRENCE-ID"), home); ok {
-			overrides = append(overrides, e)
-		} else {
-			series = append(series, e)
+		id, isOverride := own.ID(c, e)
+		start, hasStart := c.begins(e, home)
+		if isOverride {
+			replaced[id.Unix()] = true
+		}
+		switch {
+		case !hasStart:
+		case !isOverride:
+			series = append(series, &Series{object: c, event: e, start: start, home: home})
+		default:
+			if i := c.span(e, start, home).from(start, home); touches(i, w) {
+				out = append(out, Occurrence{Interval: i, AllDay: start.Date, Event: e, ID: id.Time})
+			}
 		}
 	}
-	var own *Series
-	for _, e := range overrides {
-		if own == nil {
-			own = c.Series(home)
-		}
-		id, _ := own.ID(c, e)
-		replaced[id.Unix()] = true
-		if s, ok := c.begins(e, home); ok {
-			add(s, c.span(e, s, home), e, id.Time)
-		}
-	}
-	for _, e := range series {
-		s, ok := c.begins(e, home)
-		if !ok {
-			continue
-		}
-		d := c.span(e, s, home)
-		values := &Series{object: c, event: e, start: s, home: home}
-		gone := map[int64]bool{}
-		for _, p := range e.All("EXDATE") {
-			for _, x := range values.Stamps(c, p) {
-				gone[x.Unix()] = true
-			}
-		}
-		rules := e.All("RRULE")
-		repeats := len(rules) > 0 || e.Get("RDATE") != nil
-		seen, periods := map[int64]bool{}, values.periods()
-		at := func(x Stamp) bool {
-			k := x.Unix()
-			if seen[k] || gone[k] || replaced[k] {
-				return true
-			}
-			seen[k] = true
-			var id time.Time
-			if repeats {
-				id = x.Time
-			}
-			return add(x, cmp.Or(periods[k], d), e, id)
-		}
-		at(s)
-		for _, r := range rules[:min(len(rules), 2)] {
-			e := freebusy.Repeat(r.Value, s.Wall, s.Zone, func(wall time.Time) bool {
-				x := Stamp{Time: freebusy.At(wall, s.Zone), Wall: wall, Zone: s.Zone, Date: s.Date}
-				return x.Before(to) && (x.Before(from.AddDate(0, 0, -d.days-1).Add(-d.time)) || at(x))
-			})
-			if e != nil {
-				err = e
-			}
-		}
-		for _, p := range e.All("RDATE") {
-			for _, x := range values.Stamps(c, p) {
-				at(x)
-			}
-		}
+
+	ranges := own.ranges()
+	for _, s := range series {
+		regular, ruleErr := s.occurrences(w, replaced, ranges, maxOccurrences-len(out))
+		out = append(out, regular...)
+		err = cmp.Or(ruleErr, err)
 	}
 	slices.SortStableFunc(out, func(a, b Occurrence) int { return a.Start.Compare(b.Start) })
+	return out, err
+}
+
+// occurrences returns the occurrences in w whose recurrence IDs are not replaced. Rules are expanded until there are limit of them.
+func (s *Series) occurrences(w freebusy.Interval, replaced map[int64]bool, ranges dateRanges, limit int) (out []Occurrence, err error) {
+	isRecurring := s.event.Get("RRULE") != nil || s.event.Get("RDATE") != nil
+	usualLength := s.object.span(s.event, s.start, s.home)
+	periods := s.periods()
+	skipped := s.excluded()
+	advance := ranges.advance()
+	end := w.End.Add(min(advance, maxAdvance))
+
+	err = s.each(func(id Stamp) bool {
+		if skipped[id.Unix()] || replaced[id.Unix()] {
+			return id.Before(end)
+		}
+		event, start, length := s.event, id, cmp.Or(periods[id.Unix()], usualLength)
+		if r, ok := ranges.before(id.Time); ok {
+			if r.start.IsZero() {
+				return id.Before(end)
+			}
+			event, start, length = r.event, r.move(id), r.length
+		}
+		if i := length.from(start, s.home); touches(i, w) {
+			occurrence := Occurrence{Interval: i, AllDay: start.Date, Event: event}
+			if isRecurring {
+				occurrence.ID = id.Time
+			}
+			out = append(out, occurrence)
+			skipped[id.Unix()] = true
+		}
+		return id.Before(end) && len(out) < limit
+	})
+	if advance > maxAdvance {
+		err = freebusy.ErrRule
+	}
 	return out, err
 }
 
@@ -316,10 +311,10 @@ func (c *Component) Busy(now time.Time, home *time.Location, me func(address str
 
 func (c *Component) busyType(me func(string) bool) (freebusy.Type, bool) {
 	status := strings.ToUpper(c.Value("STATUS"))
-	if strings.EqualFold(c.Value("TRANSP"), "TRANSPARENT") || status == "CANCELLED" {
+	if c.IsFree() || status == "CANCELLED" {
 		return "", false
 	}
-	if strings.EqualFold(c.Value("X-MICROSOFT-CDO-BUSYSTATUS"), "OOF") {
+	if c.has(BusyStatus, "OOF") {
 		return freebusy.Unavailable, true
 	}
 	for _, a := range c.All("ATTENDEE") {
@@ -374,36 +369,39 @@ func (c *Component) Length(e *Component, home *time.Location) time.Duration {
 	return d.from(s, home).End.Sub(s.Time)
 }
 
-// Single returns an override for one occurrence that repeats the values of its series.
+// Single returns an override for one occurrence that repeats the values of its series, or of the range of c that began
+// before it. date.Zone is the zone of dates and of times without a zone.
 func (c *Component) Single(series *Component, date Stamp) *Component {
+	home := date.Zone
+	first, _ := c.Stamp(series.Get("DTSTART"), home)
+	idClock, ok := c.ClockOf(series, home)
+	if !ok {
+		return withoutRecurrence(series)
+	}
+	s := &Series{object: c, event: series, start: first, home: home}
+	id := Stamp{Time: date.Time, Wall: idClock.Wall(date.Time), Zone: first.Zone, Date: first.Date}
+	period, isPeriod := s.periods()[id.Unix()]
+	source, start, length := series, id, cmp.Or(period, c.span(series, first, home))
+	if r, ok := s.ranges().before(id.Time); ok && !r.start.IsZero() {
+		source, start, length = r.event, r.move(id), r.length
+	}
+
+	clock, ok := c.ClockOf(source, home)
+	if !ok {
+		clock = idClock
+	}
+	e := withoutRecurrence(source)
+	e.Set("RECURRENCE-ID", idClock.Write(id.Wall), idClock.Params...)
+	e.Set("DTSTART", clock.Write(freebusy.Wall(start.Time, clock.Zone)), clock.Params...)
+	if isPeriod || source.Get("DTEND") != nil || source.Get("DURATION") != nil {
+		e.Set("DTEND", clock.Write(clock.Wall(length.from(start, home).End)), clock.Params...)
+	}
+	return e
+}
+
+func withoutRecurrence(series *Component) *Component {
 	e := series.Clone()
 	e.OmitContent()
-	e.Del("RRULE", "RDATE", "EXDATE", "RECURRENCE-ID", "DURATION")
-	start := series.Get("DTSTART")
-	s, ok := c.begins(series, date.Zone)
-	if !ok || start == nil {
-		return e
-	}
-	at := Stamp{Time: date.Time, Wall: freebusy.Wall(date.Time, s.Zone), Zone: s.Zone, Date: s.Date}
-	value := func(wall time.Time) string {
-		switch {
-		case s.Date:
-			return wall.Format(dateFormat)
-		case strings.HasSuffix(start.Value, "Z"):
-			return wall.Format(utcFormat)
-		}
-		return wall.Format(wallFormat)
-	}
-	e.Set("RECURRENCE-ID", value(at.Wall), start.Params...)
-	e.Set("DTSTART", value(at.Wall), start.Params...)
-	period, isPeriod := (&Series{object: c, event: series, start: s, home: date.Zone}).periods()[date.Unix()]
-	d := cmp.Or(period, c.span(series, s, date.Zone))
-	if isPeriod || series.Get("DTEND") != nil || series.Get("DURATION") != nil {
-		end := freebusy.Wall(d.from(at, date.Zone).End, s.Zone)
-		if s.Date {
-			end = at.Wall.AddDate(0, 0, d.days)
-		}
-		e.Set("DTEND", value(end), start.Params...)
-	}
+	e.Del("RRULE", "RDATE", "EXRULE", "EXDATE", "RECURRENCE-ID", "DURATION")
 	return e
 }

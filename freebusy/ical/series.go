@@ -1,6 +1,8 @@
 package ical
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,6 +70,8 @@ func (s *Series) Stamps(in *Component, p *Property) (out []Stamp) {
 		switch {
 		case s.start.Date:
 			out = append(out, s.at(s.dayOf(x, strings.HasSuffix(strings.TrimSpace(p.Value), "Z"))))
+		case !x.Date && p.Name != "RDATE":
+			out = append(out, s.named(x))
 		case !x.Date:
 			out = append(out, s.inZone(x))
 		case p.Name == "EXDATE":
@@ -79,6 +83,86 @@ func (s *Series) Stamps(in *Component, p *Property) (out []Stamp) {
 		}
 	}
 	return out
+}
+
+// named returns the occurrence that a time denotes. Exchange can write midnight for the only occurrence of a day.
+func (s *Series) named(written Stamp) Stamp {
+	local := s.inZone(written)
+	day := midnight(local.Wall)
+	if !local.Wall.Equal(day) && !written.Wall.Equal(day) {
+		return local
+	}
+	times := s.onDay(day)
+	isAmbiguous := len(s.times) > 1 || len(s.rdates[day.Unix()]) > 1
+	if isAmbiguous || slices.ContainsFunc(times, func(x Stamp) bool { return x.Equal(local.Time) }) {
+		return local
+	}
+	return times[0]
+}
+
+// maxRules is the number of RRULEs of one component that are expanded.
+const maxRules = 2
+
+// each calls f with the recurrence IDs that DTSTART, RRULE and RDATE yield, including excluded and repeated ones. A rule's
+// dates come in order, until f returns false. The error is freebusy.ErrRule.
+func (s *Series) each(f func(id Stamp) bool) (err error) {
+	f(s.start)
+	rules := s.event.All("RRULE")
+	for _, rule := range rules[:min(len(rules), maxRules)] {
+		err = cmp.Or(freebusy.Repeat(rule.Value, s.start.Wall, s.start.Zone, func(wall time.Time) bool { return f(s.at(wall)) }), err)
+	}
+	for _, p := range s.event.All("RDATE") {
+		for _, id := range s.Stamps(s.object, p) {
+			f(id)
+		}
+	}
+	return err
+}
+
+// excluded returns the Unix times of the EXDATEs.
+func (s *Series) excluded() map[int64]bool {
+	times := map[int64]bool{}
+	for _, p := range s.event.All("EXDATE") {
+		for _, id := range s.Stamps(s.object, p) {
+			times[id.Unix()] = true
+		}
+	}
+	return times
+}
+
+// overrides returns the overrides by the Unix time of their recurrence ID.
+func (s *Series) overrides() map[int64]*Component {
+	all := map[int64]*Component{}
+	for _, e := range s.object.Sub {
+		if id, ok := s.ID(s.object, e); ok {
+			all[id.Unix()] = e
+		}
+	}
+	return all
+}
+
+// first returns the earliest recurrence ID since from that is wanted and not excluded.
+func (s *Series) first(from time.Time, isWanted func(Stamp) bool) (first Stamp, ok bool) {
+	if s.event == nil {
+		return first, false
+	}
+	excluded := s.excluded()
+	_ = s.each(func(id Stamp) bool { // a rule that is not expanded has no dates here, as in Occurrences
+		if id.Before(from) || excluded[id.Unix()] || !isWanted(id) {
+			return true
+		}
+		if !ok || id.Before(first.Time) {
+			first, ok = id, true
+		}
+		return false
+	})
+	return first, ok
+}
+
+// HasDate reports whether the series of c yields a recurrence ID and does not exclude it. Overrides do not count.
+func (c *Component) HasDate(id time.Time, home *time.Location) bool {
+	first, ok := c.Series(home).first(id, func(Stamp) bool { return true })
+	return ok && first.Equal(id)
 }
 
 func midnight(wall time.Time) time.Time { return wall.Truncate(24 * time.Hour) }

@@ -19,8 +19,8 @@ func (c *Calendar) Answered(oldObject, msg *ical.Component) *ical.Component {
 	if msg.Events()[0].Value("UID") != oldObject.Events()[0].Value("UID") {
 		return nil
 	}
-	newObject := oldObject.Clone()
 	msg = c.aligned(oldObject, msg)
+	newObject := c.detached(oldObject, msg).Clone()
 	newDates := c.dates(newObject)
 	replies := c.dates(msg)
 	isChanged := false
@@ -30,8 +30,7 @@ func (c *Calendar) Answered(oldObject, msg *ical.Component) *ical.Component {
 		event := newDates[date]
 		isNewOverride := event == nil && c.invited(newDates.series()) != nil && c.hasOccurrence(oldObject, date)
 		if isNewOverride {
-			id, _ := msg.RecurrenceID(reply, c.Zone)
-			event = newObject.Single(newDates.series(), id)
+			event = c.overrideFor(newObject, newDates.series(), msg, reply)
 		}
 		sender := c.invited(reply)
 		me := c.invited(event)

@@ -74,8 +74,9 @@ func (c *Calendar) merge(oldObject, msg *ical.Component, ledger *Ledger) (newObj
 	if hasNoRecord && Version(msg) <= c.Seen {
 		return nil, nil
 	}
-	stored := c.dates(orEmpty(oldObject).Clone())
-	asked = c.dates(c.aligned(oldObject, msg).Clone())
+	msg = c.aligned(oldObject, msg)
+	stored := c.dates(orEmpty(c.detached(oldObject, msg)).Clone())
+	asked = c.dates(msg.Clone())
 	if series := stored.series(); series != nil && messageRevision(series).supersedes(ledger.Whole) { // an older release stored it
 		ledger.Whole = messageRevision(series)
 	}
@@ -104,7 +105,7 @@ func (c *Calendar) merge(oldObject, msg *ical.Component, ledger *Ledger) (newObj
 	for _, date := range asked.keys() {
 		event := asked[date]
 		withholdFromRoom(event)
-		event.Del(earlierTimeProperty, "TRANSP") // the organizer may be free at that time, but the room is not
+		event.Del(earlierTimeProperty, "TRANSP", ical.BusyStatus) // the organizer may be free at that time, but the room is not
 		if isCancellation || isCanceled(event) || c.invited(event) == nil {
 			leaveOut(newObject, stored, date, event.Get("RECURRENCE-ID"))
 			delete(asked, date)

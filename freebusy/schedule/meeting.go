@@ -50,6 +50,9 @@ type Meeting struct {
 	Current *Meeting
 	// CanApply is set if the owner's meeting lacks the response in a REPLY, and IsUninvited if applying it adds a guest.
 	CanApply, IsUninvited bool
+	// IsAbsent is set if the message is about a date that the calendar's series does not have. The date may take place
+	// nevertheless: the owner may have deleted it, or the organizer may have moved it to another series.
+	IsAbsent bool
 	// IsOutdated is set if a REPLY is about an earlier version of the owner's meeting.
 	IsOutdated bool
 	// Comment is the organizer's, in a DECLINECOUNTER.
@@ -111,11 +114,14 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 	object := msg
 	event := sent
 	if meeting.Kept {
+		stored = c.detached(stored, msg)
 		storedDates := c.dates(stored)
 		own := c.eventOn(stored, storedDates, msg, sent, date)
 		switch {
 		case own == nil:
-			meeting.Cancelled = date != seriesKey && storedDates.series() != nil
+			_, isExcluded := c.excluded(stored, storedDates.series())[date]
+			meeting.Cancelled = isExcluded && c.IsOrganizer(stored)
+			meeting.IsAbsent = date != seriesKey && storedDates.series() != nil
 		case method == "REPLY" || method == "DECLINECOUNTER" || c.Ours(organizer) || !newer(sent, own):
 			meeting.Changed = method == "REQUEST" && !c.sameDates(stored, own, msg, sent)
 			if guest := c.attendee(own, meeting.Sender.Address); method == "REPLY" && guest != nil {
@@ -144,14 +150,14 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 	}
 
 	isPast := !meeting.End.After(c.Now)
-	if date == seriesKey {
+	if date == seriesKey || event.IsRange() {
 		isPast = c.isPast(object)
 	}
 	asksForResponse := method == "REQUEST" || method == "DECLINECOUNTER" && object == stored
 	isInvitation := asksForResponse && meeting.Answer != "" && !c.Mine(organizer)
-	meeting.Open = isInvitation && !meeting.Cancelled && !isPast
+	meeting.Open = isInvitation && !meeting.Cancelled && !meeting.IsAbsent && !isPast
 
-	if method == "REPLY" && !meeting.Cancelled && !isPast {
+	if method == "REPLY" && !meeting.Cancelled && !meeting.IsAbsent && !isPast {
 		meeting.CanApply = c.ApplyResponse(stored, msg).Object != nil
 		meeting.IsUninvited = meeting.CanApply && c.attendee(event, meeting.Sender.Address) == nil
 	}
@@ -262,8 +268,7 @@ func (c *Calendar) eventOn(object *ical.Component, all dates, msg, sent *ical.Co
 	if !c.hasOccurrence(object, date) {
 		return nil
 	}
-	id, _ := msg.RecurrenceID(sent, c.Zone)
-	return object.Single(all.series(), id)
+	return c.overrideFor(object, all.series(), msg, sent)
 }
 
 func (c *Calendar) guest(participant *ical.Property) Guest {
@@ -313,8 +318,8 @@ func (c *Calendar) WithResponse(oldObject, msg *ical.Component, answer string) *
 	if oldObject == nil || c.IsOrganizer(oldObject) {
 		return nil
 	}
-	newObject := oldObject.Clone()
 	msg = c.aligned(oldObject, msg)
+	newObject := c.detached(oldObject, msg).Clone()
 	newDates := c.dates(newObject)
 	asked := c.dates(msg)
 	isAboutSeries := asked.series() != nil

@@ -164,7 +164,10 @@ func (c *Calendar) Rest(oldObject, newObject *ical.Component, uid string) *ical.
 	}
 	firstDate := all[len(kept)]
 	first, _ := oldObject.Stamp(&ical.Property{Value: firstDate}, c.Zone)
-	series := oldObject.Single(oldSeries, ical.Stamp{Time: first.Time, Zone: c.Zone})
+	oldObject = oldObject.Clone()
+	oldObject.RestartRange(first.Time, c.Zone)
+	oldDates = c.dates(oldObject)
+	series := ical.New("", zones(oldObject)...).Single(oldSeries, ical.Stamp{Time: first.Time, Zone: c.Zone})
 	series.Del("RECURRENCE-ID")
 	for _, p := range slices.Concat(oldSeries.All("RRULE"), oldSeries.All("RDATE"), oldSeries.All("EXDATE")) {
 		series.Add(p.Clone())

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"posthouse/freebusy/ical"
 )
@@ -193,7 +192,13 @@ func (c *Calendar) view(to string, object *ical.Component) dates {
 		return view
 	}
 	for _, date := range all.keys() {
-		if view[date] == nil {
+		switch {
+		case view[date] != nil:
+		case all[date].IsRange(): // canceled for this attendee, and made from the series so that it reveals nothing
+			view[date] = c.overrideFor(ical.New("", zones(object)...), series, object, all[date])
+			markCanceled(view[date], all[date])
+			setSequence(view[date], max(sequence(series), sequence(all[date])))
+		default:
 			id := all[date].Get("RECURRENCE-ID")
 			series.Add(&ical.Property{Name: "EXDATE", Params: id.Params, Value: id.Value})
 		}
@@ -236,7 +241,9 @@ func (c *Calendar) requestTo(to string, oldObject, newObject *ical.Component, ol
 	needsExternalUpdate := !isColleague && (isOutdated || c.hasOtherRooms(oldView, newView))
 	remaining := maps.Clone(oldView)
 	for date := range c.removedDates(oldObject, newObject, oldView, newView) { // their cancellation is the notification
-		delete(remaining, date)
+		if !remaining[date].IsRange() {
+			delete(remaining, date)
+		}
 	}
 	notifies := needsExternalUpdate ||
 		c.differs(oldObject, newObject, remaining, newView, notifyingDetails) ||
@@ -302,17 +309,13 @@ func (c *Calendar) hasOccurrence(object *ical.Component, date string) bool {
 	if !ok {
 		return false
 	}
-	occurrences, _ := object.Occurrences(id.Time, id.Add(time.Nanosecond), c.Zone)
-	hasID := func(occurrence ical.Occurrence) bool { return occurrence.ID.Equal(id.Time) }
-	return slices.ContainsFunc(occurrences, hasID) || c.dates(object)[date] != nil
+	all := c.dates(object)
+	return all[date] != nil || all.series() != nil && isRecurring(all.series()) && object.HasDate(id.Time, c.Zone)
 }
 
-// single returns one date of a series as a separate component.
+// single returns one date of a view of object, which has a series, as a separate component.
 func (c *Calendar) single(object *ical.Component, view dates, date string, id ical.Stamp) *ical.Component {
-	if override := view[date]; override != nil {
-		return override.Clone()
-	}
-	return object.Single(view.series(), id)
+	return ical.New("", append(zones(object), view.series(), view.ownOrSeries(date))...).Instance(id.Time, c.Zone)
 }
 
 // cancel builds the cancellation of some dates for one attendee. If the event continues for others, its SEQUENCE stays, so

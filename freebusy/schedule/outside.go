@@ -42,8 +42,7 @@ func (c *Calendar) ReceiveOutside(oldObject, msg *ical.Component, from func(addr
 				continue
 			}
 			if c.hasOccurrence(sanitized, date) && c.keepsTime(sanitized, newDates, oldObject, override, date) {
-				id, _ := oldObject.RecurrenceID(override, c.Zone)
-				sanitized.Sub = append(sanitized.Sub, sanitized.Single(series, id))
+				sanitized.Sub = append(sanitized.Sub, c.overrideFor(sanitized, series, oldObject, override))
 			}
 		}
 	}
@@ -64,7 +63,10 @@ func (c *Calendar) answeredApart(series, override *ical.Component) bool {
 // than tentative, or prevent the owner's reply from being sent.
 func (c *Calendar) fromOutside(event *ical.Component) *ical.Component {
 	event = forOthers(event)
-	event.Del("X-MICROSOFT-CDO-BUSYSTATUS")
+	if status := event.Value(ical.BusyStatus); status != "" && event.Get(ical.IntendedStatus) == nil { // as Outlook reads it
+		event.Set(ical.IntendedStatus, status)
+	}
+	event.Del(ical.BusyStatus)
 	for _, a := range event.All("ATTENDEE") {
 		if c.Mine(ical.Address(a)) {
 			a.SetParam("PARTSTAT", "NEEDS-ACTION")

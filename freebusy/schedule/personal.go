@@ -68,6 +68,7 @@ func PersonalCopies(msg *ical.Component) (copies []*ical.Component) {
 		}
 		event = forOthers(event)
 		event.Del("ORGANIZER", "ATTENDEE")
+		adoptIntendedStatus(event)
 		event.Set("UID", uid)
 		byUID[uid].Sub = append(byUID[uid].Sub, event)
 	}
@@ -88,7 +89,7 @@ func (c *Calendar) ApplyByHand(oldObject, msg *ical.Component) *ical.Component {
 	newObject := ical.New("", zones(msg)...)
 	if oldObject != nil && sent.series() == nil { // the other dates stay
 		isReplaced := func(sub *ical.Component) bool { return sub.Name == "VEVENT" && sent[c.date(oldObject, sub)] != nil }
-		newObject = oldObject.Clone()
+		newObject = c.detached(oldObject, msg).Clone()
 		newObject.Sub = slices.DeleteFunc(newObject.Sub, isReplaced)
 	}
 	newObject.Sub = append(newObject.Sub, sent.events()...)
@@ -102,8 +103,10 @@ func (c *Calendar) Without(oldObject, msg *ical.Component) *ical.Component {
 		return nil
 	}
 	msg = c.aligned(oldObject, msg)
+	if slices.ContainsFunc(msg.Sub, (*ical.Component).IsRange) && c.dates(oldObject).series() != nil { // no EXDATE can say that
+		return cmp.Or(c.applyCancellation(oldObject, msg).Object, oldObject)
+	}
 	newObject := oldObject.Clone()
-	stored := c.dates(newObject)
 	isChanged := false
 	for _, event := range msg.Events() {
 		id, ok := msg.RecurrenceID(event, c.Zone)
@@ -112,12 +115,7 @@ func (c *Calendar) Without(oldObject, msg *ical.Component) *ical.Component {
 			continue
 		}
 		isChanged = true
-		removeEvent(newObject, stored[date])
-		if series := stored.series(); series != nil {
-			if p := newObject.Single(series, id).Get("RECURRENCE-ID"); p != nil { // in the zone and value type of the series
-				series.Add(&ical.Property{Name: "EXDATE", Params: p.Params, Value: p.Value})
-			}
-		}
+		newObject.Exclude(id.Time, c.Zone)
 	}
 	if !isChanged {
 		return oldObject

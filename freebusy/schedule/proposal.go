@@ -122,9 +122,6 @@ func (c *Calendar) Proposal(stored, msg *ical.Component, sender string) *Proposa
 	c.describeEvent(p.Current, stored, own)
 	p.Proposed.Title = p.Current.Title
 	p.IsOutdated = sequence(sent) < sequence(own)
-	if strings.EqualFold(sent.Value("X-MICROSOFT-CDO-ALLDAYEVENT"), "TRUE") && !p.Proposed.AllDay {
-		c.makeAllDay(&p.Proposed, msg, sent)
-	}
 	p.Time = c.proposedTime(stored, own, sent, &p.Proposed)
 	p.Time.Guest = guest
 	p.Time.Comment = p.Comment
@@ -156,16 +153,6 @@ func (c *Calendar) proposer(counter *ical.Component, sender string) string {
 		}
 	}
 	return sender
-}
-
-// makeAllDay converts whole days that Outlook has written from midnight to midnight in the sender's zone.
-func (c *Calendar) makeAllDay(meeting *Meeting, msg, event *ical.Component) {
-	const day = 24 * time.Hour
-	start, _ := msg.Stamp(event.Get("DTSTART"), c.Zone)
-	first := start.Wall.Round(day)
-	length := max(day, meeting.End.Sub(meeting.Start).Round(day))
-	meeting.Interval = freebusy.Interval{Start: freebusy.At(first, c.Zone), End: freebusy.At(first.Add(length), c.Zone)}
-	meeting.AllDay = true
 }
 
 // ReplyInProposal returns the REPLY that a COUNTER implies, or nil. Outlook's "Tentative and Propose New Time" and "Decline and

@@ -1,8 +1,10 @@
 package schedule
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"posthouse/freebusy/ical"
@@ -61,6 +63,7 @@ func (c *Calendar) Receive(oldObject, msg *ical.Component, from func(address str
 		return Received{}
 	}
 	msg = c.aligned(oldObject, msg)
+	oldObject = c.detached(oldObject, msg)
 	organizer := organizerOf(msg.Events()[0])
 	method := methodOf(msg)
 	switch {
@@ -105,6 +108,7 @@ func (c *Calendar) applyInvitation(oldObject, msg *ical.Component, quiet bool) R
 			continue
 		}
 		isChanged = true
+		adoptIntendedStatus(newEvent)
 		keepsResponses, _ := c.keepsResponses(oldObject, oldDates, msg, newEvent, date)
 		if !keepsResponses {
 			quiet = false // the notifying message has not arrived yet
@@ -124,6 +128,7 @@ func (c *Calendar) applyInvitation(oldObject, msg *ical.Component, quiet bool) R
 			}
 		}
 	}
+	dropContinuations(oldDates, newDates)
 	newObject := newObjectWithZones(msg, oldObject)
 	newObject.Sub = append(newObject.Sub, newDates.events()...)
 	newObject.PackFiles(oldObject)
@@ -152,6 +157,28 @@ func orEmpty(object *ical.Component) *ical.Component {
 	return object
 }
 
+// intendedParam records on ORGANIZER whether the organizer's Outlook wants the time shown as FREE or BUSY. If TRANSP differs,
+// it is the owner's choice.
+const intendedParam = "X-POSTHOUSE-INTENDED"
+
+// adoptIntendedStatus makes an invitation transparent that its organizer wants shown as free.
+func adoptIntendedStatus(event *ical.Component) {
+	status := strings.TrimSpace(event.Value(ical.IntendedStatus))
+	if strings.EqualFold(status, "FREE") {
+		event.Set("TRANSP", "TRANSPARENT")
+	}
+	if organizer := event.Get("ORGANIZER"); organizer != nil && status != "" {
+		organizer.SetParam(intendedParam, shownAs(event))
+	}
+}
+
+func shownAs(event *ical.Component) string {
+	if event.IsFree() {
+		return "FREE"
+	}
+	return "BUSY"
+}
+
 // keepOwn copies the owner's alarms, TRANSP and privacy to a new version.
 func (c *Calendar) keepOwn(newEvent, oldEvent *ical.Component) {
 	newEvent.Sub = slices.DeleteFunc(newEvent.Sub, func(sub *ical.Component) bool { return sub.Name == "VALARM" })
@@ -160,8 +187,10 @@ func (c *Calendar) keepOwn(newEvent, oldEvent *ical.Component) {
 			newEvent.Sub = append(newEvent.Sub, sub.Clone())
 		}
 	}
-	if p := oldEvent.Get("TRANSP"); p != nil {
-		newEvent.Set("TRANSP", p.Value)
+	intended := oldEvent.Get("ORGANIZER").Param(intendedParam)
+	isStated := intended != "" || oldEvent.Get("TRANSP") != nil
+	if isStated && intended != shownAs(oldEvent) {
+		newEvent.Set("TRANSP", cmp.Or(oldEvent.Value("TRANSP"), "OPAQUE"))
 	}
 	if oldEvent.Private() && !newEvent.Private() { // the owner may have made it private, so only the owner reveals it
 		newEvent.Set("CLASS", "PRIVATE")
@@ -183,15 +212,18 @@ func (c *Calendar) applyCancellation(oldObject, msg *ical.Component) Received {
 			continue
 		}
 		isChanged = true
-		switch {
-		case date == seriesKey:
-			for _, event := range newDates {
-				if !outlives(event, cancellation) || isMigrated(event) {
+		if date == seriesKey || cancellation.IsRange() { // RFC 5546 section 3.2.5
+			for later, event := range newDates {
+				if later >= date && (!outlives(event, cancellation) || isMigrated(event)) {
 					markCanceled(event, cancellation)
 				}
 			}
+		}
+		switch {
+		case date == seriesKey:
 		case newDates[date] != nil:
 			markCanceled(newDates[date], cancellation)
+			newDates[date].SetRange(cancellation.IsRange())
 		default:
 			override := forOthers(cancellation)
 			override.Set("STATUS", "CANCELLED")
@@ -276,8 +308,7 @@ func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) 
 			if !c.hasOccurrence(oldObject, date) {
 				continue // the date was canceled meanwhile
 			}
-			id, _ := msg.RecurrenceID(reply, c.Zone)
-			event = newObject.Single(newDates.series(), id)
+			event = c.overrideFor(newObject, newDates.series(), msg, reply)
 		}
 		guest := c.attendee(event, address)
 		if c.isOutdatedReply(msg, reply, newObject, event, guest) {
@@ -289,7 +320,8 @@ func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) 
 		}
 		hasReplied := guest.Param(replied) != "" && guest.Param("SCHEDULE-STATUS") == "2.0"
 		isRepeated := hasReplied && partstat(guest) == partstat(sender) && guest.Param(commented) == comment
-		isException := isNewOverride && replies.series() != nil // the answer to the series is about to change
+		isCovered := replies.series() != nil || slices.ContainsFunc(msg.Sub, (*ical.Component).IsRange)
+		isException := isNewOverride && isCovered // the answer to the series or range is about to change
 		if isRepeated && !isException {
 			continue
 		}

@@ -99,29 +99,3 @@ func TestRoomChecksTheLengthOfAPeriod(t *testing.T) {
 	w.check("eva@x", "1", "room@x", "ACCEPTED 2.0, "+second+" DECLINED 2.0")
 	w.checkAgreement("eva@x", "1")
 }
-
-func TestRoomDeclinesAChangeOfAllLaterDates(t *testing.T) {
-	const id = "RECURRENCE-ID;RANGE=THISANDFUTURE:" + second + "\n"
-	booked, moved := event(series, "room@x"), event(id+secondLater, "room@x")
-	for name, versions := range map[string][]string{
-		"new":                  {booked + moved},
-		"added":                {booked, booked + moved},
-		"range added":          {booked + date2(secondLater, "room@x"), booked + moved},
-		"room only from then":  {event(series) + moved},
-		"room only until then": {booked, booked + event(id+secondLater)},
-		"canceled from then":   {booked, booked + event(id+secondAt+"\nSTATUS:CANCELLED", "room@x")},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newCompany(t)
-			for _, version := range versions {
-				w.must(w.put("eva@x", "1", version))
-			}
-			if len(w.taken("1")) > 0 || len(w.refusals) != 1 || w.refusals[0].Reason != UnclearSeries {
-				t.Errorf("the room holds %v, with refusals %v", w.taken("1"), w.refusals)
-			}
-			if got := w.shows("eva@x", "1", "room@x"); strings.Contains(got, "ACCEPTED") {
-				t.Errorf("the organizer sees %s", got)
-			}
-		})
-	}
-}

@@ -3,7 +3,6 @@ package schedule
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
@@ -87,7 +86,9 @@ const (
 
 // rank orders bookings that overlap: the lowest keeps the time.
 func (c *Calendar) rank(booking Booking) int64 {
-	isUnrequested := func(event *ical.Component) bool { return event.Get("ORGANIZER") == nil || c.invited(event) == nil }
+	isUnrequested := func(event *ical.Component) bool {
+		return !isCanceled(event) && (event.Get("ORGANIZER") == nil || c.invited(event) == nil)
+	}
 	switch {
 	case slices.ContainsFunc(booking.Object.Events(), isUnrequested) || c.lastReply(booking.Object) == "":
 		return blockRank
@@ -151,7 +152,7 @@ func (c *Calendar) takenTimes(object *ical.Component, period freebusy.Interval) 
 	occurrences, _ := object.Occurrences(period.Start, period.End, c.Zone) // only a block can have a rule that is not expanded
 	occupies := map[*ical.Component]bool{}
 	for _, event := range object.Events() {
-		isOpaque := event.Name == "VEVENT" && !strings.EqualFold(event.Value("TRANSP"), "TRANSPARENT")
+		isOpaque := event.Name == "VEVENT" && !event.IsFree()
 		occupies[event] = isOpaque && !isCanceled(event) && partstat(c.invited(event)) != "DECLINED"
 	}
 	for _, occurrence := range occurrences {

@@ -47,14 +47,9 @@ func (c *Calendar) aligned(oldObject, msg *ical.Component) *ical.Component {
 	return msg
 }
 
-// changesLaterDates reports whether an override claims to apply to the following occurrences too, which is not supported.
-func changesLaterDates(event *ical.Component) bool {
-	return event.Get("RECURRENCE-ID").Param("RANGE") != ""
-}
-
 // dropCopiedRule removes what Android copies from a series into its overrides.
 func dropCopiedRule(event *ical.Component) {
-	if isOverride(event) && !changesLaterDates(event) {
+	if isOverride(event) && !event.IsRange() {
 		event.Del("RRULE", "RDATE", "EXDATE")
 	}
 }
@@ -62,7 +57,7 @@ func dropCopiedRule(event *ical.Component) {
 // hasUnsupportedRules reports whether an event from an untrusted source has rules that cannot be honored, or that would
 // each cost time to expand.
 func hasUnsupportedRules(event *ical.Component) bool {
-	return len(event.All("RRULE")) > 1 || event.Get("RRULE") != nil && changesLaterDates(event)
+	return len(event.All("RRULE")) > 1 || event.Get("RRULE") != nil && event.IsRange()
 }
 
 // keepTimes checks that an attendee's app has written newEvent with the organizer's times, and restores the

@@ -56,7 +56,7 @@ const (
 	Occupied         Reason = "occupied"
 	TooManyConflicts Reason = "too many conflicts" // see HasTooManyConflicts
 	TooFarAhead      Reason = "too far ahead"      // see Room.Horizon
-	UnclearSeries    Reason = "unclear series"     // the recurrence rule cannot be expanded, or see hasRange
+	UnclearSeries    Reason = "unclear series"     // the recurrence rule cannot be expanded, or a range has no series
 	NotAllowed       Reason = "not allowed"
 )
 
@@ -122,7 +122,6 @@ func (c *Calendar) Book(room Room, booking Booking, request Request, others func
 	if methodOf(msg) == "CANCEL" {
 		return d.answer()
 	}
-	d.hasRange = slices.ContainsFunc(msg.Events(), mentionsRange) || slices.ContainsFunc(object.Events(), mentionsRange)
 	var otherBookings []Booking
 	if len(d.upcoming) > 0 && !request.IsForbidden {
 		period := d.period()
@@ -177,13 +176,6 @@ func (c *Calendar) asOf(msg *ical.Component) *Calendar {
 	return &then
 }
 
-// mentionsRange reports whether a component overrides all later dates, or is a series that excludes such an override
-// because the room is not invited to it.
-func mentionsRange(event *ical.Component) bool {
-	hasRange := func(p *ical.Property) bool { return p.Param("RANGE") != "" }
-	return changesLaterDates(event) || slices.ContainsFunc(event.All("EXDATE"), hasRange)
-}
-
 // isRoomRequest reports whether a message is the organizer's invitation to the room or cancellation.
 func (c *Calendar) isRoomRequest(oldObject *ical.Component, request Request) bool {
 	msg := request.Message
@@ -211,7 +203,6 @@ type decision struct {
 
 	upcoming  []ical.Occurrence // of object, as far as compared
 	isUnclear bool
-	hasRange  bool             // an override applies to all later dates, whose times Occurrences does not change
 	held      map[timeKey]bool // the upcoming times of old
 	rank      int64            // of old
 	taken     timeline
@@ -224,13 +215,14 @@ type decision struct {
 func (c *Calendar) newDecision(room Room, booking Booking, object *ical.Component, ledger Ledger) *decision {
 	d := &decision{Calendar: c, room: room, old: booking.Object, object: object, ledger: ledger, held: map[timeKey]bool{}, replies: dates{}}
 	upcoming, err := object.Occurrences(c.Now, c.Now.Add(compared), c.Zone)
-	d.upcoming = upcoming
 	isTruncated := len(upcoming) >= maxExpanded && d.isChecked(upcoming[len(upcoming)-1].Interval)
 	d.isUnclear = isTruncated || errors.Is(err, freebusy.ErrRule)
+	isCanceledDate := func(x ical.Occurrence) bool { return isCanceled(x.Event) }
+	d.upcoming = slices.DeleteFunc(upcoming, isCanceledDate)
 	if booking.Object != nil {
 		d.rank = c.rank(booking)
 		held, _ := booking.Object.Occurrences(c.Now, c.Now.Add(compared), c.Zone)
-		for _, occurrence := range held {
+		for _, occurrence := range slices.DeleteFunc(held, isCanceledDate) {
 			d.held[keyOf(occurrence.Interval)] = true
 		}
 	}
@@ -269,7 +261,7 @@ func (d *decision) isWithinHorizon(others []Booking) bool {
 	events := d.object.Events()
 	if len(d.upcoming) == 0 {
 		hasTime := len(events) > 0 && events[0].Name == "VEVENT" && events[0].Get("DTSTART") != nil
-		return !hasTime || d.isUnclear || d.isPast(d.object)
+		return !hasTime || d.isUnclear || d.isPast(d.object) || slices.ContainsFunc(events, isCanceled)
 	}
 	horizon := d.Now.Add(d.room.Horizon)
 	if !d.upcoming[0].End.After(horizon) || slices.ContainsFunc(d.upcoming, d.isHeld) {
@@ -302,25 +294,32 @@ func (d *decision) decide(asked dates) {
 		occurrences[occurrence.Event] = append(occurrences[occurrence.Event], occurrence)
 	}
 	all := d.dates(d.object)
+	var seriesReason Reason
 	for _, date := range all.keys() {
 		event := all[date]
+		if event.IsRange() && isCanceled(event) { // see leaveOut
+			continue
+		}
 		times := occurrences[event]
 		me := d.invited(event)
 		wasDeclined := partstat(me) == "DECLINED" // in the organizer's calendar
 		isSeries := date == seriesKey
-		isUnclearSeries := isSeries && (d.isUnclear || d.hasRange)
+		isUnclearRange := event.IsRange() && (all.series() == nil || hasUnsupportedRules(event))
 		var reason Reason
 		var conflicts []Conflict
+		var declined []ical.Occurrence
 		isDeclined := false
 		switch {
-		case isUnclearSeries || changesLaterDates(event):
+		case isSeries && d.isUnclear, isUnclearRange:
 			reason = UnclearSeries
+		case event.IsRange() && seriesReason != "": // only the series has its dates
+			reason = seriesReason
 		case d.refusal != "" && (len(times) > 0 || d.isBeyondComparison()):
 			reason = d.refusal
 		case len(times) == 0: // a past date keeps its answer
 			isDeclined = wasDeclined
-		case isSeries && !times[0].ID.IsZero():
-			reason, conflicts = d.decideSeries(event, times)
+		case isSeries && !times[0].ID.IsZero(), event.IsRange():
+			reason, declined, conflicts = d.decideSeries(event, times)
 		default:
 			isDeclined, conflicts = d.decideDate(event, date, times[0])
 			if isSeries && isDeclined {
@@ -328,6 +327,9 @@ func (d *decision) decide(asked dates) {
 			}
 		}
 		isDeclined = isDeclined || reason != ""
+		if isSeries {
+			seriesReason = reason
+		}
 		if !wasDeclined || !isDeclined {
 			if reason != "" {
 				d.news.Reason = reason
@@ -340,6 +342,9 @@ func (d *decision) decide(asked dates) {
 		}
 		if isDeclined || asked[date] != nil {
 			d.replies[date] = event
+		}
+		if len(declined) > 0 {
+			d.declineDates(all, declined)
 		}
 	}
 }
@@ -365,9 +370,10 @@ func (d *decision) decideDate(event *ical.Component, date string, occurrence ica
 	return true, []Conflict{conflict}
 }
 
-// decideSeries declines the conflicting dates of a series, or returns why it declines all of them.
-func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence) (reason Reason, news []Conflict) {
-	var declined []ical.Occurrence
+// decideSeries returns the conflicting dates of a series or a range, or why the room declines all of its dates.
+func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence) (
+	reason Reason, declined []ical.Occurrence, news []Conflict,
+) {
 	var checked, unheld int
 	for _, occurrence := range times {
 		if !d.isChecked(occurrence.Interval) {
@@ -385,32 +391,39 @@ func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence)
 		}
 	}
 	if len(declined) == 0 {
-		return "", nil
-	}
-	overrideFor := func(occurrence ical.Occurrence) *ical.Component {
-		return d.object.Single(series, ical.Stamp{Time: occurrence.ID, Zone: d.Zone})
+		return "", nil, nil
 	}
 	if len(news) == len(times) {
-		return Occupied, news
+		return Occupied, nil, news
 	}
 	isBooked := slices.ContainsFunc(d.upcoming, d.isHeld)
 	components := max(1, d.ledger.Components) + len(declined)
-	overrideBytes := len(overrideFor(declined[0]).Bytes())
+	overrideBytes := len(d.object.Instance(declined[0].ID, d.Zone).Bytes())
 	isTooLarge := components > maxSeriesComponents || components*overrideBytes > maxSeriesBytes
 	if isTooLarge || HasTooManyConflicts(unheld, checked, isBooked) {
-		return TooManyConflicts, news
+		return TooManyConflicts, nil, news
 	}
 	d.ledger.Components = components
+	return "", declined, news
+}
+
+// declineDates declines single dates of a series or a range. all has the components before the decision.
+func (d *decision) declineDates(all dates, declined []ical.Occurrence) {
 	for _, occurrence := range declined {
 		date := ical.UTC(occurrence.ID)
-		override := overrideFor(occurrence)
+		override := d.object.Detach(occurrence.ID, d.Zone)
 		setResponse(d.invited(override), "DECLINED")
 		d.replies[date] = override
-		if entry := declinedDate(date, series, occurrence); !slices.Contains(d.ledger.Declined, entry) {
+		if entry := declinedDate(date, override, occurrence); !slices.Contains(d.ledger.Declined, entry) {
 			d.ledger.Declined = append(d.ledger.Declined, entry)
 		}
 	}
-	return "", news
+
+	for date, event := range d.dates(d.object) { // a range whose first date is declined begins later now
+		if event.IsRange() && all[date] == nil {
+			d.replies[date] = event
+		}
+	}
 }
 
 // answer builds the reply and removes what was declined from the object.
@@ -436,7 +449,7 @@ func (d *decision) answer() Answer {
 		}
 	}
 	d.ledger.Declined = slices.DeleteFunc(d.ledger.Declined, func(declined DeclinedDate) bool { return declined.End < d.Now.Unix() })
-	if len(all) == 0 {
+	if allCanceled(all) {
 		answer.Remove = d.old != nil
 	} else {
 		answer.Object = d.object
@@ -450,8 +463,13 @@ func (d *decision) answer() Answer {
 	return answer
 }
 
-// leaveOut removes a date from an object, whose components are all. The series then excludes it.
+// leaveOut removes a date from an object, whose components are all. The series then excludes it. A range stays as canceled,
+// because its dates would otherwise return to the series.
 func leaveOut(object *ical.Component, all dates, date string, id *ical.Property) {
+	if all[date].IsRange() && all.series() != nil {
+		all[date].Set("STATUS", "CANCELLED")
+		return
+	}
 	removeEvent(object, all[date])
 	delete(all, date)
 	if series := all.series(); series != nil && id != nil {

@@ -196,8 +196,19 @@ func (d dates) events() (events []*ical.Component) {
 // series returns the series or the event that does not recur, or nil if there are only overrides.
 func (d dates) series() *ical.Component { return d[seriesKey] }
 
-// ownOrSeries returns the event for a date, or else the series, or nil.
-func (d dates) ownOrSeries(date string) *ical.Component { return cmp.Or(d[date], d.series()) }
+// ownOrSeries returns the event for a date, or else the last range before it, or else the series, or nil.
+func (d dates) ownOrSeries(date string) *ical.Component {
+	if d[date] != nil {
+		return d[date]
+	}
+	latest := seriesKey
+	for first, event := range d {
+		if latest < first && first < date && event.IsRange() {
+			latest = first
+		}
+	}
+	return d[latest]
+}
 
 // hasDateMissingFrom reports whether d has an event for a date for which other has none.
 func (d dates) hasDateMissingFrom(other dates) bool {
@@ -390,7 +401,7 @@ func forOthers(event *ical.Component) *ical.Component {
 	})
 	for _, p := range event.Props {
 		if p.Name == "ATTENDEE" || p.Name == "ORGANIZER" {
-			for _, n := range []string{"SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", replied, commented} {
+			for _, n := range []string{"SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", replied, commented, intendedParam} {
 				p.SetParam(n, "")
 			}
 		}

@@ -38,7 +38,7 @@ type timing struct {
 
 // timing returns the timing of an event of object. An override is one occurrence, even if it has a copy of the series' rule.
 func (c *Calendar) timing(object, event *ical.Component) timing {
-	t := timing{length: c.length(object, event), isRange: changesLaterDates(event)}
+	t := timing{length: c.length(object, event), isRange: event.IsRange()}
 	t.start, t.hasStart = object.Stamp(event.Get("DTSTART"), c.Zone)
 	if !isRecurring(event) {
 		return t
@@ -269,7 +269,7 @@ func (c *Calendar) length(object, event *ical.Component) string {
 }
 
 // keepsTime reports whether newEvent takes place as its date did in oldObject: as the event for that date had it,
-// or else as the series did.
+// or else as the series or an earlier range did.
 func (c *Calendar) keepsTime(oldObject *ical.Component, oldDates dates, newObject, newEvent *ical.Component, date string) bool {
 	if oldEvent := oldDates[date]; oldEvent != nil {
 		return c.sameDates(oldObject, oldEvent, newObject, newEvent)
@@ -278,18 +278,11 @@ func (c *Calendar) keepsTime(oldObject *ical.Component, oldDates dates, newObjec
 	if series == nil {
 		return false
 	}
-	start, ok := newObject.Stamp(newEvent.Get("DTSTART"), c.Zone)
-	if !ok || ical.UTC(start.Time) != date || changesLaterDates(newEvent) {
+	id, ok := oldObject.Stamp(&ical.Property{Value: date}, c.Zone)
+	if !ok || newEvent.Get("DTSTART") == nil {
 		return false
 	}
-	length := c.length(newObject, newEvent)
-	_, isPeriod := oldObject.Series(c.Zone).PeriodLengths()[start.Unix()]
-	if !isPeriod && length == c.length(oldObject, series) {
-		return true
-	}
-	// An occurrence also differs from its series in length if a DURATION in days spans a change of the clocks.
-	occurrence := oldObject.Single(series, ical.Stamp{Time: start.Time, Zone: c.Zone})
-	return length == c.length(oldObject, occurrence)
+	return c.start(newObject, newEvent) == c.start(oldObject, oldObject.Single(series, ical.Stamp{Time: id.Time, Zone: c.Zone}))
 }
 
 // keepsResponses reports whether the responses to a date of oldObject remain valid for newEvent: it takes place as it did, or is a

@@ -24,7 +24,9 @@ const (
 	reindexStartDelay    = 5 * time.Minute
 )
 
-func (s space) reindexed() string { return s.box + "i" }
+// reindexed is the row with the time of the last reindexing. Its number changes with the meaning of stored events, so that an
+// update recomputes all busy times at once.
+func (s space) reindexed() string { return s.box + "i2" }
 
 // reindexPeriodically calls Reindex until ctx ends. It does so early after the clock has jumped, because a room does not
 // see the bookings that were indexed with a wrong date.

@@ -66,7 +66,7 @@ func TestReindexTimeFormat(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if b, err := w.rows.Get(calendars.RowPrefix(people["eva@x"]) + "i"); err != nil || hex.EncodeToString(b) != "1a6b3b5f90" {
+	if b, err := w.rows.Get(calendars.RowPrefix(people["eva@x"]) + "i2"); err != nil || hex.EncodeToString(b) != "1a6b3b5f90" {
 		t.Errorf("%x, %v", b, err)
 	}
 }

@@ -230,6 +230,7 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 		}
 	}
 	first := data.Bytes()
+	data.AdoptBusyStatus(old)
 	if err := cmp.Or(x.applyPending(uid, old, data), x.deleteIfPresent(x.space().uid("r", uid))); err != nil {
 		return out, err
 	}

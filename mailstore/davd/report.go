@@ -122,7 +122,9 @@ func expand(o *calendars.Object, i freebusy.Interval, zone *time.Location) ([]by
 	out := ical.New("")
 	for _, x := range l {
 		e := x.Event.Clone()
-		if !x.ID.IsZero() && e.Get("RECURRENCE-ID") == nil {
+		if e.IsRange() {
+			e = c.Instance(x.ID, zone)
+		} else if !x.ID.IsZero() && e.Get("RECURRENCE-ID") == nil {
 			e = c.Single(x.Event, ical.Stamp{Time: x.ID, Zone: zone})
 		}
 		if !x.AllDay {

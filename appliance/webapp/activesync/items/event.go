@@ -112,7 +112,7 @@ func (e *Event) isExcluded(id time.Time) bool {
 
 // IsOneItem reports whether the protocol can express the object. If not, a device gets each of its Dates as an item.
 func (e *Event) IsOneItem() bool {
-	if e.main == nil || e.main.Get("RDATE") != nil {
+	if e.main == nil || e.main.Get("RDATE") != nil || slices.ContainsFunc(e.object.Sub, (*ical.Component).IsRange) {
 		return false
 	}
 	overrides := len(e.object.Events()) - 1
@@ -131,26 +131,15 @@ func (e *Event) Dates(from, to time.Time) (ids []time.Time) {
 	return ids
 }
 
-// override returns the component that replaces the occurrence with a recurrence ID, or nil.
-func (e *Event) override(id time.Time) *ical.Component {
-	series := e.object.Series(e.c.Zone)
-	for _, component := range e.object.Events() {
-		if own, ok := series.ID(e.object, component); ok && own.Equal(id) {
-			return component
-		}
-	}
-	return nil
-}
-
 // Occurrence returns the component for a recurrence ID, or the whole event for the zero time. It returns nil if there is none.
 func (e *Event) Occurrence(id time.Time) *ical.Component {
 	if id.IsZero() {
 		return e.main
 	}
-	if override := e.override(id); override != nil || e.main == nil {
+	if override := e.object.Override(id, e.c.Zone); override != nil && !override.IsRange() {
 		return override
 	}
-	return e.object.Single(e.main, stampAt(id, e.c.Zone))
+	return e.object.Instance(id, e.c.Zone)
 }
 
 // RecurrenceID returns the occurrence that a device means by a time. It goes by the date, because devices get the time of
@@ -256,8 +245,6 @@ var (
 	responses     = []string{2: "TENTATIVE", 3: "ACCEPTED", 4: "DECLINED", 5: "NEEDS-ACTION"}
 )
 
-const busyStatusProperty = "X-MICROSOFT-CDO-BUSYSTATUS"
-
 // renderFields adds what an event and an exception have in common.
 func (e *Event) renderFields(n *wbxml.Node, component *ical.Component) {
 	start := e.start(component)
@@ -313,8 +300,8 @@ func sensitivityOf(component *ical.Component) int {
 func (e *Event) busyStatus(component *ical.Component) int {
 	status := "BUSY"
 	response := e.ownResponse(component)
-	switch stated := component.Value(busyStatusProperty); {
-	case strings.EqualFold(component.Value("TRANSP"), "TRANSPARENT"), response == "DECLINED":
+	switch stated := component.Value(ical.BusyStatus); {
+	case component.IsFree(), response == "DECLINED":
 		status = "FREE"
 	case response == "TENTATIVE", response == "NEEDS-ACTION":
 		status = "TENTATIVE"

@@ -281,15 +281,7 @@ func stampField(s ical.Stamp) string {
 }
 
 // DeleteDate removes the occurrence with a recurrence ID.
-func (e *Event) DeleteDate(id time.Time) {
-	e.remove(e.override(id))
-	if e.main == nil || e.isExcluded(id) {
-		return
-	}
-	if clock, ok := e.object.ClockOf(e.main, e.c.Zone); ok {
-		e.main.Add(&ical.Property{Name: "EXDATE", Params: clock.Params, Value: clock.Write(clock.Wall(id))})
-	}
-}
+func (e *Event) DeleteDate(id time.Time) { e.object.Exclude(id, e.c.Zone) }
 
 func (e *Event) remove(component *ical.Component) {
 	e.object.Sub = slices.DeleteFunc(e.object.Sub, func(other *ical.Component) bool { return other == component })
@@ -321,6 +313,7 @@ func (e *Event) reschedule(changed fields, zone *time.Location) {
 	}
 	start := e.start(e.main)
 	clock, _ := e.object.ClockOf(e.main, e.c.Zone) // setTimes has written a valid start
+	e.main.Del("EXDATE")
 	for component, old := range overrides {
 		id := onDate(start, old.Wall)
 		if !e.hasDate(id) {
@@ -329,7 +322,6 @@ func (e *Event) reschedule(changed fields, zone *time.Location) {
 			component.Set("RECURRENCE-ID", clock.Write(id.Wall), clock.Params...)
 		}
 	}
-	e.main.Del("EXDATE")
 	for _, old := range excluded {
 		if id := onDate(start, old.Wall); e.hasDate(id) {
 			e.DeleteDate(id.Time)
@@ -338,16 +330,8 @@ func (e *Event) reschedule(changed fields, zone *time.Location) {
 }
 
 // hasDate reports whether the rule of the series yields a time.
-func (e *Event) hasDate(id ical.Stamp) (isFound bool) {
-	rule := e.main.Value("RRULE")
-	if rule == "" {
-		return false
-	}
-	err := freebusy.Repeat(rule, e.start(e.main).Wall, id.Zone, func(wall time.Time) bool {
-		isFound = wall.Equal(id.Wall)
-		return wall.Before(id.Wall)
-	})
-	return isFound || err != nil
+func (e *Event) hasDate(id ical.Stamp) bool {
+	return e.main.Get("RRULE") != nil && e.object.HasDate(id.Time, e.c.Zone)
 }
 
 func (e *Event) setTimes(component *ical.Component, changed fields, zone *time.Location) {
@@ -383,6 +367,9 @@ func (e *Event) patch(component *ical.Component, changed fields, item *wbxml.Nod
 		return
 	}
 	if !slices.Contains(e.object.Sub, component) {
+		if id, ok := e.object.RecurrenceID(component, e.c.Zone); ok {
+			e.remove(e.object.Detach(id.Time, e.c.Zone)) // a range may begin at the date
+		}
 		e.object.Sub = append(e.object.Sub, component)
 	}
 	if component != e.main && changed.has("StartTime", "EndTime") {
@@ -459,7 +446,7 @@ func setField(component *ical.Component, name, value string) {
 		component.Set("CLASS", choose(sensitivities, 0))
 	case "BusyStatus":
 		status := choose(busyStatuses, 2)
-		component.Set(busyStatusProperty, status)
+		component.Set(ical.BusyStatus, status)
 		component.Set("TRANSP", "OPAQUE")
 		if status == "FREE" {
 			component.Set("TRANSP", "TRANSPARENT")

@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/webapp/activesync/wbxml"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/freebusy/ical"
 	"posthouse/simtest/phonetest"
 )
 
@@ -49,7 +50,7 @@ func TestAndroidsLossesAreNoEdits(t *testing.T) {
 		"extra guest":    eventOf(timed+meeting+"RRULE:FREQ=DAILY", moved+meeting+optional),
 		"optional guest": eventOf(timed + meeting + optional),
 		"many guests":    eventOf(timed + meeting + crowd),
-		"out of office":  eventOf(timed + busyStatusProperty + ":OOF"),
+		"out of office":  eventOf(timed + ical.BusyStatus + ":OOF"),
 	} {
 		for _, version := range []Version{V140, V141} {
 			c := converter(version, "Europe/Prague")

@@ -59,7 +59,7 @@ func upload(t *rapid.T, b Baseline, apply func(Baseline)) Baseline {
 func drawDetails(t *rapid.T, organizer string) string {
 	lines := someOf(t, "SUMMARY;LANGUAGE=cs:Porada", "LOCATION:Hall GEO:1;2", "CONFERENCE:https://v.test/1", "ATTACH:https://c.test/a",
 		"DESCRIPTION:Longer-than-the-phone-wants X-ALT-DESC:Rich", `CATEGORIES:b,a\\c`, "CLASS:CONFIDENTIAL", "COLOR:red")
-	lines = append(lines, oneOf(t, "status", "", "TRANSP:TRANSPARENT", busyStatusProperty+":OOF", busyStatusProperty+":TENTATIVE"))
+	lines = append(lines, oneOf(t, "status", "", "TRANSP:TRANSPARENT", ical.BusyStatus+":OOF", ical.BusyStatus+":TENTATIVE"))
 	if organizer != "" {
 		lines = append(lines, "ORGANIZER:mailto:"+organizer, "ATTENDEE;PARTSTAT=ACCEPTED:mailto:eva@c.test")
 		lines = append(lines, someOf(t, "ATTENDEE;PARTSTAT=ACCEPTED:mailto:jan@c.test", "ATTENDEE;ROLE=OPT-PARTICIPANT:mailto:ola@out.test",
