@@ -80,7 +80,8 @@ var vocabularies = []string{"mesh", "transport", "freebusy"}
 // leaves are pure: bytes or values in, values out. Any engine may import one.
 var leaves = []string{"mesh/directory", "mailstore/mime", "mailstore/mime/display", "mailstore/mime/tnef", "transport/conversion",
 	"transport/dsn", "freebusy/ical", "freebusy/recurrence", "freebusy/schedule", "mailstore/imapd/sortthread", "mesh/peerjson",
-	"mesh/panics", "mesh/iolock", "mesh/textfit", "mesh/textsearch", "transport/plainmail", "mailstore/deflate", "mailstore/recent"}
+	"mesh/panics", "mesh/iolock", "mesh/textfit", "mesh/textsearch", "transport/plainmail", "mailstore/deflate", "mailstore/recent",
+	"mailstore/mime/searchtext"}
 
 // storagePackages are what an engine may use to keep things.
 var storagePackages = []string{"mailstore/journal", "mailstore/log", "mailstore/kv", "mailstore/rows", "mailstore/words"}

@@ -11,6 +11,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/listing"
 	"posthouse/mailstore/mime"
+	"posthouse/mailstore/mime/searchtext"
 	"posthouse/mailstore/words"
 	"posthouse/transport"
 )
@@ -143,7 +144,7 @@ func (c *candidate) contains(s string, folded []byte) bool {
 
 // plainContains reports whether c.plain contains the folded text.
 func (c *candidate) plainContains(folded []byte) bool {
-	c.folded = appendFolded(c.folded[:0], c.plain)
+	c.folded = searchtext.AppendFolded(c.folded[:0], c.plain)
 	return bytes.Contains(c.folded, folded)
 }
 
@@ -164,7 +165,7 @@ func (c *candidate) field(k fieldKey) (bool, error) {
 				if k.isAddress {
 					a.Name = ""
 				}
-				c.plain = appendSearchText(c.plain[:0], &a)
+				c.plain = searchtext.AppendAddress(c.plain[:0], &a)
 				return c.plainContains(k.text) && (!k.isAddress || len(c.folded) == len(k.text))
 			}), nil
 		}
@@ -210,21 +211,6 @@ func participantsIn(e *mime.Envelope, field string) *[]mime.Address {
 	return nil
 }
 
-// appendSearchText appends the form in which an address is searched.
-func appendSearchText(b []byte, a *mime.Address) []byte {
-	if a.Name != "" {
-		b = append(append(b, a.Name...), " <"...)
-	}
-	b = append(b, a.Mailbox...)
-	if a.Host != "" && a.Host != mime.MissingDomain {
-		b = append(append(b, '@'), a.Host...)
-	}
-	if a.Name != "" {
-		b = append(b, '>')
-	}
-	return b
-}
-
 // participants searches the names and addresses of a message.
 func (c *candidate) participants(k key) (bool, error) {
 	if indexMatch := c.indexMatch(k); indexMatch != words.MatchMaybe {
@@ -266,57 +252,18 @@ func (c *candidate) readText(k key, header bool) (found bool, err error) {
 			return true, nil
 		}
 	}
-	err = c.bodyTexts(c.msg.Structure.Root, func(r io.Reader) (bool, error) {
+	_, err = searchtext.Body(c.body, c.msg.Structure.Root, func(r io.Reader) (bool, error) {
 		found, err = c.streamContains(r, k.text)
 		return !found, err
 	})
 	return found, err
 }
 
-// visibleFields are the header fields that users read. Only Find searches the text of other fields.
-var visibleFields = [...]string{
-	"subject", "from", "sender", "reply-to", "to", "cc", "bcc", "comments", "keywords", "organization", "list-id",
-}
-
-// headerTexts calls f with each visible field and each attachment name, until f returns false.
+// headerTexts calls f with each text of searchtext.Header, until f returns false.
 func (c *candidate) headerTexts(f func(string) bool) error {
 	if err := c.readHeader(); err != nil {
 		return err
 	}
-	for x := range mime.Fields(c.header) {
-		if slices.ContainsFunc(visibleFields[:], x.Is) && !f(string(x.Name)+": "+mime.DecodeText(x.Value)) {
-			return nil
-		}
-	}
-	var names func(p *mime.Part) bool
-	names = func(p *mime.Part) bool { // at most mime.MaxDepth deep
-		if n := p.Filename(); n != "" && !f(n) {
-			return false
-		}
-		return !slices.ContainsFunc(p.Children, func(c *mime.Part) bool { return !names(c) })
-	}
-	names(c.msg.Structure.Root)
+	searchtext.Header(c.header, c.msg.Structure.Root, f)
 	return nil
-}
-
-// bodyTexts calls f with the visible text of each text part of p, until f returns false.
-func (c *candidate) bodyTexts(p *mime.Part, f func(io.Reader) (more bool, err error)) error {
-	var each func(p *mime.Part) (bool, error)
-	each = func(p *mime.Part) (more bool, err error) {
-		for _, child := range p.Children { // at most mime.MaxDepth deep
-			if more, err := each(child); !more || err != nil {
-				return false, err
-			}
-		}
-		if len(p.Children) > 0 || p.Type != "text" {
-			return true, nil
-		}
-		r := p.Text(io.NewSectionReader(c.body, p.Body, p.End-p.Body))
-		if p.Subtype == "html" {
-			r = newHTMLText(r)
-		}
-		return f(r)
-	}
-	_, err := each(p)
-	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime/display"
+	"posthouse/mailstore/mime/searchtext"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 )
@@ -262,7 +263,7 @@ func (x *DocumentIndexer) addMessage(ctx context.Context, b *words.Batch, s mail
 			m.MarkIncomplete()
 		}
 		m.Begin(words.KindBody)
-		m.Write(appendFolded(nil, text))
+		m.Write(searchtext.AppendFolded(nil, text))
 		m.End()
 	}
 	return nil

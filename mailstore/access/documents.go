@@ -11,6 +11,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/mime/display"
+	"posthouse/mailstore/mime/searchtext"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 )
@@ -214,7 +215,7 @@ func (s *documentSearch) find(k key) *DocumentMatch {
 	list, _, _ := s.index.List(s.mailbox, s.record)
 	for _, document := range list {
 		text, _, _ := s.index.Text(document.Digest)
-		folded := appendFolded(nil, text)
+		folded := searchtext.AppendFolded(nil, text)
 		at := bytes.Index(folded, k.text)
 		for _, variant := range withoutEachHyphen(k.text) {
 			if at < 0 && extensionOf(document.Name) == ".pdf" {
@@ -264,7 +265,7 @@ func textAround(text []byte, foldedOffset int) string {
 	at := 0
 	for foldedOffset > 0 && at < len(text) {
 		_, size := utf8.DecodeRune(text[at:])
-		folded = appendFolded(folded[:0], text[at:at+size])
+		folded = searchtext.AppendFolded(folded[:0], text[at:at+size])
 		foldedOffset -= len(folded)
 		at += size
 	}

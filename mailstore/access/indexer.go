@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/mime/searchtext"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
@@ -310,7 +311,7 @@ func (x *Indexer) readWords(b *words.Batch, s mailstore.Stored) {
 	add := func(k words.Kind, s string) bool {
 		m.Begin(k)
 		c.plain = append(c.plain[:0], s...)
-		c.folded = appendFolded(c.folded[:0], c.plain)
+		c.folded = searchtext.AppendFolded(c.folded[:0], c.plain)
 		more := m.Write(c.folded)
 		m.End()
 		return more
@@ -319,12 +320,12 @@ func (x *Indexer) readWords(b *words.Batch, s mailstore.Stored) {
 	add(words.KindSubject, e.Subject)
 	for _, f := range participantFields {
 		for _, a := range *participantsIn(e, f) {
-			add(words.KindParticipants, string(appendSearchText(nil, &a)))
+			add(words.KindParticipants, string(searchtext.AppendAddress(nil, &a)))
 		}
 	}
 	err = c.headerTexts(func(s string) bool { return add(words.KindHeader, s) })
 	if err == nil {
-		err = c.bodyTexts(msg.Structure.Root, func(r io.Reader) (more bool, err error) {
+		_, err = searchtext.Body(c.body, msg.Structure.Root, func(r io.Reader) (more bool, err error) {
 			m.Begin(words.KindBody)
 			err = c.foldStream(r, func(text []byte) int {
 				if more = m.Write(text); !more {

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -298,25 +297,6 @@ func TestTheIndexerRestsWhileMailArrives(t *testing.T) {
 			t.Errorf("it rests %v although messages have waited for long", late)
 		}
 	})
-}
-
-func TestHTMLTextOmitsTags(t *testing.T) {
-	for in, want := range map[string]string{
-		"<p>Dobr&yacute; <b>de</b>n</p>":    " Dobrý den ",
-		"a\r\n  b&nbsp;c":                   "a b c",
-		"1 < 2 &amp; 3 > 2":                 "1 < 2 & 3 > 2",
-		"x<!-- <p> -- -->y<!DOCTYPE html>z": "xy z",
-		"<style type=x>a<b</styles>{}</style >b<script>'</p>'</script>c<": " b c",
-		"<a title=\"a>b\" href='x>'>link</a><td>1</td><td>2":              "link 1 2",
-		"<img alt=don't>x": " x",
-		strings.Repeat("x", 4090) + "&eacute;&unknown;<br/" + strings.Repeat(" ", 9000) + ">z": strings.Repeat("x", 4090) + "é&unknown; z",
-		"cut <a href=\"": "cut ",
-	} {
-		got, err := io.ReadAll(newHTMLText(strings.NewReader(in)))
-		if err != nil || string(got) != want {
-			t.Errorf("%.60q: %q %v, want %q", in, got, err, want)
-		}
-	}
 }
 
 // panickingBody panics when it is read.

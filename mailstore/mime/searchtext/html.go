@@ -1,4 +1,4 @@
-package access
+package searchtext
 
 import (
 	"bufio"
@@ -18,11 +18,8 @@ type htmlText struct {
 	skip  string // the enclosing element whose text is hidden, such as "style"
 }
 
-func newHTMLText(r io.Reader) *htmlText { return &htmlText{r: bufio.NewReader(r)} }
-
-// HTMLText returns a reader of the visible text of an HTML document, which is the text that searches
-// examine.
-func HTMLText(r io.Reader) io.Reader { return newHTMLText(r) }
+// HTML returns a reader of the visible text of an HTML document.
+func HTML(r io.Reader) io.Reader { return &htmlText{r: bufio.NewReader(r)} }
 
 // longestEntity is the length of the longest HTML entity, in bytes.
 const longestEntity = 33
