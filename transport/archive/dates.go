@@ -12,7 +12,7 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// NAME.dates divides the index NAME.idx into blocks, and has the earliest and the latest date of each. A search within a period
+// NAME.2.dates divides the search index into blocks, and has the earliest and the latest date of each. A search within a period
 // reads only the blocks that overlap it, in whatever order the records are dated. The file is a sequence of indexBlock values,
 // big-endian, followed by their CRC-32C. Like the index, it is derived data and is never synced or copied.
 const (
@@ -26,10 +26,11 @@ type indexBlock struct {
 	IndexEnd, End    int64   // where the block ends in the index and in the archive file
 	Earliest, Latest int64   // Unix seconds
 	Hash             [8]byte // the start of its last record's chained hash
+	HasEvent         bool    // see Record.isEvent
 }
 
 func datesName(archiveFile string) string {
-	return strings.TrimSuffix(archiveFile, ".arc") + datesSuffix
+	return strings.TrimSuffix(archiveFile, ".arc") + indexVersion + datesSuffix
 }
 
 // indexBlocks describes an index from its start.
@@ -47,6 +48,7 @@ func (blocks indexBlocks) with(e *indexEntry) indexBlocks {
 	b.End = e.end
 	b.Earliest = min(b.Earliest, e.at)
 	b.Latest = max(b.Latest, e.at)
+	b.HasEvent = b.HasEvent || e.isEvent
 	copy(b.Hash[:], e.hash)
 	return blocks
 }
@@ -106,7 +108,7 @@ func hasHashAt(f log.File, end int64, prefix []byte) bool {
 func (q *Query) overlaps(b indexBlock) bool {
 	isTooEarly := !q.From.IsZero() && time.Unix(b.Latest, 0).Before(q.From)
 	isTooLate := !q.To.IsZero() && !time.Unix(b.Earliest, 0).Before(q.To)
-	return !isTooEarly && !isTooLate
+	return b.HasEvent || !isTooEarly && !isTooLate
 }
 
 // readIndexFor is readIndex for a search. The entries of a block outside the query's dates match nothing, and all end where it does.

@@ -14,7 +14,7 @@ import (
 )
 
 // Held describes an item that was copied from a mailbox for a legal hold. Its record is of the kind Taken, so releases before
-// 1.6 treat it as a message. Record.At is the item's own date, by which it is found and later expires.
+// 1.6 treat it as a message. Record.At is the item's own date, by which it expires and, except for events (events.go), is found.
 type Held struct {
 	Owner     string   `cbor:"1,keyasint"`           // the mailbox's address at the time
 	Kind      string   `cbor:"2,keyasint"`           // such as a message or a contact

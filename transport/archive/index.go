@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
@@ -16,36 +17,40 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// The search index of NAME.arc is NAME.idx. It has one entry for each record from the start of the
+// The search index of NAME.arc is NAME.2.idx. It has one entry for each record from the start of the
 // file, which lets Search skip records without reading them. An entry is
 //
 //	4 bytes   length of the filter
 //	8 bytes   offset at which the record ends
 //	8 bytes   Record.At
 //	32 bytes  the record's chained hash
-//	n bytes   Bloom filter of the message's n-grams; empty if the record has no searchable text
+//	1 byte    1 for a held calendar entry, otherwise 0
+//	n bytes   Bloom filter of the folded text's n-grams; empty if the record has no searchable text
 //	4 bytes   CRC-32C of the above
 //
 // The index is derived data. It is never synced or copied, and Search reads the records that it
 // does not cover. The hash in its last entry ties it to all the records up to that one. A change to
-// the format or to the searchable text needs a new file suffix.
+// the format or to the searchable text needs a new indexVersion. Every release removes the
+// index files of the others, so none finds a stale one after an update or a rollback.
 const (
+	indexVersion    = ".2"
 	indexSuffix     = ".idx"
-	entryHeadBytes  = 4 + 8 + 8 + sha256.Size
+	entryHeadBytes  = 4 + 8 + 8 + sha256.Size + 1
 	crcBytes        = 4
 	indexWriteBytes = 1 << 20 // collected before a write
 )
 
 // indexEntry describes one record.
 type indexEntry struct {
-	end    int64
-	at     int64
-	hash   []byte
-	filter ngramFilter
+	end     int64
+	at      int64
+	hash    []byte
+	isEvent bool // see Record.isEvent
+	filter  ngramFilter
 }
 
 func indexName(archiveFile string) string {
-	return strings.TrimSuffix(archiveFile, ".arc") + indexSuffix
+	return strings.TrimSuffix(archiveFile, ".arc") + indexVersion + indexSuffix
 }
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
@@ -55,7 +60,9 @@ func (e *indexEntry) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(len(e.filter)))
 	b = binary.BigEndian.AppendUint64(b, uint64(e.end))
 	b = binary.BigEndian.AppendUint64(b, uint64(e.at))
-	b = append(append(b, e.hash...), e.filter...)
+	b = append(b, e.hash...)
+	b, _ = binary.Append(b, binary.BigEndian, e.isEvent) // cannot fail for a bool
+	b = append(b, e.filter...)
 	return binary.BigEndian.AppendUint32(b, checksum(b[start:]))
 }
 
@@ -81,7 +88,7 @@ func parseEntries(b []byte) (entries []indexEntry, length int64) {
 			break
 		}
 		entries = append(entries, indexEntry{end: int64(binary.BigEndian.Uint64(b[4:])), at: int64(binary.BigEndian.Uint64(b[12:])),
-			hash: b[20:entryHeadBytes], filter: b[entryHeadBytes:n]})
+			hash: b[20 : 20+sha256.Size], isEvent: b[entryHeadBytes-1] != 0, filter: b[entryHeadBytes:n]})
 		b, length = b[n+crcBytes:], length+n+crcBytes
 	}
 	return entries, length
@@ -120,7 +127,8 @@ type Indexer struct {
 // NewIndexer returns an Indexer for the archives on fs.
 func NewIndexer(fs log.FS) *Indexer { return &Indexer{fs: fs, indexedSizes: map[string]int64{}} }
 
-// Update indexes the new records in dir and removes the indexes of files that have expired.
+// Update indexes the new records in dir, the newest file first, and removes the indexes of expired files and of other releases.
+// If ctx ends, it stops without an error, and the next call continues at the same record.
 func (x *Indexer) Update(ctx context.Context, dir string) error {
 	all, err := x.fs.ReadDir(dir)
 	if err != nil {
@@ -137,18 +145,27 @@ func (x *Indexer) Update(ctx context.Context, dir string) error {
 
 	var errs []error // one unreadable file must not keep the others from being indexed
 	for _, f := range all {
-		path, suffix := filepath.Join(dir, f.Name), filepath.Ext(f.Name)
-		source := strings.TrimSuffix(f.Name, suffix) + ".arc"
-		if (suffix == indexSuffix || suffix == datesSuffix) && !exists(source) {
-			delete(x.indexedSizes, filepath.Join(dir, source))
-			errs = append(errs, x.fs.Remove(path))
+		suffix := filepath.Ext(f.Name)
+		name, isCurrent := strings.CutSuffix(f.Name, indexVersion+suffix)
+		if (suffix == indexSuffix || suffix == datesSuffix) && (!isCurrent || !exists(name+".arc")) {
+			delete(x.indexedSizes, filepath.Join(dir, name+".arc"))
+			errs = append(errs, x.fs.Remove(filepath.Join(dir, f.Name)))
 		}
-		hasIndex := exists(indexName(source)) && exists(datesName(source))
-		if suffix != ".arc" || f.Size <= header || hasIndex && x.indexedSizes[path] == f.Size {
+	}
+
+	slices.SortFunc(all, func(a, b log.FileInfo) int { return strings.Compare(b.Name, a.Name) })
+	for _, f := range all {
+		path := filepath.Join(dir, f.Name)
+		hasIndex := exists(indexName(f.Name)) && exists(datesName(f.Name))
+		if filepath.Ext(f.Name) != ".arc" || f.Size <= header || hasIndex && x.indexedSizes[path] == f.Size {
 			continue
 		}
-		if !isIndexed(x.fs, path, f.Size, sizes[indexName(source)]) {
-			if err := extendIndex(ctx, x.fs, path, f.Size); err != nil {
+		if !isIndexed(x.fs, path, f.Size, sizes[indexName(f.Name)]) {
+			err := extendIndex(ctx, x.fs, path, f.Size)
+			if ctx.Err() != nil {
+				break
+			}
+			if err != nil {
 				errs = append(errs, fmt.Errorf("index %s: %w", path, err))
 				continue
 			}
@@ -202,9 +219,9 @@ func extendIndex(ctx context.Context, fs log.FS, archiveFile string, size int64)
 		if err != nil || chained(previous, b) != hash || cbor.Unmarshal(b, &r) != nil {
 			break
 		}
-		e := indexEntry{end: end, at: r.At, hash: hash[:]}
+		e := indexEntry{end: end, at: r.At, hash: hash[:], isEvent: r.isEvent()}
 		if r.Kind == Taken {
-			e.filter = ngrams.filterOf(r.envelopeText(), r.words())
+			e.filter = ngrams.filterOf(foldAll(append(r.envelope(), r.texts()...))...)
 		}
 		blocks = blocks.with(&e)
 		if pending = e.appendTo(pending); len(pending) >= indexWriteBytes {

@@ -80,7 +80,7 @@ func (d noIndexDisk) OpenFile(name string) (log.File, error) {
 
 func TestIndexSavesReadsAndNeverChangesResults(t *testing.T) {
 	invoice := func(i int) string { return fmt.Sprintf("Invoice no%dx from Plze=C5=88, over=\r\ndue", i) }
-	const arc, idx = "/000000000001.arc", "/000000000001.idx"
+	const arc, idx = "/000000000001.arc", "/000000000001.2.idx"
 	for name, change := range map[string]func(t *testing.T, dir string){
 		"current":        func(*testing.T, string) {},
 		"behind":         func(t *testing.T, dir string) { appendMessages(t, dir, 200, 260, invoice) },

@@ -34,10 +34,9 @@ func (f ngramFilter) positions(key uint32) (a, b uint64) {
 	return (h >> 32) * bits >> 32, uint64(uint32(h)) * bits >> 32
 }
 
-// mayContainAll reports whether the text may contain a spelling of each term. An empty filter matches nothing.
-func (f ngramFilter) mayContainAll(terms [][]string) bool {
-	lacks := func(spellings []string) bool { return !slices.ContainsFunc(spellings, f.mayContain) }
-	return len(f) > 0 && !slices.ContainsFunc(terms, lacks)
+// mayContainAll reports whether the text may contain each term. An empty filter matches nothing.
+func (f ngramFilter) mayContainAll(terms []string) bool {
+	return len(f) > 0 && !slices.ContainsFunc(terms, func(term string) bool { return !f.mayContain(term) })
 }
 
 // mayContain passes every word that is shorter than three bytes. f must not be empty.

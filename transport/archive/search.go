@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,18 +11,18 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/text/unicode/norm"
-
 	"posthouse/mailstore/log"
-	"posthouse/mailstore/mime"
+	"posthouse/mailstore/mime/searchtext"
 	"posthouse/mesh/textsearch"
 )
 
 // Query selects archived messages.
 type Query struct {
-	Text     string    // words that must all occur in the addresses, subject, ID or body; see package textsearch
+	Text     string    // words that must all occur in the envelope or the message; see packages textsearch and searchtext
 	From, To time.Time // To is exclusive; a zero time means no bound
-	Person   *Person   // nil for anyone's
+	// Zone is that of held calendar entries that have none, such as all-day events. The default is UTC.
+	Zone   *time.Location
+	Person *Person // nil for anyone's
 	// Newest searches backward from the newest message.
 	Newest bool
 	// Seen is the number of the last record on the previous page, or 0 for the first page.
@@ -32,13 +31,13 @@ type Query struct {
 }
 
 // Search returns the messages in dir that match q, in search order and without their content. It skips the records that
-// the index rules out (index.go, dates.go).
+// the index rules out (index.go, dates.go). The At of a held calendar entry is when it first takes place within the period.
 func Search(ctx context.Context, fs log.FS, dir string, q Query) (out []Record, err error) {
 	names, err := files(fs, dir)
 	if err != nil {
 		return nil, err
 	}
-	words := textsearch.Words(q.Text, func(text string) string { return norm.NFC.String(strings.ToLower(text)) })
+	words := textsearch.Words(q.Text, searchtext.Fold)
 	for i := range names {
 		if q.Newest {
 			i = len(names) - 1 - i
@@ -78,7 +77,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		return err
 	}
 	places = append(places[:len(entries)], unindexed...)
-	terms := spellings(q.Text)
+	terms := foldAll(words.Terms())
 	records := &envelopeReader{f: f, size: size}
 	if q.Person != nil {
 		records.isWanted = q.Person.screen()
@@ -90,7 +89,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		if len(*out) >= q.Limit {
 			return nil
 		}
-		if q.wasSeen(number+uint64(i)) || i < len(entries) && !(q.includes(entries[i].at) && entries[i].filter.mayContainAll(terms)) {
+		if q.wasSeen(number+uint64(i)) || i < len(entries) && !q.mayMatch(&entries[i], terms) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -100,7 +99,11 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		if err != nil {
 			return err
 		}
-		if x != nil && x.matches(q, words) {
+		if x == nil || !x.matches(words) {
+			continue
+		}
+		if at, ok := q.dateOf(x); ok {
+			x.At = at
 			x.Text = nil
 			*out = append(*out, *x)
 		}
@@ -108,22 +111,30 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 	return nil
 }
 
-// spellings returns each term of a search as typed, composed and decomposed, because the index has the bytes of a message.
-func spellings(text string) (terms [][]string) {
-	for _, term := range textsearch.Words(text, strings.ToLower).Terms() {
-		terms = append(terms, slices.Compact([]string{norm.NFC.String(term), term, norm.NFD.String(term)}))
+// foldAll returns texts in the form in which they are indexed.
+func foldAll(texts []string) (folded []string) {
+	for _, text := range texts {
+		folded = append(folded, searchtext.Fold(text))
 	}
-	return terms
+	return folded
 }
 
-// read returns as much of a record as the query needs, or nil if it is damaged or concerns another person. Verify reports damage.
+// mayMatch reports whether a record has to be read.
+func (q *Query) mayMatch(e *indexEntry, terms []string) bool {
+	return (e.isEvent || q.includes(e.at)) && e.filter.mayContainAll(terms)
+}
+
+// read returns as much of a record as the query needs, or nil if it is damaged or its envelope rules it out. Verify reports damage.
 func (q *Query) read(records *envelopeReader, at int64, words textsearch.Query) (*Record, error) {
-	if q.Person != nil {
+	if q.Person != nil || !q.From.IsZero() || !q.To.IsZero() {
 		x, err := records.read(at)
-		if x == nil || !q.Person.HasSent(x) && !q.Person.HasReceived(x) {
+		if x == nil || !x.isEvent() && !q.includes(x.At) {
 			return nil, err
 		}
-		if words.IsEmpty() {
+		if q.Person != nil && !q.Person.HasSent(x) && !q.Person.HasReceived(x) {
+			return nil, nil
+		}
+		if words.IsEmpty() && !x.isEvent() {
 			return x, nil
 		}
 	}
@@ -171,45 +182,24 @@ func isWithin(unixSeconds int64, from, to time.Time) bool {
 // envelope returns the addresses, subject and ID of a message.
 func (x *Record) envelope() []string { return append([]string{x.From, x.Subject, x.Message}, x.To...) }
 
-// envelopeText returns the envelope as it is indexed.
-func (x *Record) envelopeText() string { return strings.ToLower(strings.Join(x.envelope(), " ")) }
-
-func (x *Record) matches(q *Query, words textsearch.Query) bool {
-	if x.Kind != Taken || !q.includes(x.At) {
+func (x *Record) matches(words textsearch.Query) bool {
+	if x.Kind != Taken {
 		return false
 	}
 	missing := words.Missing(x.envelope()...)
-	return missing.IsEmpty() || missing.Matches(x.words())
+	return missing.IsEmpty() || missing.Matches(x.texts()...)
 }
 
-// words returns the readable text of a message, in lower case.
-func (x *Record) words() string {
-	text, err := x.Open()
+// texts returns the searchable texts of a message.
+func (x *Record) texts() []string {
+	message, err := x.Open()
 	if err != nil {
-		return ""
+		return nil
 	}
-	return BodyText(text)
-}
-
-// BodyText returns the text parts of a raw message as Search reads them, in lower case.
-func BodyText(text []byte) string {
-	r := bytes.NewReader(text)
-	s, err := mime.Parse(r, int64(len(text)))
-	if err != nil || s.Root == nil {
-		return strings.ToLower(string(text))
+	if x.isEvent() || x.Held != nil && x.Held.Kind == HeldContact {
+		message = foldedLine.ReplaceAll(message, nil)
 	}
-	var b strings.Builder
-	parts := []*mime.Part{s.Root}
-	for len(parts) > 0 {
-		p := parts[0]
-		parts = append(parts[1:], p.Children...)
-		if p.Type == "text" && len(p.Children) == 0 {
-			buf := new(bytes.Buffer)
-			buf.ReadFrom(p.Text(bytes.NewReader(text[p.Body:p.End])))
-			b.WriteString(strings.ToLower(buf.String()) + "\n")
-		}
-	}
-	return b.String()
+	return searchtext.All(message)
 }
 
 // Find returns the record with a number, or nil.

@@ -118,7 +118,7 @@ const archiveShown = 1000
 func (a *app) searchArchive() *cobra.Command {
 	c := a.listing(&cobra.Command{Use: "search [WORD...]", Short: "Search the archive by user, text or date",
 		Long: `Searches the archives of all offices for messages that contain all of the words in their
-sender, recipients, subject or body. Attachments are not searched. If an office is unreachable
+addresses, names, subject or body. Attachments are not searched. If an office is unreachable
 or has been decommissioned, a copy of its archive is searched. Results are listed newest
 first and limited to 1000 unless --all is specified.`,
 		Example: `  posthouse archive search contract
@@ -156,6 +156,9 @@ first and limited to 1000 unless --all is specified.`,
 		}
 		if len(f.FromCopies) > 0 {
 			fmt.Fprintf(a.Err, "Only a copy of the archive of %s was searched. It may lack the latest mail.\n", apitypes.FormatList(f.FromCopies))
+		}
+		if warning := f.DescribeOutdated(); warning != "" {
+			fmt.Fprintln(a.Err, warning)
 		}
 		if f.NextPage != "" {
 			fmt.Fprintf(a.Err, "Only the newest %d results are shown. Add --all, or narrow the period with --since and --until.\n",

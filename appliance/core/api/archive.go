@@ -19,6 +19,7 @@ func CollectArchived(ctx context.Context, c *Client, q apitypes.ArchiveSearch) (
 				"An office became unreachable or came back online while the archive was being read. Try again.")
 		}
 		all.Messages = append(all.Messages, page.Messages...)
+		all.Outdated = slices.Compact(slices.Sorted(slices.Values(append(all.Outdated, page.Outdated...))))
 		all.NextPage = page.NextPage
 	}
 	return all, err

@@ -97,7 +97,8 @@ type ArchiveChange struct {
 
 // ArchiveSearch searches the archive.
 type ArchiveSearch struct {
-	// Text holds the words to find in the sender, recipients, subject or body. A whole address matches only that address.
+	// Text holds the words to find in the addresses, names, subject or body, ignoring case and accents.
+	// A whole address matches only that address.
 	Text string `json:"text"`
 	// User selects what one user or shared mailbox sent or received under any address, and what a legal hold has copied from that
 	// mailbox. It is an address, also of a deleted user, or the ID of a mailbox.
@@ -130,8 +131,19 @@ type ArchiveSearchResult struct {
 	NextPage    string            `json:"next,omitempty"`   // set if there are more results; repeat the search with this value as "page"
 	// FromCopies lists the offices that were searched only through a copy, which may lack their latest records.
 	FromCopies []string `json:"from_copies,omitempty"`
+	// Outdated lists the offices that run version 1.6, whose results for words or a period may be incomplete.
+	Outdated []string `json:"outdated,omitempty"`
 	// Person is the user whom the search has selected, if any.
 	Person *ArchivePerson `json:"person,omitempty"`
+}
+
+// DescribeOutdated returns a warning about the outdated offices, or "" if there are none.
+func (r ArchiveSearchResult) DescribeOutdated() string {
+	if len(r.Outdated) == 0 {
+		return ""
+	}
+	return phrase.New("The results may be incomplete, because version 1.6 misses some words, names and calendar entries. "+
+		"Update %s, and search again.", FormatList(r.Outdated)).String()
 }
 
 // OfficeArchiveSearch asks one office for its next archive search results. The caller merges the

@@ -107,7 +107,7 @@ func (a *Archives) describeLimits(r apitypes.ArchiveSearch, since time.Time) (li
 		add("The words were not searched for in attachments, such as PDF and Office files.")
 	}
 	if !r.From.IsZero() || !r.To.IsZero() {
-		add("Calendar entries and contacts are dated by their last change.")
+		add("Calendar entries are selected by when they take place. Contacts, and tasks without a date, are dated by their last change.")
 	}
 	return lines
 }
@@ -119,6 +119,9 @@ func describeGaps(page apitypes.ArchiveSearchResult) (lines []string) {
 	for _, office := range page.FromCopies {
 		lines = append(lines, fmt.Sprintf("The office %s is unreachable. "+
 			"A copy of its archive was used, which may lack its latest mail.", office))
+	}
+	if warning := page.DescribeOutdated(); warning != "" {
+		lines = append(lines, warning)
 	}
 	return lines
 }

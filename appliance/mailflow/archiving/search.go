@@ -23,10 +23,14 @@ const maxArchived = 1000
 // searchLimit is how long an office may take for its part of one page of a search.
 const searchLimit = 10 * time.Minute
 
+// completeSearchLevel is the domain.Level from which an office reads text as the webmail does, and dates events by their occurrences.
+const completeSearchLevel = 9
+
 // find searches an archive or a copy.
 func (a *Archives) find(ctx context.Context, dir string, of mesh.NodeID, q apitypes.OfficeArchiveSearch) (out []apitypes.ArchivedMessage,
 	err error) {
 	query := archive.Query{Text: q.Text, From: q.From, To: q.To, Newest: q.NewestFirst, Seen: q.Seen[of.String()], Limit: q.Limit}
+	query.Zone = a.Company.TimeZone()
 	if query.Person, err = a.matcher(q.Person); err != nil {
 		return nil, err
 	}
@@ -120,6 +124,9 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch, person 
 			return a.lookHere(ctx, q)
 		}, func(office string, messages []apitypes.ArchivedMessage) {
 			a.addMatches(found, office, messages, len(q.Copies) > 0)
+			if a.mayMissMatches(office, r) {
+				out.Outdated = append(out.Outdated, office)
+			}
 		})
 	}
 	// An office that completes its archive during the search must count as incomplete, so this comes first.
@@ -157,11 +164,19 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch, person 
 			return out, err
 		}
 	}
+	out.Outdated = slices.Compact(slices.Sorted(slices.Values(out.Outdated)))
 	page, next := found.Page(seen, r.NewestFirst, most, each)
 	if out.Messages = page; next != nil {
 		out.NextPage = next.String()
 	}
 	return out, nil
+}
+
+// mayMissMatches reports whether an office's release finds less for a search than this one.
+func (a *Archives) mayMissMatches(office string, r apitypes.ArchiveSearch) bool {
+	x, ok := a.state.NodeByName(office)
+	isOlder := ok && x.ID != a.Offices.Self() && x.Level < completeSearchLevel
+	return isOlder && (r.Text != "" || !r.From.IsZero() || !r.To.IsZero())
 }
 
 // addMatches adds an office's response to found. A branch-only office is believed only about its own archive, or its

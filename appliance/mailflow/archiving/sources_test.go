@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh/domain"
+	"posthouse/transport/archive"
 )
 
 func TestSearchNamesOnlyOfficesThatAreSilent(t *testing.T) {
@@ -13,5 +15,18 @@ func TestSearchNamesOnlyOfficesThatAreSilent(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("without %q: %q, want %q", silent, got, want)
 		}
+	}
+}
+
+func TestArchiveKnowsTheKindsOfHeldItems(t *testing.T) {
+	if archive.HeldEvent != apitypes.HeldEvent || archive.HeldContact != apitypes.HeldContact {
+		t.Error("the archive would not recognize held calendar entries or contacts")
+	}
+}
+
+func TestExportNamesOutdatedOfficesAsAGap(t *testing.T) {
+	gaps := describeGaps(apitypes.ArchiveSearchResult{Outdated: []string{"plzen"}})
+	if len(gaps) != 1 || !strings.Contains(gaps[0], "Update plzen") {
+		t.Errorf("got %q", gaps)
 	}
 }
