@@ -128,3 +128,28 @@ func TestRemovedMessageLeavesAPhoneAndAListsHeldPosts(t *testing.T) {
 		s.want("praha", phishText, "INBOX[]")
 	})
 }
+
+func TestRemovalCoversTheCopiesThatAListHasSent(t *testing.T) {
+	runRemovalStory(t, func(s removalStory) {
+		list := "news@" + Domain
+		s.must(api.CreateMailingList.Do(Ctx(), s.hq.API(), apitypes.MailingListChange{Address: list, Home: new("hq"), Policy: new("anyone"),
+			SubjectPrefix: new("To all:")}))
+		addToList(t, s.w, list, "praha@"+Domain)
+		s.deliver(s.hq, phishing(phishText), "plzen", "news")
+		s.deliver(s.hq, phishing(honestText), "news")
+		time.Sleep(time.Minute)
+		s.want("praha", phishText, "INBOX[]")
+
+		if preview, _ := s.find(phisher, phishText); len(preview.Messages) != 2 {
+			t.Errorf("the preview has %+v", preview.Messages)
+		}
+		r := s.remove(phisher, phishText)
+		s.awaitConfirmed()
+		s.want("plzen", phishText)
+		s.want("praha", phishText)
+		s.want("praha", honestText, "INBOX[]")
+
+		s.undo(r)
+		s.want("praha", phishText, "INBOX[]")
+	})
+}

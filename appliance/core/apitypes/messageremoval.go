@@ -81,6 +81,9 @@ type FoundCopy struct {
 	Received time.Time `json:"received"`
 	// Date is its Date header. The sender can forge it.
 	Date time.Time `json:"date,omitzero"`
+	// Originals lists the contents that the copy may have had before a mailing list or the filter changed its header.
+	// A removal of one of them covers the copy.
+	Originals []string `json:"originals,omitempty"`
 	// IsRead is true if the copy is marked as read.
 	IsRead bool `json:"read,omitempty"`
 	// IsAnswered is true if the copy is marked as answered.

@@ -42,6 +42,9 @@ const (
 // remove all other traces.
 const maxReceived = 50
 
+// maxOutsideHeaderBytes leaves room for the fields that lists append. Beyond mime.MaxHeaderSize, a removal would not see the author.
+const maxOutsideHeaderBytes = mime.MaxHeaderSize / 4
+
 // message is a message that is being delivered to a list, or a held post that is being sent.
 type message struct {
 	env       *transport.Envelope
@@ -172,6 +175,10 @@ func (s *Service) authenticate(m *message) {
 	author, ok := m.author()
 	if !ok {
 		m.isForged = true // readers may be shown another address than the one that was checked
+		return
+	}
+	if m.env.Origin == transport.OriginOutside && len(m.header) > maxOutsideHeaderBytes {
+		m.isForged = true
 		return
 	}
 	m.from = author.Mailbox + "@" + author.Host

@@ -16,13 +16,45 @@ import (
 // loopField names each list that has sent a message. Unlike List-Id, it survives a pass through another list.
 const loopField = "X-Loop"
 
+// These fields record what lists have changed. Each list writes its own after those that the post already has.
+const (
+	authorField        = "X-Original-From" // the From that the last list has replaced
+	earlierAuthorField = "X-Earlier-From"  // the same of an earlier list; empty if the post had no author
+	prefixField        = "X-List-Prefix"   // a prefix that was added to the subject
+)
+
+// Changes is what a header reports about the lists that have sent the message, the latest first. A sender can forge all of it.
+type Changes struct {
+	Lists    int
+	Authors  [][]mime.Address // the values of From that were replaced
+	Prefixes []string         // of the subject; none is empty
+}
+
+// ReadChanges returns at most limit authors and prefixes. They are the latest, so a sender cannot displace those of a real list.
+func ReadChanges(header []byte, limit int) (c Changes) {
+	for _, f := range slices.Backward(slices.Collect(mime.Fields(header))) {
+		switch {
+		case f.Is(loopField):
+			c.Lists++
+		case (f.Is(authorField) || f.Is(earlierAuthorField)) && len(c.Authors) < limit:
+			from, _ := mime.ParseAddresses(f.Value, mime.MaxAddresses)
+			c.Authors = append(c.Authors, from)
+		case f.Is(prefixField) && len(c.Prefixes) < limit:
+			if prefix := strings.TrimSpace(mime.DecodeText(f.Value)); prefix != "" {
+				c.Prefixes = append(c.Prefixes, prefix)
+			}
+		}
+	}
+	return c
+}
+
 // isRemoved reports whether a post loses a header field: another list's fields, requests for receipts and
 // reports, the filter's verdict on a post that was approved, and this office's own stamps.
 func isRemoved(f *mime.Field) bool {
 	name := strings.ToLower(string(f.Name))
 	switch name {
 	case "return-path", "bcc", "precedence", "errors-to", "disposition-notification-to", "disposition-notification-options",
-		"return-receipt-to", "read-receipt-to", "x-confirm-reading-to", "x-original-from":
+		"return-receipt-to", "read-receipt-to", "x-confirm-reading-to":
 		return true
 	}
 	return strings.HasPrefix(name, "list-") || strings.HasPrefix(name, "x-spam") || strings.HasPrefix(name, "x-posthouse-")
@@ -33,10 +65,13 @@ func isRemoved(f *mime.Field) bool {
 func rewriteHeader(l List, m *message, subscribeURL string, rewritesFrom bool) []byte {
 	var out bytes.Buffer
 	var author []byte
-	hasSubject, hasReplyTo := false, false
+	hasSubject, hasReplyTo, isPrefixed := false, false, false
 	for f := range mime.Fields(m.header) {
 		switch {
 		case isRemoved(&f):
+			continue
+		case f.Is(authorField):
+			fmt.Fprintf(&out, "%s:%s\r\n", earlierAuthorField, f.Value)
 			continue
 		case f.Is("From") && rewritesFrom:
 			if author == nil {
@@ -47,6 +82,7 @@ func rewriteHeader(l List, m *message, subscribeURL string, rewritesFrom bool) [
 			hasSubject = true
 			if l.SubjectPrefix != "" && !strings.Contains(strings.ToLower(mime.DecodeText(f.Value)), strings.ToLower(l.SubjectPrefix)) {
 				fmt.Fprintf(&out, "Subject: %s\r\n", plainmail.PrefixSubject(l.SubjectPrefix, f.Value))
+				isPrefixed = true
 				continue
 			}
 		case f.Is("Reply-To"):
@@ -57,14 +93,20 @@ func rewriteHeader(l List, m *message, subscribeURL string, rewritesFrom bool) [
 	}
 	if !hasSubject && l.SubjectPrefix != "" {
 		fmt.Fprintf(&out, "Subject: %s\r\n", stdmime.QEncoding.Encode("utf-8", l.SubjectPrefix))
+		isPrefixed = true
+	}
+	if isPrefixed {
+		fmt.Fprintf(&out, "%s: %s\r\n", prefixField, stdmime.QEncoding.Encode("utf-8", l.SubjectPrefix))
 	}
 	if rewritesFrom {
 		fmt.Fprintf(&out, "From: %s\r\n", plainmail.NameAddr(viaName(l, m.structure.Envelope.From), l.Address))
 		if len(bytes.TrimSpace(author)) > 0 {
-			fmt.Fprintf(&out, "X-Original-From:%s\r\n", author)
+			fmt.Fprintf(&out, "%s:%s\r\n", authorField, author)
 			if !hasReplyTo {
 				fmt.Fprintf(&out, "Reply-To:%s\r\n", author)
 			}
+		} else {
+			fmt.Fprintf(&out, "%s:\r\n", earlierAuthorField)
 		}
 	}
 	// RFC 2919 section 3. The phrase is quoted or encoded like a display name.

@@ -45,6 +45,7 @@ func TestRewriteHeader(t *testing.T) {
 	want := `Received: by hq
 X-Loop: <other.example.org>
 Subject: [news] Hello
+X-List-Prefix: [news]
 From: "Joe, Jr. via News" <news@company.test>
 X-Original-From: "Joe, Jr." <joe@strict.com>
 Reply-To: "Joe, Jr." <joe@strict.com>
@@ -111,4 +112,37 @@ func FuzzPost(f *testing.F) {
 			t.Errorf("%q", header)
 		}
 	})
+}
+
+func TestChangesSurviveAnotherListAndForgedFields(t *testing.T) {
+	forged := strings.Repeat("X-Original-From: <boss@company.test>\r\nX-List-Prefix: Hello\r\n", 10)
+	all := testList
+	all.User = &domain.User{Address: "all@company.test"}
+	all.SubjectPrefix = "Všem:"
+
+	post := rewritten(t, testList, forged+"From: <joe@example.net>\r\nSubject: Hello\r\n\r\n", true)
+	c := ReadChanges(rewritten(t, all, string(post), true), 2)
+	if c.Lists != 2 || len(c.Authors) != 2 || strings.Join(c.Prefixes, " ") != "Všem: [news]" {
+		t.Fatalf("got %+v", c)
+	}
+	if c.Authors[0][0].Email() != news || c.Authors[1][0].Email() != "joe@example.net" {
+		t.Errorf("the authors are %+v", c.Authors)
+	}
+}
+
+func TestHugeHeaderFromOutsideNeedsAModerator(t *testing.T) {
+	text := "From: <joe@example.net>\r\n" + strings.Repeat("X-Padding: 0123456789\r\n", 4000) + "\r\nText\r\n"
+	structure, err := mime.Parse(strings.NewReader(text), int64(len(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := newMessage(&transport.Envelope{Origin: transport.OriginOutside}, structure, textBody(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	new(Service).authenticate(m)
+	if !m.isForged {
+		t.Error("the post would be sent")
+	}
 }

@@ -40,11 +40,11 @@ func senderOf(from []mime.Address) string {
 
 // isFrom reports whether From has an address that has passed normalSender. Phishing often has a malformed From, in which the
 // address that clients show is a later one, or a part of one without a domain.
-func isFrom(header *mime.Envelope, sender string) bool {
-	if len(header.From) == 0 {
+func isFrom(from []mime.Address, sender string) bool {
+	if len(from) == 0 {
 		return sender == noSender
 	}
-	return slices.ContainsFunc(header.From, func(a mime.Address) bool {
+	return slices.ContainsFunc(from, func(a mime.Address) bool {
 		if isSameAddress(normalSender(a.Mailbox+"@"+a.Host), sender) {
 			return true
 		}
@@ -88,34 +88,62 @@ func clip(text string, runes int) string { return fmt.Sprintf("%.*s", runes, tex
 // message is a message with the hash of its content.
 type message struct {
 	structure *mime.Structure
+	header    *header
 	body      transport.Body
 	content   string
+	originals []string // the contents of the messages that it may be a copy of, the earliest last
 }
 
-func identify(structure *mime.Structure, body transport.Body) (*message, error) {
+// identify returns nil if wants rejects the header. It reads the rest only otherwise. A nil structure is parsed from body.
+func identify(structure *mime.Structure, body transport.Body, wants func(*header) bool) (*message, error) {
 	r, err := body.Open()
 	if err != nil {
 		return nil, err
 	}
 	defer r.Close()
 
-	content, err := contentOf(structure, r, body.Size())
-	return &message{structure: structure, body: body, content: content}, err
+	var envelope mime.Envelope
+	if structure != nil {
+		envelope = structure.Envelope
+	} else if envelope, err = mime.ReadEnvelope(r, body.Size()); err != nil {
+		return nil, err
+	}
+	h, err := readHeader(&envelope, r, body.Size())
+	if err != nil || !wants(h) {
+		return nil, err
+	}
+
+	if structure == nil {
+		if structure, err = mime.Parse(r, body.Size()); err != nil {
+			return nil, err
+		}
+	}
+	contents, err := contentsOf(h, structure, r, body.Size())
+	if err != nil {
+		return nil, err
+	}
+	return &message{structure: structure, header: h, body: body, content: contents[0], originals: contents[1:]}, nil
 }
 
-// contentOf hashes the sender, the subject and the body. The other header fields differ between the copies of a message.
-func contentOf(structure *mime.Structure, text io.ReaderAt, size int64) (string, error) {
+// contentsOf hashes the body with each of the senders and subjects, the message's own first. The other header fields differ between
+// the copies of a message.
+func contentsOf(h *header, structure *mime.Structure, text io.ReaderAt, size int64) (contents []string, _ error) {
 	var start int64
 	if structure.Root != nil {
 		start = structure.Root.Body
 	}
 
-	h := sha256.New()
-	fmt.Fprintf(h, "%s\x00%s\x00", senderOf(structure.Envelope.From), structure.Envelope.Subject)
-	if _, err := io.Copy(h, io.NewSectionReader(text, start, size-start)); err != nil {
-		return "", err
+	for _, from := range h.authors {
+		for _, subject := range h.subjects {
+			sum := sha256.New()
+			fmt.Fprintf(sum, "%s\x00%s\x00", senderOf(from), subject)
+			if _, err := io.Copy(sum, io.NewSectionReader(text, start, size-start)); err != nil {
+				return nil, err
+			}
+			contents = append(contents, hex.EncodeToString(sum.Sum(nil)[:contentBytes]))
+		}
 	}
-	return hex.EncodeToString(h.Sum(nil)[:contentBytes]), nil
+	return contents, nil
 }
 
 // isUnreadable reports whether a message has disappeared or is damaged. No user can read it either, and a repaired one is
@@ -141,7 +169,7 @@ type storedCopy struct {
 // word index, which reads an address differently, so that no spelling of From escapes it.
 type scanner struct {
 	since   time.Time
-	wants   func(header *mime.Envelope, received time.Time) bool
+	wants   func(h *header, received time.Time) bool
 	records map[uint64]scanned
 }
 
@@ -151,7 +179,7 @@ type scanned struct {
 	isOld    bool // its Date header is before the period
 }
 
-func newScanner(since time.Time, wants func(*mime.Envelope, time.Time) bool) *scanner {
+func newScanner(since time.Time, wants func(*header, time.Time) bool) *scanner {
 	return &scanner{since: since, wants: wants, records: map[uint64]scanned{}}
 }
 
@@ -162,8 +190,8 @@ func (sc *scanner) read(record uint64, received time.Time, open func() (*mailsto
 	}
 
 	stored, err := open()
-	if err == nil && sc.wants(&stored.Structure.Envelope, received) {
-		result.message, err = identify(stored.Structure, stored.Body)
+	if err == nil {
+		result.message, err = identify(stored.Structure, stored.Body, func(h *header) bool { return sc.wants(h, received) })
 	}
 	if isUnreadable(err) {
 		return scanned{}, nil

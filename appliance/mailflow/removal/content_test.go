@@ -13,15 +13,7 @@ const original = "From: IT <it@example.net>\r\nSubject: Password\r\nMessage-ID: 
 
 func contentOfText(t *testing.T, text string) string {
 	t.Helper()
-	structure, err := mime.Parse(strings.NewReader(text), int64(len(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	content, err := contentOf(structure, strings.NewReader(text), int64(len(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return content
+	return identified(t, text).content
 }
 
 func TestContentIgnoresOnlyTheOtherHeaderFields(t *testing.T) {
@@ -57,9 +49,9 @@ func TestAMalformedSenderIsFoundByTheAddressThatClientsShow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		header := &structure.Envelope
-		if !isFrom(header, sender) || !isFrom(header, senderOf(header.From)) || isFrom(header, "l"+sender) {
-			t.Errorf("%s is not found by %s and %s alone", from, sender, senderOf(header.From))
+		list := structure.Envelope.From
+		if !isFrom(list, sender) || !isFrom(list, senderOf(list)) || isFrom(list, "l"+sender) {
+			t.Errorf("%s is not found by %s and %s alone", from, sender, senderOf(list))
 		}
 	}
 }
@@ -91,7 +83,8 @@ func TestReceiptListsACopyThatIsRemovedAgainOnce(t *testing.T) {
 
 // FuzzSender checks that no From header keeps a message from being found by the address that the trace and the reports show.
 func FuzzSender(f *testing.F) {
-	for _, header := range []string{"Subject: none", `From: "a\ b"@Example.NET`, "From: IT Support", "From: team:;", "From: <>"} {
+	for _, header := range []string{"Subject: none", `From: "a\ b"@Example.NET`, "From: IT Support", "From: team:;", "From: <>",
+		"Subject: [a] b c\r\nX-Loop: a\r\nX-Loop: b\r\nX-List-Prefix: b\r\nX-Earlier-From:\r\nX-Original-From: a@b"} {
 		f.Add(header + "\r\n\r\nText\r\n")
 	}
 	f.Fuzz(func(t *testing.T, text string) {

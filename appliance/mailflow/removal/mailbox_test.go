@@ -8,7 +8,6 @@ import (
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/mailstore"
-	"posthouse/mailstore/mime"
 	"posthouse/transport"
 )
 
@@ -29,7 +28,7 @@ func TestUndoPutsBackACopyThatAHandoverMovedToTrash(t *testing.T) {
 		must(t, err)
 		_, _, err = f.Append(t.Context(), []mailstore.AppendMessage{{Draft: draft, Structure: structure, Received: time.Unix(2000, 0)}})
 		must(t, err)
-		found, err := newScanner(time.Time{}, func(*mime.Envelope, time.Time) bool { return true }).everywhere(box)
+		found, err := newScanner(time.Time{}, func(*header, time.Time) bool { return true }).everywhere(box)
 		must(t, err)
 
 		removed := removedCopy{stamp: found[0].stamp(), Delivery: transport.MessageID{1}, Folder: inbox}

@@ -16,6 +16,8 @@ const (
 	// confirmationWait is how long an operation waits for the offices that are online.
 	confirmationWait = 10 * time.Second
 	confirmationPoll = 200 * time.Millisecond
+	// originalsLevel is the domain.Level from which an office removes the copies whose header was changed.
+	originalsLevel = 9
 )
 
 func (s *Service) checkCanOrder() error {
@@ -92,6 +94,16 @@ func (s *Service) confirmRemoval(ctx context.Context, r apitypes.MessageRemovalR
 		WithLine("The archive and the backups keep their copies.")
 	if len(found.Unreachable) > 0 {
 		c = c.WithLine("These offices did not respond, and remove their copies when they return: %s.", strings.Join(found.Unreachable, ", "))
+	}
+	var older []string
+	for _, office := range s.h.Company.State().Members() {
+		if office.Level < originalsLevel {
+			older = append(older, office.Name)
+		}
+	}
+	if len(older) > 0 {
+		c = c.WithLine("These offices run version 1.6, and may keep a mailing list's copies until they are updated: %s.",
+			strings.Join(older, ", "))
 	}
 	return c.WithAction("Remove from all mailboxes").WithSuccess("The removal was ordered."), nil
 }

@@ -72,12 +72,18 @@ func (o *order) coversTime(received, date time.Time) bool {
 }
 
 // mayMatch checks everything but the content.
-func (o *order) mayMatch(header *mime.Envelope, received time.Time) bool {
-	return o.coversTime(received, dateOf(header)) && isFrom(header, o.Sender)
+func (o *order) mayMatch(h *header, received time.Time) bool {
+	return o.coversTime(received, dateOf(h.Envelope)) && h.hasAuthor(o.Sender)
 }
 
 func (o *order) matches(m *message, received time.Time) bool {
-	return o.mayMatch(&m.structure.Envelope, received) && slices.Contains(o.Contents, m.content)
+	return o.mayMatch(m.header, received) && o.names(m.content, m.originals)
+}
+
+// names reports whether the order has the content of a message or of one of its originals.
+func (o *order) names(content string, originals []string) bool {
+	has := func(content string) bool { return slices.Contains(o.Contents, content) }
+	return has(content) || slices.ContainsFunc(originals, has)
 }
 
 // orders is a list whose elements are not modified.
@@ -99,8 +105,10 @@ func (all orders) open() orders { return all.where(func(o order) bool { return !
 func (all orders) covering(m apitypes.FoundMessage) *order {
 	for i := range all {
 		o := &all[i]
-		isMissed := func(c apitypes.FoundCopy) bool { return !o.coversTime(c.Received, c.Date) }
-		if !o.IsUndone && slices.Contains(o.Contents, m.Content) && !slices.ContainsFunc(m.Copies, isMissed) {
+		isMissed := func(c apitypes.FoundCopy) bool {
+			return !o.coversTime(c.Received, c.Date) || !o.names(m.Content, c.Originals)
+		}
+		if !o.IsUndone && !slices.ContainsFunc(m.Copies, isMissed) {
 			return o
 		}
 	}
@@ -113,17 +121,17 @@ func (all orders) scanner() *scanner {
 	return newScanner(time.Unix(earliest.FirstDate, 0), all.mayMatch)
 }
 
-func (all orders) mayMatch(header *mime.Envelope, received time.Time) bool {
-	return slices.ContainsFunc(all, func(o order) bool { return o.mayMatch(header, received) })
+func (all orders) mayMatch(h *header, received time.Time) bool {
+	return slices.ContainsFunc(all, func(o order) bool { return o.mayMatch(h, received) })
 }
 
 // matching returns the orders that cover a message. It reads the body only if the header matches.
 func (all orders) matching(structure *mime.Structure, body transport.Body, received time.Time) (orders, *message, error) {
-	if !all.mayMatch(&structure.Envelope, received) {
+	if !slices.ContainsFunc(all, func(o order) bool { return o.coversTime(received, dateOf(&structure.Envelope)) }) {
 		return nil, nil, nil
 	}
-	m, err := identify(structure, body)
-	if err != nil {
+	m, err := identify(structure, body, func(h *header) bool { return all.mayMatch(h, received) })
+	if m == nil {
 		return nil, nil, err
 	}
 	return all.where(func(o order) bool { return o.matches(m, received) }), m, nil

@@ -32,10 +32,12 @@ type report struct {
 	Subject  string         `json:"subject"`
 	Received time.Time      `json:"received"`
 	Content  string         `json:"content"`
+	// Originals are the contents of the messages that it may be a copy of.
+	Originals []string `json:"originals,omitempty"`
 }
 
 func (r *report) isCoveredBy(active orders) bool {
-	return slices.ContainsFunc(active, func(o order) bool { return r.Received.Unix() >= o.Since && slices.Contains(o.Contents, r.Content) })
+	return slices.ContainsFunc(active, func(o order) bool { return r.Received.Unix() >= o.Since && o.names(r.Content, r.Originals) })
 }
 
 // Report tells the administrators that the user of a mailbox takes a message for phishing. text is the whole message. If the user
@@ -58,20 +60,25 @@ func (s *Service) Report(ctx context.Context, by mesh.MailboxID, received time.T
 	if err != nil {
 		return err
 	}
-	content, err := contentOf(structure, bytes.NewReader(data), int64(len(data)))
+	h, err := readHeader(&structure.Envelope, bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return err
+	}
+	contents, err := contentsOf(h, structure, bytes.NewReader(data), int64(len(data)))
 	if err != nil {
 		return err
 	}
 
 	r := report{
-		At:       s.h.Now(),
-		Mailbox:  by,
-		Sender:   senderOf(mime.JoinNames(structure.Envelope.From)),
-		Subject:  clip(structure.Envelope.Subject, maxSubjectRunes),
-		Received: received,
-		Content:  content,
+		At:        s.h.Now(),
+		Mailbox:   by,
+		Sender:    senderOf(mime.JoinNames(structure.Envelope.From)),
+		Subject:   clip(structure.Envelope.Subject, maxSubjectRunes),
+		Received:  received,
+		Content:   contents[0],
+		Originals: contents[1:],
 	}
-	if err := s.publish(ctx, reportPieces.Name+"/"+by.String()+"/"+content, r); err != nil {
+	if err := s.publish(ctx, reportPieces.Name+"/"+by.String()+"/"+r.Content, r); err != nil {
 		return err
 	}
 	sender := mime.QuoteName(r.Sender)

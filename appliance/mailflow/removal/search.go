@@ -104,6 +104,7 @@ func (s *Service) search(ctx context.Context, q apitypes.MessageSearch) (apitype
 			merge(&all, &results[i], office.Name)
 		}
 	}
+	all.Messages = groupByOriginal(all.Messages)
 	if len(all.Messages) > apitypes.MaxRemovalContents {
 		return all, tooManyError()
 	}
@@ -117,6 +118,28 @@ func (s *Service) search(ctx context.Context, q apitypes.MessageSearch) (apitype
 		slices.SortStableFunc(m.Copies, func(a, b apitypes.FoundCopy) int { return cmp.Compare(a.Address, b.Address) })
 	}
 	return all, ctx.Err()
+}
+
+// groupByOriginal moves each copy to the earliest of its originals that was found too. An order for that one covers the copy.
+func groupByOriginal(found []apitypes.FoundMessage) []apitypes.FoundMessage {
+	byContent := map[string]apitypes.FoundMessage{}
+	for _, m := range found {
+		byContent[m.Content] = m
+	}
+
+	grouped := apitypes.RemovalPreview{Messages: []apitypes.FoundMessage{}}
+	for _, m := range found {
+		for _, c := range m.Copies {
+			earliest := m
+			for _, content := range c.Originals {
+				if original, ok := byContent[content]; ok {
+					earliest = original
+				}
+			}
+			addCopies(&grouped, earliest.Content, func() apitypes.FoundMessage { return earliest }, c)
+		}
+	}
+	return grouped.Messages
 }
 
 func tooManyError() error {
@@ -185,9 +208,9 @@ func (s *Service) serveSearch(ctx context.Context, _ peer.Caller, q apitypes.Mes
 	subject := access.Fold(q.Subject)
 	hasSubject := func(text string) bool { return strings.Contains(access.Fold(text), subject) }
 	isInPeriod := func(t time.Time) bool { return !t.Before(q.Since) && t.Before(q.Until) }
-	wants := func(header *mime.Envelope, received time.Time) bool {
-		hasID := q.MessageID == "" || q.MessageID == header.MessageID
-		return (isInPeriod(received) || isInPeriod(dateOf(header))) && hasID && isFrom(header, q.Sender) && hasSubject(header.Subject)
+	wants := func(h *header, received time.Time) bool {
+		hasID := q.MessageID == "" || q.MessageID == h.MessageID
+		return (isInPeriod(received) || isInPeriod(dateOf(h.Envelope))) && hasID && h.hasAuthor(q.Sender) && hasSubject(h.Subject)
 	}
 
 	sc := newScanner(q.Since, wants)
@@ -203,6 +226,7 @@ func (s *Service) serveSearch(ctx context.Context, _ peer.Caller, q apitypes.Mes
 	err = s.eachQueued(ctx, wants, func(_ transport.Destination, leg *queue.LegRow, m *message) {
 		for _, r := range leg.Recipients {
 			c := apitypes.FoundCopy{Address: r.Address, Place: apitypes.InQueue, Received: leg.Accepted, Date: dateOf(&m.structure.Envelope)}
+			c.Originals = m.originals
 			if r.State == queue.Quarantined {
 				c.Place = apitypes.InQuarantine
 			}
@@ -278,6 +302,7 @@ func (s *Service) searchMailbox(ctx context.Context, u *domain.User, sc *scanner
 			Folder:      c.folderName,
 			Received:    c.info.Received,
 			Date:        dateOf(&c.structure.Envelope),
+			Originals:   c.originals,
 			IsRead:      access.HasFlag(flags, mailstore.Seen),
 			IsAnswered:  access.HasFlag(flags, mailstore.Answered),
 			IsForwarded: access.HasFlag(flags, forwardedFlag),

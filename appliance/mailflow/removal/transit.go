@@ -10,7 +10,6 @@ import (
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/mailstore"
-	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/transport"
 	"posthouse/transport/queue"
@@ -82,34 +81,15 @@ func (s *Service) storeAsDeleted(ctx context.Context, box *mailstore.Mailbox, a 
 	return box.Adopt(context.WithoutCancel(ctx), []mailstore.Adoption{{AppendMessage: m, ID: a.Envelope.ID}})
 }
 
-// readQueued returns a queued message, or nil if wants rejects its header.
-func readQueued(body transport.Body, wants func(*mime.Envelope) bool) (*message, error) {
-	r, err := body.Open()
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-
-	header, err := mime.ReadEnvelope(r, body.Size())
-	if err != nil || !wants(&header) {
-		return nil, err
-	}
-	structure, err := mime.Parse(r, body.Size())
-	if err != nil {
-		return nil, err
-	}
-	return identify(structure, body)
-}
-
 // eachQueued calls visit with the legs in this office's queue and quarantine whose message wants accepts.
-func (s *Service) eachQueued(ctx context.Context, wants func(*mime.Envelope, time.Time) bool,
+func (s *Service) eachQueued(ctx context.Context, wants func(*header, time.Time) bool,
 	visit func(transport.Destination, *queue.LegRow, *message)) error {
 	q := s.h.Store.Queue()
 	return q.EachLeg(ctx, func(dest transport.Destination, leg queue.LegRow) error {
 		var m *message
 		body, err := q.Body(leg.Queue)
 		if body != nil {
-			m, err = readQueued(body, func(header *mime.Envelope) bool { return wants(header, leg.Accepted) })
+			m, err = identify(nil, body, func(h *header) bool { return wants(h, leg.Accepted) })
 		}
 		if isUnreadable(err) {
 			return nil
@@ -133,7 +113,7 @@ func (s *Service) holdExternalMail(ctx context.Context, current *decodedOrders) 
 	held := map[string]int{}
 	isCounted := map[queue.ID]bool{}
 	now := s.h.Now()
-	wants := func(header *mime.Envelope, _ time.Time) bool { return current.all.mayMatch(header, now) }
+	wants := func(h *header, _ time.Time) bool { return current.all.mayMatch(h, now) }
 	err := s.eachQueued(ctx, wants, func(dest transport.Destination, leg *queue.LegRow, m *message) {
 		has := func(state queue.State) bool {
 			return slices.ContainsFunc(leg.Recipients, func(r queue.RcptRow) bool { return r.State == state })
@@ -223,7 +203,7 @@ func (s *Service) stoppingOrder(leg *transport.Leg) *order {
 	}
 
 	now := s.h.Now()
-	m, err := readQueued(leg.Body, func(header *mime.Envelope) bool { return relevant.mayMatch(header, now) })
+	m, err := identify(nil, leg.Body, func(h *header) bool { return relevant.mayMatch(h, now) })
 	if m == nil || err != nil { // the carrier reports a message that cannot be read
 		return nil
 	}
