@@ -325,6 +325,7 @@ func newMeshHealth(n *Node) *meshhealth.Monitor {
 		RestartOf:    restartPlans(n).RestartOf,
 		IsDiskHung:   n.cluster.Peers.IsDiskHung,
 		IsRolledBack: n.cluster.Recovery.IsRolledBack,
+		Internet:     n.whatIf.InternetLines,
 		Flows:        n.counters.Flows,
 		Rank:         n.cluster.Peers.Rank,
 		Links:        func() []link.PeerInfo { return n.cluster.Link.Peers() },

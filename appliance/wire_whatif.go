@@ -22,11 +22,12 @@ func newWhatIf(n *Node) *whatif.Service {
 		Reachability:  n.portTest,
 		InternetState: n.internetMail.State,
 		InternetProof: n.internetMail.Proof,
-		HasReceived:   n.internetMail.HasReceived,
+		LastMail:      n.internetMail.LastMail,
 		OutageStart:   n.timeline.OutageStart,
 		OutageURL:     n.autoconfig.OutageURL,
 		WaitingMail:   n.waitingMail,
 		Failover:      n.describeFailover,
+		Status:        func(ctx context.Context) (apitypes.Status, error) { return n.status.Status(ctx) },
 		Protection: func(ctx context.Context) (apitypes.Protection, error) {
 			return api.Protection.Call(ctx, client())
 		},

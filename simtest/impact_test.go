@@ -34,6 +34,10 @@ func TestHeadlineSaysWhatAnOutageMeans(t *testing.T) {
 					t.Errorf("before the fault: %q", impact.Text)
 				}
 				time.Sleep(5 * time.Minute) // a lookup from before the MX records were published expires
+				for _, o := range w.Offices {
+					readMap(w, o.Name) // the next lookup is then not due before the end
+				}
+				time.Sleep(time.Second)
 				w.Cut(tc.cut).FromAll().From("outside")
 				time.Sleep(2 * time.Minute)
 

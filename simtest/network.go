@@ -217,6 +217,9 @@ func (n names) LookupMX(ctx context.Context, name string) ([]*net.MX, error) {
 		return []*net.MX{{Host: "mx." + outsideDomain + ".", Pref: 10}}, nil
 	}
 	if offices := n.w.exchangers.Load(); offices != nil && name == Domain+"." {
+		if err := n.cut(ctx); err != nil {
+			return nil, err
+		}
 		var records []*net.MX
 		for i, office := range *offices {
 			records = append(records, &net.MX{Host: office + "." + Domain + ".", Pref: uint16(10 * (i + 1))})

@@ -193,6 +193,10 @@ func (l whatIfLayout) compare(t *testing.T, w *World, lost string, isDestroyed b
 	}
 	predicted := w.whatIf(lost)
 	formerMaster := w.Office("hq").Status().Master
+	for _, o := range candidates(w.Offices) { // each looks up the present MX records, and has a report from before the fault
+		succeeds(t, api.WhatIf.Do(Ctx(), o.API(), apitypes.WhatIfRequest{}))
+		readMap(w, o.Name)
+	}
 
 	answers := predicted.Cut
 	if isDestroyed {
@@ -202,6 +206,9 @@ func (l whatIfLayout) compare(t *testing.T, w *World, lost string, isDestroyed b
 		w.Cut(lost).FromAll().From("outside")
 	}
 	time.Sleep(time.Minute)
+	if !isDestroyed {
+		checkNothingWorks(t, readMap(w, lost))
+	}
 
 	witness := l.offices[slices.IndexFunc(l.offices, func(name string) bool { return name != lost })]
 	for topic, effect := range l.observeEffects(w, witness, formerMaster) {
@@ -209,6 +216,7 @@ func (l whatIfLayout) compare(t *testing.T, w *World, lost string, isDestroyed b
 			t.Errorf("the answer was %s (%s), but the effect at %s is: %s", a.Code, a.Text, witness, effect)
 		}
 	}
+	l.checkMaps(t, w, lost, witness)
 	if isDestroyed && hasUsers {
 		checkStoredMail(t, w, lost, witness, answerOn(answers, apitypes.TopicStored))
 	}

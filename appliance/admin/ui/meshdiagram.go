@@ -82,6 +82,9 @@ func newMeshDiagram(status apitypes.Status, figures *overviewFigures) meshDiagra
 
 	for i := range d.Offices {
 		o := &d.Offices[i]
+		if o.Health.Name == "" && o.MX { // its summary is not available
+			o.Health.Internet.In = apitypes.LineUnknown
+		}
 		for _, other := range d.Offices {
 			o.Links = append(o.Links, linkBetween(o.overviewOffice, other.overviewOffice, d.Self))
 			isPassing := o.Name == d.Self && !other.IsDown() && other.OldestSeconds < int64(waitingAfter.Seconds())
@@ -182,17 +185,31 @@ func (d *meshDiagram) flows() map[[2]string]int {
 // InternetRoute returns the state of an office's line to the Internet like OfficeLink.Route, or "" if it has none.
 func (o diagramOffice) InternetRoute() string {
 	switch {
-	case !o.MX && !o.Health.IsGateway:
-		return ""
-	case o.State == "unreachable": // it may still exchange mail with the Internet
-		return "unknown"
-	case o.IsDown() || o.Health.IsInternetDown:
+	case o.hasInternetState(apitypes.LineDown):
 		return "down"
+	case o.hasInternetState(apitypes.LineUnknown):
+		return "unknown"
+	case o.hasInternetState(apitypes.LineWorks):
+		return "direct"
 	}
-	return "direct"
+	return ""
 }
 
-// linkBetween returns the connection from a to b. Its Route is "" for one office, and "unknown" if neither has reported it.
+// hasInternetState reports whether either direction of the office's Internet mail is in a state.
+func (o diagramOffice) hasInternetState(state apitypes.LineState) bool {
+	return o.Health.Internet.In == state || o.Health.Internet.Out == state
+}
+
+// reportedLink returns the office's connection to another one. Its Route is "unknown" without a current report.
+func (o overviewOffice) reportedLink(to string) apitypes.OfficeLink {
+	i := slices.IndexFunc(o.Health.Links, func(l apitypes.OfficeLink) bool { return l.To == to })
+	if i < 0 || o.Health.IsOld || o.IsDown() {
+		return apitypes.OfficeLink{Route: "unknown"}
+	}
+	return o.Health.Links[i]
+}
+
+// linkBetween returns the connection from a to b. Its Route is "" for one office, and "unknown" if neither has a current report.
 // The status of the office self is more recent than any report.
 func linkBetween(a, b overviewOffice, self string) apitypes.OfficeLink {
 	link := apitypes.OfficeLink{To: b.Name, Route: "unknown"}
@@ -203,9 +220,12 @@ func linkBetween(a, b overviewOffice, self string) apitypes.OfficeLink {
 	switch {
 	case a.Name == b.Name:
 		link.Route = ""
-	case a.IsDown() && b.IsDown(): // they may still reach each other
-	case a.IsDown() || b.IsDown():
+	case a.State == "left" || b.State == "left", a.IsReverted || b.IsReverted, a.Name == self && b.IsDown():
 		link.Route = "down"
+	case a.IsDown() || b.IsDown(): // they may still reach each other
+		if a.reportedLink(b.Name).Route == "down" || b.reportedLink(a.Name).Route == "down" {
+			link.Route = "down"
+		}
 	case a.Name == self && isRelayed:
 		link.Route, link.Via, link.RTTMillis = "relayed", via, b.RTTMillis
 	case a.Name == self && b.Path == "direct":
@@ -213,10 +233,8 @@ func linkBetween(a, b overviewOffice, self string) apitypes.OfficeLink {
 			link.Route = "tunnel"
 		}
 	default:
-		if i := slices.IndexFunc(a.Health.Links, func(l apitypes.OfficeLink) bool { return l.To == b.Name }); i >= 0 {
-			l := a.Health.Links[i]
-			link.Route, link.Via, link.RTTMillis = cmp.Or(l.Route, link.Route), l.Via, l.RTTMillis
-		}
+		l := a.reportedLink(b.Name)
+		link.Route, link.Via, link.RTTMillis = cmp.Or(l.Route, link.Route), l.Via, l.RTTMillis
 	}
 	return link
 }

@@ -3,10 +3,12 @@ package ui
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"posthouse/appliance/admin/ui/maplayout"
 	"posthouse/appliance/core/alerts"
+	"posthouse/appliance/core/apitypes"
 )
 
 const (
@@ -71,7 +73,7 @@ func (x speaker) drawMap(d meshDiagram) meshMap {
 		return m
 	}
 
-	m.List = x.mapNodes(d, lines, maplayout.MaxRows, true)
+	m.List = x.mapNodes(d, maplayout.MaxRows, true)
 	slices.SortStableFunc(m.List[1:], func(a, b mapNode) int {
 		return d.Offices[d.index(a.Office)].rank() - d.Offices[d.index(b.Office)].rank()
 	})
@@ -84,7 +86,7 @@ func (x speaker) newDrawing(d meshDiagram, lines []mapLine, name string) mapDraw
 	if len(d.Offices) > maplayout.MaxRing {
 		maxRows = 1
 	}
-	out := mapDrawing{Name: name, Nodes: x.mapNodes(d, lines, maxRows, name == "narrow"), Lines: slices.Clone(lines)}
+	out := mapDrawing{Name: name, Nodes: x.mapNodes(d, maxRows, name == "narrow"), Lines: slices.Clone(lines)}
 	var rows []int
 	for _, n := range out.Nodes[1:] {
 		rows = append(rows, len(n.Rows))
@@ -122,15 +124,15 @@ func (l *mapLine) placeLabel(c *maplayout.Canvas) {
 }
 
 // mapNodes returns the Internet and the offices.
-func (x speaker) mapNodes(d meshDiagram, lines []mapLine, maxRows int, isBrief bool) []mapNode {
+func (x speaker) mapNodes(d meshDiagram, maxRows int, isBrief bool) []mapNode {
 	internet := mapNode{Name: x.T("Internet"), Class: "internet", IsSelected: d.Selection.IsInternet}
 	if !d.IsForGuide {
 		internet.URL = d.Selection.internetURL()
 	}
-	hasLine := func(route string) bool {
-		return slices.ContainsFunc(lines, func(l mapLine) bool { return l.from == maplayout.Internet && l.Route == route })
+	hasLine := func(state apitypes.LineState) bool {
+		return slices.ContainsFunc(d.Offices, func(o diagramOffice) bool { return o.hasInternetState(state) })
 	}
-	if hasLine("down") && !hasLine("direct") {
+	if hasLine(apitypes.LineDown) && !hasLine(apitypes.LineWorks) {
 		internet.Name = "✕ " + internet.Name
 		internet.Class += " down"
 	}
@@ -239,7 +241,7 @@ func (x speaker) internetLines(d meshDiagram) (lines []mapLine) {
 		l.labels = x.internetLabels(o)
 		l.Title = x.T("Internet") + " – " + x.Office(o.Name) + ": " + l.labels[0]
 		l.Forward = flowClass(flows[[2]string{theInternet, o.Name}])
-		if l.Route == "direct" {
+		if o.Health.Internet.Out != apitypes.LineDown {
 			l.Backward = flowClass(flows[[2]string{o.Name, theInternet}])
 		}
 		if !d.IsForGuide {
@@ -252,20 +254,17 @@ func (x speaker) internetLines(d meshDiagram) (lines []mapLine) {
 
 // internetLabels describes an office's line to the Internet in words, and as a symbol.
 func (x speaker) internetLabels(o diagramOffice) []string {
-	in, out := "↓ "+x.T("in§Internet mail"), "↑ "+x.T("out§Internet mail")
-	switch route := o.InternetRoute(); {
-	case route == "unknown":
-		return []string{"? " + x.T("unknown§fact"), "?"}
-	case route == "down" && o.IsDown():
-		return []string{"✕"}
-	case route == "down":
-		return []string{"✕ " + x.T("cannot send"), "✕"}
-	case !o.Health.IsGateway:
-		return []string{in, "↓"}
-	case !o.MX:
-		return []string{out, "↑"}
+	var words, symbols []string
+	add := func(state apitypes.LineState, arrow, word string) {
+		symbolOf := map[apitypes.LineState]string{apitypes.LineWorks: arrow, apitypes.LineDown: "✕", apitypes.LineUnknown: "?"}
+		if state != "" {
+			words = append(words, symbolOf[state]+" "+word)
+			symbols = append(symbols, symbolOf[state])
+		}
 	}
-	return []string{in + " " + out, "↓↑"}
+	add(o.Health.Internet.In, "↓", x.T("in§Internet mail"))
+	add(o.Health.Internet.Out, "↑", x.T("out§Internet mail"))
+	return []string{strings.Join(words, " "), strings.Join(slices.Compact(symbols), "")}
 }
 
 // officeLines returns the lines between offices that are drawn: all in a small company, and otherwise the faulty ones and

@@ -61,6 +61,69 @@ func TestGreenBannerNamesACutLine(t *testing.T) {
 	checkPage(t, s, "/", `Mail is flowing normally. <span class="impact">The direct connection to plzen is down; mail is routed via praha.`)
 }
 
+func TestMapDrawsALineAsWorkingOnlyWithEvidence(t *testing.T) {
+	office := func(name, state, reported string) overviewOffice {
+		o := overviewOffice{Member: apitypes.Member{Name: name, State: state, Path: "direct"}}
+		if reported != "" {
+			o.Health.Links = []apitypes.OfficeLink{{To: "plzen", Route: reported}, {To: "praha", Route: reported}}
+		}
+		return o
+	}
+	old, reverted := office("plzen", "serving", "direct"), office("praha", "serving", "direct")
+	old.Health.IsOld = true
+	reverted.IsReverted = true
+
+	for _, tc := range []struct {
+		name string
+		a, b overviewOffice
+		want string
+	}{
+		{"current reports", office("plzen", "serving", "direct"), office("praha", "serving", "direct"), "direct"},
+		{"no report", office("plzen", "serving", ""), office("praha", "serving", ""), "unknown"},
+		{"an old report", old, office("praha", "serving", ""), "unknown"},
+		{"both are unreachable", office("plzen", "unreachable", "direct"), office("praha", "unreachable", "down"), "unknown"},
+		{"only hq has lost one", office("plzen", "serving", "direct"), office("praha", "unreachable", "direct"), "unknown"},
+		{"the other has lost it too", office("plzen", "serving", "down"), office("praha", "unreachable", "direct"), "down"},
+		{"one has stopped", office("plzen", "serving", ""), office("praha", "left", "direct"), "down"},
+		{"hq's own line", office("hq", "serving", ""), office("praha", "unreachable", "direct"), "down"},
+		{"a reverted office", office("hq", "serving", ""), reverted, "down"},
+	} {
+		for _, link := range []apitypes.OfficeLink{linkBetween(tc.a, tc.b, "hq"), linkBetween(tc.b, tc.a, "hq")} {
+			if link.Route != tc.want {
+				t.Errorf("%s: the line to %s is %s, want %s", tc.name, link.To, link.Route, tc.want)
+			}
+		}
+	}
+}
+
+func TestMapLabelsEachDirectionOfInternetMail(t *testing.T) {
+	parts, err := NewParts()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	status := apitypes.Status{Node: "hq", Members: []apitypes.Member{{Name: "hq", State: "serving", MX: true}}}
+	summary := func(in, out apitypes.LineState) []apitypes.OfficeSummary {
+		return []apitypes.OfficeSummary{{Name: "hq", Internet: apitypes.InternetLine{In: in, Out: out}}}
+	}
+	for _, tc := range []struct {
+		offices      []apitypes.OfficeSummary
+		route, label string
+	}{
+		{summary(apitypes.LineWorks, apitypes.LineWorks), "direct", "↓ in ↑ out"},
+		{summary(apitypes.LineUnknown, apitypes.LineWorks), "unknown", "? in ↑ out"},
+		{summary(apitypes.LineUnknown, apitypes.LineDown), "down", "? in ✕ out"},
+		{summary("", apitypes.LineUnknown), "unknown", "? out"},
+		{nil, "unknown", "? in"},
+	} {
+		page, err := parts.Map(status, apitypes.MeshHealth{Offices: tc.offices})
+		want := fmt.Sprintf(`class="line %s"><title>Internet – hq: %s</title>`, tc.route, tc.label)
+		if err != nil || !strings.Contains(string(page), want) {
+			t.Errorf("the map lacks %s (error: %v):\n%s", want, err, page)
+		}
+	}
+}
+
 func TestMapMovesRelayedMailAlongItsDetour(t *testing.T) {
 	now := time.Now()
 	report := func(name string, at time.Time, l apitypes.OfficeLink) diagramOffice {

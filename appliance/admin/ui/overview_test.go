@@ -105,11 +105,18 @@ func (m *fakeMesh) health(context.Context) (h apitypes.MeshHealth, err error) {
 			TotalDiskBytes: 500e9, IsGateway: i == 0}
 		if i < 2 {
 			o.RecentInbound, o.RecentOutbound = 12-9*i, 5-5*i
+			o.Internet.In = apitypes.LineWorks
+		}
+		if o.IsGateway {
+			o.Internet.Out = apitypes.LineWorks
 		}
 		for k, other := range m.names {
 			link := apitypes.OfficeLink{To: other, Route: "direct", RTTMillis: float64(3 + (i+k)*7%31), RecentMessages: (i + 2*k) % 3}
 			if i+k == 5 && i*k == 4 {
 				link.Route, link.Via = "relayed", "hq"
+			}
+			if m.isDown(other) {
+				link = apitypes.OfficeLink{To: other, Route: "down"}
 			}
 			o.Links = append(o.Links, link)
 		}

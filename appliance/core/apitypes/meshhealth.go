@@ -21,6 +21,10 @@ type OfficeSummary struct {
 	IsGateway bool `json:"gateway,omitempty"`
 	// IsInternetDown is true if the office cannot reach any mail server on the Internet.
 	IsInternetDown bool `json:"internet_down,omitempty"`
+	// Internet is the state of the office's own Internet mail, as far as the responding office knows.
+	Internet InternetLine `json:"internet,omitzero"`
+	// IsOld is true if the office is down or has no recent report, so that Links may no longer be true.
+	IsOld bool `json:"old,omitempty"`
 	// AsOf is when the office reported the fields below. It is absent if there is no report.
 	AsOf time.Time `json:"as_of,omitzero"`
 	// FreeDiskBytes is the free space on the disk that holds the mail.
@@ -36,6 +40,22 @@ type OfficeSummary struct {
 	// Queues summarizes the mail that is queued at the office, by destination.
 	Queues []QueueSummary `json:"queues,omitempty"`
 }
+
+// InternetLine is the state of an office's Internet mail in each direction: "works", "down" or "unknown".
+type InternetLine struct {
+	In  LineState `json:"in,omitempty"`  // mail from the Internet; absent if none is directed to the office
+	Out LineState `json:"out,omitempty"` // mail to the Internet; absent unless the office is a gateway
+}
+
+// LineState tells whether mail passes.
+type LineState string
+
+// The states of a line. LineWorks needs evidence; without any, the state is LineUnknown.
+const (
+	LineWorks   LineState = "works"
+	LineDown    LineState = "down"
+	LineUnknown LineState = "unknown"
+)
 
 // OfficeLink is the connection from one office to another.
 type OfficeLink struct {
@@ -102,7 +122,7 @@ const (
 
 // OfficeHealth describes the condition of one office. It names no user and no message.
 type OfficeHealth struct {
-	// IsOld is true if the office is down, so that its services and figures are those of its last report.
+	// IsOld is true if the office is down or does not respond, so that its services and figures are those of its last report.
 	IsOld bool `json:"old,omitempty"`
 	// Diagnosis describes the office's condition in one English sentence.
 	Diagnosis string `json:"diagnosis"`

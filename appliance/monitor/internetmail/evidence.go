@@ -107,9 +107,11 @@ func (s *Service) Proof(office mesh.NodeID) (wasReached, hasConnected bool) {
 	return !e.ReachedAt.IsZero(), !e.ConnectedAt.IsZero()
 }
 
-// HasReceived reports whether an office has itself accepted mail from the Internet.
-func (s *Service) HasReceived(office mesh.NodeID) bool {
-	return !s.evidenceOf(office).ReceivedAt.IsZero()
+// LastMail returns when an office itself last accepted mail from the Internet, and when it last reached an external server.
+// The times are rounded down to the minute, and zero for never. Those of another office lag by up to publishInterval.
+func (s *Service) LastMail(office mesh.NodeID) (received, connected time.Time) {
+	e := s.evidenceOf(office)
+	return e.ReceivedAt, e.ConnectedAt
 }
 
 // RecordConnection records whether this office has reached an external server or the smart host.

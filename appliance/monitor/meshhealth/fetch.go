@@ -92,7 +92,7 @@ func (m *Monitor) takeDue(own report, focus mesh.NodeID) (due []mesh.Member) {
 		}
 		return x.ID == view.Self || !isOnline(x)
 	})
-	cost := time.Duration(fetchBytes+linkBytes*len(view.Members)) * time.Second / bytesPerSecond
+	cost := fetchCost(view)
 	round := cost * time.Duration(len(others))
 	slices.SortStableFunc(others, func(a, b mesh.Member) int { return m.offices[a.ID].askedAt.Compare(m.offices[b.ID].askedAt) })
 	if m.paidUntil.Before(now) {
@@ -107,6 +107,17 @@ func (m *Monitor) takeDue(own report, focus mesh.NodeID) (due []mesh.Member) {
 		}
 	}
 	return due
+}
+
+// fetchCost returns the share of the budget that one fetch uses.
+func fetchCost(view *mesh.View) time.Duration {
+	return time.Duration(fetchBytes+linkBytes*len(view.Members)) * time.Second / bytesPerSecond
+}
+
+// isCurrent reports whether an office's report is evidence of the present: the office is online and has not missed its turn.
+func (m *Monitor) isCurrent(view *mesh.View, x mesh.Member, r report) bool {
+	round := fetchCost(view) * time.Duration(len(view.Members))
+	return x.ID == view.Self || isOnline(x) && m.h.Now().Sub(r.asOf) < time.Minute+2*round
 }
 
 // refresh has the reports of the offices fetched, and waits briefly for them.

@@ -26,6 +26,8 @@ type Deps struct {
 	Links   func() []link.PeerInfo
 	Traffic func() map[link.Class]link.Traffic
 	Flows   func() metrics.Flows
+	// Internet returns the state of each office's Internet mail, by name.
+	Internet func(context.Context) (map[string]apitypes.InternetLine, error)
 	// Rank orders the gateways; see route.Gateways.
 	Rank func(mesh.NodeID) int
 	// Dial opens a stream on the control connection, which is open anyway. The connection that carries a peer.Call
@@ -91,15 +93,27 @@ func (m *Monitor) DescribeMesh(ctx context.Context) (apitypes.MeshHealth, error)
 	if err != nil {
 		return out, err
 	}
+	lines, err := m.d.Internet(ctx)
+	if err != nil {
+		return out, err
+	}
+
 	users, view := m.userCounts(), m.h.Offices.View()
 	gateway := m.preferredGateway(*view)
 	for _, x := range view.Members {
-		r := reports[x.ID]
+		r, line := reports[x.ID], lines[x.Name]
+		isGateway := x.ID == gateway || x.Gateway && (x.Outbound == mesh.OutboundDirect || x.Offline)
+		if !isGateway {
+			line.Out = ""
+		}
+
 		out.Offices = append(out.Offices, apitypes.OfficeSummary{
 			Name:           x.Name,
 			Users:          users[x.ID],
-			IsGateway:      x.ID == gateway || x.Gateway && (x.Outbound == mesh.OutboundDirect || x.Offline),
+			IsGateway:      isGateway,
 			IsInternetDown: x.Offline,
+			Internet:       line,
+			IsOld:          !m.isCurrent(view, x, r),
 			AsOf:           r.asOf,
 			FreeDiskBytes:  r.FreeDiskBytes,
 			TotalDiskBytes: r.TotalDiskBytes,

@@ -68,6 +68,10 @@ func newMesh(t *testing.T, count int) (all []*testOffice) {
 			IsRolledBack: func(id mesh.NodeID) bool { return all[id-1].isReverted },
 			IsDiskHung:   func(mesh.NodeID) bool { return false },
 			IsDiskFull:   func(mesh.NodeID) bool { return false },
+			Internet: func(context.Context) (map[string]apitypes.InternetLine, error) {
+				line := apitypes.InternetLine{In: apitypes.LineUnknown, Out: apitypes.LineWorks}
+				return map[string]apitypes.InternetLine{"hq": line, "o01": line}, nil
+			},
 			Links: func() (out []link.PeerInfo) {
 				for _, x := range all {
 					if x != o {
@@ -142,6 +146,38 @@ func TestUnreachableOfficeKeepsItsLastReport(t *testing.T) {
 		}
 		if !hq.health(t, all[1].Name).IsOld || hq.health(t, all[2].Name).IsOld {
 			t.Error("only the dead office's report is old")
+		}
+	})
+}
+
+func TestAnOldReportIsNoEvidence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newMesh(t, 3)
+		hq := all[0]
+		if got := hq.summary(t, 1); got.IsOld {
+			t.Errorf("a new report: %+v", got)
+		}
+
+		all[1].isHanging.Store(true)
+		all[2].isHanging.Store(true)
+		time.Sleep(5 * time.Minute)
+		if !hq.summary(t, 1).IsOld || hq.summary(t, 0).IsOld {
+			t.Error("only the reports of the hanging offices are old")
+		}
+		if h := hq.health(t, "o01"); !h.IsOld || h.Links[0].Route != routeDirect || h.Links[1].Route != routeUnknown {
+			t.Errorf("only the line to hq is known: %+v", h)
+		}
+	})
+}
+
+func TestOnlyAGatewayHasAnOutgoingLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hq := newMesh(t, 2)[0]
+		if got := hq.summary(t, 0).Internet; got.Out != apitypes.LineWorks {
+			t.Errorf("the gateway has %+v", got)
+		}
+		if got := hq.summary(t, 1).Internet; got != (apitypes.InternetLine{In: apitypes.LineUnknown}) {
+			t.Errorf("the other office has %+v", got)
 		}
 	})
 }

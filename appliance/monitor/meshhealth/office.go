@@ -37,17 +37,17 @@ func (m *Monitor) describeOffice(ctx context.Context, name string) (h apitypes.O
 	}
 	r := reports[office.ID]
 	h = r.describe()
-	h.IsOld = !isOnline(office) && office.ID != view.Self
-	h.Queues = markOld(r.describeQueues(state, office.Name), h.IsOld)
+	h.IsOld = !m.isCurrent(view, office, r)
+	h.Queues = markOld(r.describeQueues(state, office.Name), !isOnline(office) && office.ID != view.Self)
 	for _, other := range view.Members {
 		if other.ID == office.ID {
 			continue
 		}
 		theirs, l := reports[other.ID], apitypes.OfficeLink{Route: routeUnknown}
 		switch {
-		case isOnline(office) && !r.asOf.IsZero():
+		case isOnline(office) && !h.IsOld:
 			l = r.describeLink(view, other)
-		case other.ID == view.Self || isOnline(other) && !theirs.asOf.IsZero():
+		case m.isCurrent(view, other, theirs):
 			l = theirs.describeLink(view, office)
 			if l.Route != routeDown && !isOnline(office) && theirs.asOf.Before(m.h.Now().Add(settleTime-time.Since(office.Since))) {
 				l = apitypes.OfficeLink{Route: routeUnknown} // it may not have noticed the outage yet

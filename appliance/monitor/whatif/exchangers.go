@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/task"
@@ -19,14 +20,15 @@ const (
 	lookupTimeout = 3 * time.Second
 	// lookupInterval is how often a polling page causes a lookup.
 	lookupInterval = 5 * time.Minute
-	// retryInterval takes its place until a lookup has succeeded, as at an office that was cut off at its first attempt.
+	// retryInterval takes its place until a lookup has succeeded, and after one has failed.
 	retryInterval = 15 * time.Second
 )
 
 // exchangerCache holds the last successful lookup of the MX records. Package dnscheck has a cache too, but its check takes
 // up to a minute, creates DKIM keys, and changes the severity of alerts.
 type exchangerCache struct {
-	wanted task.Signal
+	wanted   task.Signal
+	failedAt atomic.Pointer[time.Time] // the first failure since the last success, or nil
 
 	mu        sync.Mutex
 	byDomain  map[string][]mesh.NodeID
@@ -39,7 +41,7 @@ func (c *exchangerCache) requestIfOld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	interval := lookupInterval
-	if c.checkedAt.IsZero() {
+	if c.checkedAt.IsZero() || c.failedAt.Load() != nil {
 		interval = retryInterval
 	}
 	if c.triedAt.IsZero() || time.Since(c.triedAt) >= interval {
@@ -63,6 +65,9 @@ func (s *Service) lookUp(ctx context.Context) {
 		exchangers, err := s.exchangersOf(ctx, d.Name)
 		if err != nil {
 			s.h.Log.Debug("cannot look up the MX records", "domain", d.Name, "err", err)
+			if !errors.Is(ctx.Err(), context.Canceled) {
+				s.mx.failedAt.CompareAndSwap(nil, new(s.h.Now()))
+			}
 			return
 		}
 		byDomain[d.Name] = exchangers
@@ -73,6 +78,7 @@ func (s *Service) lookUp(ctx context.Context) {
 	s.mx.byDomain = byDomain
 	s.mx.checkedAt = s.h.Now()
 	s.mx.triedAt = time.Now()
+	s.mx.failedAt.Store(nil)
 }
 
 // exchangersOf returns the offices that senders find for a domain. An MX record counts if it names an office and has an

@@ -41,6 +41,7 @@ type Office struct {
 	IsUnverified, IsInMaintenance           bool
 	// DownSince is zero unless the office is unreachable or stopped.
 	DownSince time.Time
+	IsStopped bool
 	// Indirect lists the candidates that the office reaches only through a third office.
 	Indirect []string
 	// IsMeshPortOpen is true if a test has shown that other offices can connect to it without help.
@@ -66,6 +67,14 @@ type Office struct {
 	Outbound mesh.Outbound
 	// HasConnected is true if the office itself has reached an external mail server, and IsOffline while it cannot.
 	HasConnected, IsOffline bool
+	// CannotReceive and CannotSend are true during a known fault, such as a full disk.
+	CannotReceive, CannotSend bool
+	// IsLineInDoubt is true if no Internet mail has passed since a sign that the line may have failed.
+	IsLineInDoubt bool
+	// IsRouteInDoubt is true while a route for external mail fails at any office.
+	IsRouteInDoubt bool
+	// ReceivedAt is when the office last accepted mail from the Internet by any way, or the zero time.
+	ReceivedAt time.Time
 
 	// Copies is the zero value for a relay server and an unverified office.
 	Copies apitypes.OfficeProtection
@@ -90,6 +99,11 @@ type Failover struct {
 func (o *Office) isDown() bool { return !o.DownSince.IsZero() }
 
 func (o *Office) hasUsers() bool { return o.Mailboxes > 0 && o.Local.Reason != apitypes.UseNoUsers }
+
+// acceptsMail reports whether nothing known keeps other mail servers from delivering to the office while it runs.
+func (o *Office) acceptsMail() bool {
+	return !o.IsInMaintenance && !o.CannotReceive && o.SMTPPort != PortClosed
+}
 
 // isGateway reports whether the office is configured to deliver mail to the Internet.
 func (o *Office) isGateway() bool { return o.IsCandidate && o.Outbound != mesh.OutboundNone }

@@ -16,22 +16,26 @@ func (s *Service) Impact(status *apitypes.Status) *apitypes.Impact {
 	if !slices.ContainsFunc(active, apitypes.HasImpact) {
 		return nil
 	}
+	return describeImpact(s.presentFacts(status.Conditions), slices.ContainsFunc(active, mayStopInternetMail))
+}
 
+// presentFacts returns the facts that need no request. The headline and the map's Internet lines derive from them.
+func (s *Service) presentFacts(conditions []alerts.Condition) *Facts {
 	s.mx.requestIfOld()
 	f := s.companyFacts()
 	for _, m := range s.h.Offices.View().Members {
 		if x, exists := s.h.Company.State().Node(m.ID); exists {
-			o := s.describe(m, x)
-			if o.SMTPPort == PortUntested && s.d.HasReceived(x.ID) { // as through a local gateway, which proves no port
+			o := s.describe(m, x, conditions)
+			if o.SMTPPort == PortUntested && !o.ReceivedAt.IsZero() { // as through a local gateway, which proves no port
 				o.SMTPPort = PortOpen
 			}
 			f.Offices = append(f.Offices, o)
 		}
 	}
-	return describeImpact(f, slices.ContainsFunc(active, mayStopInternetMail))
+	return f
 }
 
-// mayStopInternetMail reports whether an alert is about an obstacle that the Facts do not cover.
+// mayStopInternetMail reports whether an alert is about an obstacle that the answers may not cover.
 func mayStopInternetMail(c alerts.Condition) bool {
 	obstacles := []string{alerts.RouteFailing, alerts.InternetUnreachable, alerts.OutgoingMailDelayed, alerts.FilterDown,
 		alerts.ListenerPortUnavailable, alerts.DiskFull, alerts.DiskHung}
@@ -44,7 +48,7 @@ func describeImpact(f *Facts, hasObstacle bool) *apitypes.Impact {
 	all := offices(f.Offices)
 	isAlone := len(all) > 1 && len(all.up()) == 1
 	incoming, outgoing := presentAnswers(f)
-	text := join(describeInternetMail(incoming, outgoing, hasObstacle, isAlone)...)
+	text := join(describeInternetMail(f, incoming, outgoing, hasObstacle, isAlone && all.up()[0].IsLineInDoubt)...)
 
 	hasMaster := slices.ContainsFunc(all.up(), func(o *Office) bool { return o.IsMaster })
 	isReadOnly := !hasMaster && len(all.voters()) > 0 && !newFault(f, &Office{}, false).keepsMajority()
@@ -109,33 +113,38 @@ func presentAnswers(f *Facts) (incoming, outgoing apitypes.Answer) {
 // reachesNoExchanger reports whether incoming mail waits for all domains.
 func (f fault) reachesNoExchanger() bool {
 	if f.DNSCheckedAt.IsZero() { // an office that was cut off before its first lookup still knows who should have an MX record
-		return f.HasReceivedMail && !slices.ContainsFunc(f.others.up(), func(o *Office) bool { return o.WantsMX })
+		return f.HasReceivedMail && !slices.ContainsFunc(f.others.up(), func(o *Office) bool { return o.WantsMX && !o.CannotReceive })
 	}
 	return len(f.Domains) > 0 && !slices.ContainsFunc(f.Domains, func(d Domain) bool { return f.incomingFor(d).Level != problem })
 }
 
-// describeInternetMail returns one or two sentences, or none if the company has no Internet mail yet.
-func describeInternetMail(incoming, outgoing apitypes.Answer, hasObstacle, isAlone bool) (sentences []*phrase.Message) {
-	flows := func(a apitypes.Answer) bool { return a.Level == ok && !hasObstacle && !isAlone }
+// describeInternetMail returns one or two sentences, or none if the company has no Internet mail yet. It says that mail
+// flows only if the map draws a line for it as working.
+func describeInternetMail(f *Facts, incoming, outgoing apitypes.Answer, hasObstacle, mayBeCutOff bool) (sentences []*phrase.Message) {
+	hasReceiver := slices.ContainsFunc(f.Offices, func(o *Office) bool { return f.receiving(o) == apitypes.LineWorks })
+	hasSender := slices.ContainsFunc(f.Offices, func(o *Office) bool { return o.isGateway() && o.sending() == apitypes.LineWorks })
+	arrives := incoming.Level == ok && hasReceiver && !hasObstacle
+	leaves := outgoing.Level == ok && hasSender && !hasObstacle
+
 	mayFlow := func(a apitypes.Answer) bool { return (a.Level == ok || a.Level == unknown) && !hasObstacle }
 	switch {
 	case incoming.Level == problem && outgoing.Level == problem:
 		return []*phrase.Message{phrase.New("Internet mail waits in both directions.")}
-	case flows(incoming) && flows(outgoing):
+	case arrives && leaves:
 		return []*phrase.Message{phrase.New("Internet mail still flows.")}
-	case isAlone && mayFlow(incoming) && mayFlow(outgoing):
+	case mayBeCutOff && mayFlow(incoming) && mayFlow(outgoing):
 		return []*phrase.Message{phrase.New("Internet mail flows here only if this office's own line works.")}
 	}
 
 	switch {
-	case flows(incoming):
+	case arrives:
 		sentences = append(sentences, phrase.New("Mail from the Internet still arrives."))
 	case incoming.Level.Rank() > ok.Rank():
 		sentences = append(sentences, incoming.Phrase())
 	}
 
 	switch {
-	case flows(outgoing):
+	case leaves:
 		sentences = append(sentences, phrase.New("Mail to the Internet still leaves."))
 	case outgoing.Level == problem:
 		sentences = append(sentences, phrase.New("Mail to the Internet waits."))

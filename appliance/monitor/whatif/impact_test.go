@@ -33,6 +33,7 @@ func TestImpactOfEachSituation(t *testing.T) {
 		name        string
 		change      func(c company)
 		hasObstacle bool
+		hasNewMail  bool   // an office that is alone has exchanged Internet mail since
 		want        string // begins with "!" for a major outage
 	}{
 		{name: "a branch", change: func(c company) { lose(c.brno) }, want: flows},
@@ -64,6 +65,16 @@ func TestImpactOfEachSituation(t *testing.T) {
 			lose(c.hq)
 		}, want: "!" + waits + readOnly},
 		{name: "all branches of a single candidate", change: func(c company) { c.star(); lose(c.plzen, c.praha, c.brno) }, want: mayFlow},
+		{name: "all branches, and mail has passed since", change: func(c company) { c.star(); lose(c.plzen, c.praha, c.brno) },
+			hasNewMail: true, want: flows},
+		{name: "a candidate whose line is down", change: func(c company) {
+			c.plzen.IsOffline, c.plzen.CannotReceive = true, true
+			lose(c.hq, c.praha, c.brno)
+		}, want: "!" + waits + readOnly + mayWork},
+		{name: "a branch, and no MX has proof", change: func(c company) {
+			c.hq.SMTPPort, c.plzen.SMTPPort = PortUntested, PortUntested
+			lose(c.brno)
+		}, want: "Mail to the Internet still leaves."},
 		{name: "a single office without Internet", change: func(c company) { c.alone(); c.hq.IsOffline = true }, hasObstacle: true,
 			want: "!Mail to the Internet waits."},
 		{name: "an untested office takes over", change: func(c company) {
@@ -80,6 +91,9 @@ func TestImpactOfEachSituation(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c := protected()
 			tc.change(c)
+			if up := offices(c.Offices).up(); len(up) == 1 {
+				up[0].IsLineInDoubt = !tc.hasNewMail
+			}
 
 			got := ""
 			if impact := describeImpact(c.Facts, tc.hasObstacle); impact != nil {

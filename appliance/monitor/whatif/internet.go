@@ -27,7 +27,7 @@ func (f fault) incoming() apitypes.Answer {
 
 func (f fault) incomingFor(d Domain) apitypes.Answer {
 	published := f.others.where(func(o *Office) bool { return slices.Contains(d.Exchangers, o.Name) })
-	usable := published.up().where(func(o *Office) bool { return !o.IsInMaintenance && o.SMTPPort != PortClosed })
+	usable := published.up().where((*Office).acceptsMail)
 	proven := usable.where(func(o *Office) bool { return o.SMTPPort == PortOpen })
 
 	switch {
@@ -54,7 +54,7 @@ func (f fault) addExchanger(published offices) apitypes.Remedy {
 	}
 
 	switch o := nearest[0]; {
-	case o.isDown() || o.IsInMaintenance:
+	case o.isDown() || o.IsInMaintenance || o.CannotReceive:
 		return at(apitypes.RemedyInspectOffice, o)
 	case o.SMTPPort == PortClosed:
 		return at(apitypes.RemedyCheckInternet, o)

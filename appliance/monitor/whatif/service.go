@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -40,8 +41,10 @@ type Deps struct {
 	InternetState func() (_ apitypes.InternetState, isUnwanted bool)
 	// InternetProof reports whether an external server has reached an office, and whether the office has reached one.
 	InternetProof func(mesh.NodeID) (wasReached, hasConnected bool)
-	// HasReceived reports whether mail from the Internet has arrived at an office by any way.
-	HasReceived func(mesh.NodeID) bool
+	// LastMail returns when mail from the Internet last arrived at an office by any way, and when it last reached a server.
+	LastMail func(mesh.NodeID) (received, connected time.Time)
+	// Status returns this office's status, for its alerts.
+	Status func(context.Context) (apitypes.Status, error)
 	// OutageStart returns when the current outage of the named office began, according to the stored history.
 	OutageStart func(office string) (time.Time, bool)
 	// OutageURL returns where an office's users can read their replicas, or "".
@@ -112,6 +115,11 @@ func (s *Service) Answer(ctx context.Context, r apitypes.WhatIfRequest) (apitype
 
 // gather collects the facts. Its requests run concurrently, so that an office that has just failed delays it only once.
 func (s *Service) gather(ctx context.Context, isCached bool) (*Facts, error) {
+	status, err := s.d.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	members := s.h.Offices.View().Members
 	waiting := make([]*apitypes.WaitingMail, len(members))
 	var local apitypes.LocalUse
@@ -144,7 +152,7 @@ func (s *Service) gather(ctx context.Context, isCached bool) (*Facts, error) {
 		if !exists {
 			continue
 		}
-		o := s.describe(m, x)
+		o := s.describe(m, x, status.Conditions)
 		o.Waiting = waiting[i]
 		o.CopyLimit = limits[x.ID]
 		o.Copies = find(protection.Offices, func(p apitypes.OfficeProtection) bool { return p.Office == x.Name })
@@ -198,7 +206,7 @@ func find[T any](all []T, matches func(T) bool) (found T) {
 }
 
 // describe returns the facts about an office that need no request.
-func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
+func (s *Service) describe(m mesh.Member, x *domain.Node, conditions []alerts.Condition) *Office {
 	state := s.h.Company.State()
 	tested := s.d.Reachability(x.ID)
 	wasReached, hasConnected := s.d.InternetProof(x.ID)
@@ -210,6 +218,7 @@ func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
 		IsRelay:         state.IsRelay(x.ID),
 		IsUnverified:    state.IsUnverified(x.ID),
 		IsInMaintenance: m.Maintenance,
+		IsStopped:       m.State == mesh.Left,
 		IsMeshPortOpen:  tested.IsMeshPortOpen,
 		IsMetered:       placement.IsMetered(state, x),
 		HasClientName:   x.ClientName != "",
@@ -237,6 +246,7 @@ func (s *Service) describe(m mesh.Member, x *domain.Node) *Office {
 			o.DownSince = start
 		}
 	}
+	s.observeLine(o, x.ID, conditions)
 	return o
 }
 
