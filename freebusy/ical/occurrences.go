@@ -220,9 +220,6 @@ func (s *Series) occurrences(w freebusy.Interval, replaced map[int64]bool, range
 		}
 		event, start, length := s.event, id, cmp.Or(periods[id.Unix()], usualLength)
 		if r, ok := ranges.before(id.Time); ok {
-			if r.start.IsZero() {
-				return id.Before(end)
-			}
 			event, start, length = r.event, r.move(id), r.length
 		}
 		if i := length.from(start, s.home); touches(i, w) {
@@ -382,7 +379,7 @@ func (c *Component) Single(series *Component, date Stamp) *Component {
 	id := Stamp{Time: date.Time, Wall: idClock.Wall(date.Time), Zone: first.Zone, Date: first.Date}
 	period, isPeriod := s.periods()[id.Unix()]
 	source, start, length := series, id, cmp.Or(period, c.span(series, first, home))
-	if r, ok := s.ranges().before(id.Time); ok && !r.start.IsZero() {
+	if r, ok := s.ranges().before(id.Time); ok {
 		source, start, length = r.event, r.move(id), r.length
 	}
 

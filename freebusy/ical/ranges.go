@@ -32,7 +32,7 @@ func (c *Component) SetRange(isRange bool) {
 type dateRange struct {
 	event  *Component
 	id     Stamp
-	start  Stamp // zero in a cancellation without DTSTART, whose dates do not occur
+	start  Stamp
 	length span
 }
 
@@ -60,7 +60,10 @@ func (s *Series) ranges() (all dateRanges) {
 		if !ok {
 			continue
 		}
-		start, _ := s.object.begins(e, s.home)
+		start, hasStart := s.object.begins(e, s.home)
+		if !hasStart { // as in a cancellation
+			start = id
+		}
 		if start.Zone == time.UTC && !start.Date { // UTC only spells the time; the dates still follow the series' clock
 			start = s.inZone(start)
 		}
@@ -83,9 +86,7 @@ func (all dateRanges) before(id time.Time) (r dateRange, ok bool) {
 func (all dateRanges) advance() (most time.Duration) {
 	const day = 24 * time.Hour // covers changes of the clocks
 	for _, r := range all {
-		if !r.start.IsZero() {
-			most = max(most, r.id.Add(day).Sub(r.start.Time))
-		}
+		most = max(most, r.id.Add(day).Sub(r.start.Time))
 	}
 	return most
 }

@@ -34,7 +34,6 @@ func TestRangeMovesTheLaterDates(t *testing.T) {
 			fromSecond + atTwo + nextEvent + "RECURRENCE-ID;RANGE=THISANDFUTURE;" + fourth + "DTSTART:20270405T110000\nDURATION:PT1H",
 			"15.09-10 22.14-16 29.14-16 05.11-12 12.11-12",
 		},
-		"a cancellation without a start": {fromSecond + "STATUS:CANCELLED", "15.09-10"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			data := eventData(fiveMondays + test.lines)
@@ -59,6 +58,14 @@ func TestRangeMovesTheLaterDates(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestCanceledRangeNeedsNoStart(t *testing.T) {
+	object, _ := Parse(eventData(fiveMondays + fromSecond + "STATUS:CANCELLED"))
+	object.Detach(time.Date(2027, 3, 22, 8, 0, 0, 0, time.UTC), time.UTC)
+	if busy, err := object.Busy(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), time.UTC, nil); err != nil || len(busy) != 1 {
+		t.Errorf("got %v, %v, want only the first date", busy, err)
 	}
 }
 

@@ -98,7 +98,9 @@ func (c *Calendar) Rebook(room Room, booking Booking, request Request, since str
 	older := func(period freebusy.Interval) []Booking { return slices.DeleteFunc(others(period), isYounger) }
 	answer := c.BookMigrated(room, booking, request, older)
 	for _, event := range orEmpty(answer.Object).Events() {
-		c.invited(event).SetParam(replied, since)
+		if me := c.invited(event); me != nil { // a canceled range may lack the room
+			me.SetParam(replied, since)
+		}
 	}
 	return answer
 }
