@@ -106,7 +106,7 @@ func (s *Pages) readTasks(v *visit, p *shown, lists []ticked, filter string) (ou
 
 func line(v *visit, back string, list ticked, name string, t *todo) *taskLine {
 	x := &taskLine{todo: t, List: list, Name: name, Back: back,
-		Link: Path + "/task?" + url.Values{"in": {list.ID}, "name": {name}, "back": {back}}.Encode()}
+		Link: TaskURL(list.ID, name) + "&back=" + url.QueryEscape(back)}
 	if t.Title = cmp.Or(t.Title, v.Lang.T("(no title)")); list.hides(t.data, t.event) {
 		t.Title = v.Lang.T("Busy")
 	}
@@ -234,16 +234,29 @@ func (s *Pages) due(v *visit, p *shown) {
 	}
 	all, notes := s.readTasks(v, p, slices.DeleteFunc(lists, func(c ticked) bool { return !c.Mine }), notDone)
 	p.Notes = append(p.Notes, notes...)
-	shown := map[time.Time]bool{}
-	for _, c := range p.Columns {
-		if shown[c.Day] { // the day view has one column per calendar
-			continue
-		}
-		shown[c.Day] = true
-		for _, x := range all {
-			if !x.Over && !x.Due.Before(c.Day) && x.Due.Before(midnight(c.Day, 1)) {
-				c.Tasks = append(c.Tasks, x)
+
+	for _, x := range all {
+		for _, due := range x.dueDates(p.First, p.Until) {
+			// The day view has one column per calendar, and shows the tasks in the first.
+			i := slices.IndexFunc(p.Columns, func(c *column) bool { return c.Day.Equal(midnight(due, 0)) })
+			if i >= 0 && !slices.Contains(p.Columns[i].Tasks, x) {
+				p.Columns[i].Tasks = append(p.Columns[i].Tasks, x)
 			}
 		}
 	}
+}
+
+// dueDates returns when an open task is due, followed by the dates of its later occurrences between from and to.
+func (t *todo) dueDates(from, to time.Time) []time.Time {
+	if t.Over || t.Due.IsZero() {
+		return nil
+	}
+
+	dates := []time.Time{t.Due}
+	for _, o := range t.data.OpenTasks(from, to, t.home) {
+		if t.Repeats != "" && o.End.After(t.Due) {
+			dates = append(dates, o.End.In(t.home))
+		}
+	}
+	return dates
 }

@@ -317,6 +317,7 @@ func (s *Pages) show(v *visit) error {
 		}
 	}
 	p.fillColumns(es)
+	s.due(v, p)
 	switch p.View {
 	case monthly:
 		for _, c := range p.Columns {
@@ -328,7 +329,6 @@ func (s *Pages) show(v *visit) error {
 	default:
 		p.layOutGrid(v.Now)
 		s.shadeOffHours(v, p)
-		s.due(v, p)
 	}
 	return s.draw(v, http.StatusOK, "calendar.html", p.Title, p)
 }
@@ -479,7 +479,7 @@ func (p *shown) fillColumns(es []*entry) {
 
 // dropEmptyDays removes the columns without entries, except for the chosen day.
 func (p *shown) dropEmptyDays() {
-	p.Columns = slices.DeleteFunc(p.Columns, func(c *column) bool { return len(c.Whole)+len(c.Entries) == 0 && !c.Chosen })
+	p.Columns = slices.DeleteFunc(p.Columns, func(c *column) bool { return len(c.Whole)+len(c.Entries)+len(c.Tasks) == 0 && !c.Chosen })
 }
 
 // The grid always includes these hours.
@@ -528,9 +528,10 @@ func clock(halves int) time.Time { return time.Date(0, 1, 1, 0, 30*halves, 0, 0,
 const maxInMonth = 4
 
 func (c *column) shorten() {
-	if n := len(c.Whole) + len(c.Entries); n > maxInMonth {
+	if n := len(c.Whole) + len(c.Entries) + len(c.Tasks); n > maxInMonth {
 		c.More = n - (maxInMonth - 1)
 		c.Whole = c.Whole[:min(len(c.Whole), maxInMonth-1)]
-		c.Entries = c.Entries[:maxInMonth-1-len(c.Whole)]
+		c.Entries = c.Entries[:min(len(c.Entries), maxInMonth-1-len(c.Whole))]
+		c.Tasks = c.Tasks[:maxInMonth-1-len(c.Whole)-len(c.Entries)]
 	}
 }
