@@ -10,7 +10,7 @@ import (
 	"posthouse/mesh"
 )
 
-// statusCall asks a sender's home for a recall, on behalf of a colleague. The response is null if she may see none.
+// statusCall asks a sender's home for a recall, on behalf of a colleague. The response is empty if she may see none.
 var statusCall = peer.Call[*request, *recall]{
 	Path:             "/offices/recall/status",
 	From:             peer.ForUser,
@@ -29,7 +29,7 @@ func (s *Service) StatusFor(ctx context.Context, reader, writer, messageID strin
 
 	q := &request{Sender: sender.Mailbox, Key: messageKey(sender.Mailbox, messageID)}
 	r, err := statusCall.As(reader).Local(s.serveStatus).Do(ctx, s.h.Offices, sender.Home, q)
-	if r == nil || slices.Contains(r.Submissions, nil) {
+	if err != nil || r.RequestedAt == 0 || slices.Contains(r.Submissions, nil) {
 		return Result{}, false, err
 	}
 	return s.resultOf(r), true, nil
@@ -39,12 +39,12 @@ func (s *Service) StatusFor(ctx context.Context, reader, writer, messageID strin
 func (s *Service) serveStatus(_ context.Context, from peer.Caller, q *request) (*recall, error) {
 	state := s.h.Company.State()
 	reader, exists := state.Login(from.User)
-	if !exists || q == nil {
+	if !exists {
 		return nil, peer.ErrForbidden
 	}
 	r, err := s.loadRecall(q.Sender, q.Key)
 	if r == nil {
-		return nil, err
+		return &recall{}, err
 	}
 
 	canRead := func(m mesh.MailboxID) bool {
@@ -52,7 +52,7 @@ func (s *Service) serveStatus(_ context.Context, from peer.Caller, q *request) (
 		return exists && sharing.PermissionOf(state, reader, author) != sharing.NoAccess
 	}
 	if !slices.ContainsFunc(r.Submissions, func(x *submission) bool { return slices.ContainsFunc(x.Authors, canRead) }) {
-		return nil, nil
+		return &recall{}, nil
 	}
 	return r, nil
 }
