@@ -81,6 +81,7 @@ var vocabularies = []string{"mesh", "transport", "freebusy"}
 var leaves = []string{"mesh/directory", "mailstore/mime", "mailstore/mime/display", "mailstore/mime/tnef", "transport/conversion",
 	"transport/dsn", "freebusy/ical", "freebusy/recurrence", "freebusy/schedule", "mailstore/imapd/sortthread", "mesh/peerjson",
 	"mesh/panics", "mesh/iolock", "mesh/textfit", "mesh/textsearch", "transport/plainmail", "mailstore/deflate", "mailstore/recent",
+	"freebusy/editing",
 	"mailstore/mime/searchtext"}
 
 // storagePackages are what an engine may use to keep things.
@@ -89,7 +90,7 @@ var storagePackages = []string{"mailstore/journal", "mailstore/log", "mailstore/
 // pure packages have no I/O, no goroutines and no clock of their own.
 var pure = []string{"mesh/domain", "mesh/directory", "transport/route", "transport/conversion", "transport/dsn", "mailstore/mime",
 	"mailstore/mime/display", "mailstore/mime/tnef", "freebusy", "freebusy/ical", "freebusy/recurrence", "freebusy/schedule",
-	"mailstore/imapd/sortthread", "transport/bounce", "transport/mailreport"}
+	"mailstore/imapd/sortthread", "transport/bounce", "transport/mailreport", "freebusy/editing"}
 
 // packageImports returns, for each package folder, the imports of its
 // production files.
