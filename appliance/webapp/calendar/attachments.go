@@ -14,6 +14,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/eventtext"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/mime/display"
 )
@@ -225,9 +226,9 @@ func (p *eventPage) fileBytesWith(list []attachment) int {
 
 	c := &change{Component: p.object.Clone(), home: p.home}
 	if p.Scope == later {
-		c.Component = cmp.Or(c.split(p.at), c.Component)
+		c.Component = cmp.Or(editing.Split(c.Component, p.home, p.at), c.Component)
 	}
-	opened := on(c.Component, p.home, p.at)
+	opened := c.Override(p.at, p.home)
 	for _, e := range c.Events() {
 		if p.Scope != one || e == opened {
 			updateAttachments(e, p.stored.Attachments, list)

@@ -17,6 +17,7 @@ import (
 
 	"posthouse/appliance/webapp/browsertest"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 )
 
@@ -112,7 +113,7 @@ func TestAppsKeepCallAndFile(t *testing.T) {
 	for i, agent := range []string{"Thunderbird/140", "DAVx5/4.4", "CalDavSynchronizer/4.6"} {
 		object := o.objectsOf(uid)[0]
 		date := time.Date(2027, 1, 19+7*i, 9, 0, 0, 0, time.UTC)
-		single(object, time.UTC, date).Set("SUMMARY", agent) // with a copy of the file
+		editing.Detach(object, time.UTC, date).Set("SUMMARY", agent) // with a copy of the file
 		for _, e := range object.Events() {
 			if i > 0 {
 				e.Del("ATTACH", "CONFERENCE")
@@ -183,7 +184,7 @@ func TestDuplicateAndEmailTheGuests(t *testing.T) {
 	o.post(Path+"/event", f)
 	o.wantCallAndFile(strings.Replace(address, uid, f.Get("id"), 1), "x")
 	e := series(o.objectsOf(f.Get("id"))[0])
-	if repeating(e) || len(e.All("ATTENDEE")) != 4 || len(alarmsOf(e)) != 1 || formText(e, "DESCRIPTION") != "Text" {
+	if repeating(e) || len(e.All("ATTENDEE")) != 4 || len(editing.Alarms(e)) != 1 || formText(e, "DESCRIPTION") != "Text" {
 		t.Errorf("%s", e.Bytes())
 	}
 }

@@ -2,12 +2,16 @@ package calendar
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/recurrence"
 )
 
 // details are the values of the event form.
@@ -33,9 +37,13 @@ type details struct {
 // length returns the duration of the event. Whole days count 24 hours.
 func (d *details) length() time.Duration {
 	if d.AllDay {
-		return wallDay(d.End).Sub(wallDay(d.Start))
+		return editing.WallDay(d.End).Sub(editing.WallDay(d.Start))
 	}
 	return d.End.Sub(d.Start)
+}
+
+func (d *details) eventTime() editing.Time {
+	return editing.Time{Start: d.Start, Length: d.length(), AllDay: d.AllDay, Zone: d.Zone}
 }
 
 // ruleText returns the chosen rule, without an end, for a series that starts at a wall-clock time.
@@ -76,54 +84,15 @@ type change struct {
 	home            *time.Location // the user's time zone
 	owner           Somebody       // of the calendar
 	was, is         details        // of the occurrence that the user opened
-	// date is the recurrence ID of that occurrence. It is zero if the occurrence is in another part of the series (parts.go).
-	date time.Time
+	date            time.Time      // the recurrence ID of that occurrence
+	isOtherPart     bool           // that occurrence is in another part of the series (parts.go)
 }
 
 // series returns the component of o that does not override an occurrence, or nil.
-func series(o *ical.Component) *ical.Component {
-	for _, e := range o.Events() {
-		if e.Get("RECURRENCE-ID") == nil {
-			return e
-		}
-	}
-	return nil
-}
+func series(o *ical.Component) *ical.Component { return editing.Main(o) }
 
 func repeating(e *ical.Component) bool {
 	return e != nil && (e.Get("RRULE") != nil || e.Get("RDATE") != nil)
-}
-
-// on returns the component that overrides the occurrence at date, or nil.
-func on(o *ical.Component, home *time.Location, date time.Time) *ical.Component {
-	for _, e := range o.Events() {
-		if id, ok := o.RecurrenceID(e, home); ok && id.Time.Equal(date) {
-			return e
-		}
-	}
-	return nil
-}
-
-// newOverride returns a component for the occurrence at date that does not differ from its series. It is not added to o.
-func newOverride(o *ical.Component, home *time.Location, date time.Time) *ical.Component {
-	e := series(o).Clone()
-	e.Del("RRULE", "RDATE", "EXRULE", "EXDATE")
-	if k, ok := o.ClockOf(e, home); ok {
-		setTime(e, "RECURRENCE-ID", k, k.Wall(date))
-		setTimes(o, e, home, k, k.Wall(date), o.Length(e, home))
-	}
-	setInstanceType(e, instanceException)
-	return e
-}
-
-// single returns the component that overrides the occurrence at date, and adds one to o if there is none.
-func single(o *ical.Component, home *time.Location, date time.Time) *ical.Component {
-	e := on(o, home, date)
-	if e == nil {
-		e = newOverride(o, home, date)
-		o.Sub = append(o.Sub, e)
-	}
-	return e
 }
 
 // applyFields writes the changes other than time and recurrence to e. A text is replaced only if e shares it with the opened
@@ -139,7 +108,7 @@ func (c *change) applyFields(e, base *ical.Component) {
 		}
 	}
 	if c.was.Private != c.is.Private {
-		if setValue(e, "CLASS", "PRIVATE"); !c.is.Private {
+		if editing.SetValue(e, "CLASS", "PRIVATE"); !c.is.Private {
 			e.Del("CLASS")
 		}
 	}
@@ -147,7 +116,7 @@ func (c *change) applyFields(e, base *ical.Component) {
 		setFree(e, c.is.Free)
 	}
 	if c.was.Colour != c.is.Colour {
-		setValue(e, "COLOR", c.is.Colour)
+		editing.SetValue(e, "COLOR", c.is.Colour)
 	}
 	c.applyCallLink(e, base)
 	updateAttachments(e, c.was.Attachments, c.is.Attachments)
@@ -194,41 +163,99 @@ func (c *change) applyGuests(e *ical.Component) {
 	}
 }
 
-// clock returns the format in which the times of e are written after the change.
-func (c *change) clock(e *ical.Component) ical.Clock {
-	k, ok := c.ClockOf(e, c.home)
-	switch {
-	case c.is.AllDay:
-		return ical.Days(c.home)
-	case c.is.Zone != nil:
-		return c.InZone(c.is.Zone, c.is.Start)
-	case !ok || k.Date:
-		return c.InZone(c.home, c.is.Start)
-	}
-	return k
-}
-
 // applyToEvent changes an event that does not repeat yet, or the override of one occurrence.
 func (c *change) applyToEvent(e *ical.Component) error {
 	c.applyFields(e, nil)
 	if !c.was.sameTime(&c.is) || e.Get("DTSTART") == nil {
-		k := c.clock(e)
-		reschedule(c.Component, e, c.home, k, k.Wall(c.is.Start), c.is.length())
+		editing.SetEventTime(c.Component, e, c.home, c.is.eventTime())
 	}
 	if e.Get("RECURRENCE-ID") != nil || c.is.Repeats == "" {
 		return nil
 	}
 	// The user has chosen the days by the dates in the form. A series also follows daylight saving time, which UTC lacks.
-	k := c.clock(e)
+	k := c.is.eventTime().Clock(c.Component, e, c.home)
 	if !k.Date && (k.Zone == time.UTC || k.Wall(c.is.Start).Day() != c.is.Start.Day()) {
 		k = c.InZone(c.is.Start.Location(), c.is.Start)
 	}
-	s := startingAt(k, k.Wall(c.is.Start))
+	s := editing.StartingAt(k, k.Wall(c.is.Start))
 	if err := c.replaceRule(&s, c.is.Count); err != nil {
 		return err
 	}
-	reschedule(c.Component, e, c.home, k, s.Start, c.is.length())
-	e.Set("RRULE", s.Rule.String())
-	setInstanceType(e, instanceSeries)
+	editing.StartRepeating(c.Component, e, c.home, k, s, c.is.length())
 	return nil
+}
+
+func invalidChange(text string) error { return &refusal{http.StatusUnprocessableEntity, text} }
+
+const cannotMoveSeries = i18n.Text("This series cannot be moved to that day. Select another day, or change the recurrence under “Repeat”.")
+
+// replaceRule gives s the rule that the user has chosen, and starts it on the first date that fits.
+func (c *change) replaceRule(s *recurrence.Series, count int) error {
+	rule, err := recurrence.Parse(c.is.ruleText(s.Start))
+	if err != nil {
+		return err
+	}
+	first, ok := firstMatch(rule, s.Start)
+	if !ok {
+		return invalidChange(i18n.Text("No date matches this recurrence. Select another day or month."))
+	}
+	if !c.is.Until.IsZero() && editing.WallDay(c.is.Until).Before(editing.WallDay(first)) {
+		return invalidChange(endsBeforeStart)
+	}
+	s.Rule, s.Start = rule, first
+	editing.SetEnd(s, c.is.Until, count)
+	return nil
+}
+
+// applyToSeries changes all occurrences of the object's series.
+func (c *change) applyToSeries() error {
+	e := series(c.Component)
+	base := e.Clone()
+	for _, x := range c.Events() {
+		c.applyFields(x, base)
+	}
+	if c.was.sameTime(&c.is) && c.was.sameRecurrence(&c.is) {
+		return nil
+	}
+
+	plan := editing.PlanMove(c.Component, c.home, c.move())
+	if plan == nil {
+		return nil
+	}
+	if !plan.CanFollow && e.Get("RRULE") != nil && c.was.samePattern(&c.is) {
+		return invalidChange(cannotMoveSeries)
+	}
+
+	// The form shows the count of the whole series, of which this object may be the rest.
+	count := c.is.Count
+	if count > 0 && c.was.Count > 0 {
+		count += plan.Old.Rule.Count - c.was.Count
+		if count < 1 {
+			return invalidChange(endsBeforeStart)
+		}
+	}
+
+	next := plan.Series
+	chosen, err := recurrence.Parse(c.is.ruleText(next.Start))
+	isEquivalent := err == nil && plan.CanFollow && plan.HasRule && patternOf(chosen, next.Start) == patternOf(next.Rule, next.Start)
+	switch {
+	case c.is.Repeats == "":
+	case !c.was.samePattern(&c.is) && !isEquivalent:
+		if err := c.replaceRule(&next, count); err != nil {
+			return err
+		}
+		plan.ReplaceRule(next)
+	case !c.was.sameEnd(&c.is):
+		editing.SetEnd(&plan.Series, c.is.Until, count)
+	}
+
+	plan.Apply()
+	if c.is.Repeats == "" {
+		editing.StopRepeating(c.Component, c.home)
+	}
+	return nil
+}
+
+func (c *change) move() editing.Move {
+	return editing.Move{Date: c.date, IsOtherPart: c.isOtherPart, Was: c.was.eventTime(), Is: c.is.eventTime()}
 }

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
@@ -23,6 +24,8 @@ type eventPage struct {
 	details
 	Calendar     Calendar
 	Calendars    []Calendar // that can take a new event
+	MoveTargets  []Calendar // that can take the stored event
+	MoveTo       string     // the ID of the selected one
 	ID           string     // of a new event, so that submitting the form twice creates one event
 	Name         string     // of the object; "" for a new event
 	Tag          string     // the version that the form shows
@@ -139,7 +142,10 @@ func (p *eventPage) OffersOthersCalendars() bool {
 }
 
 // Told returns how many guests are notified if the event is deleted.
-func (p *eventPage) Told() int { return len(p.Guests) }
+func (p *eventPage) Told() int { return len(some(p.Guests, false)) }
+
+// BookedRooms returns how many rooms are released if the event is deleted.
+func (p *eventPage) BookedRooms() int { return len(some(p.Guests, true)) }
 
 // some returns either the rooms in list or the other entries.
 func some(list []Somebody, rooms bool) (out []Somebody) {
@@ -182,8 +188,8 @@ func (s *Pages) open(v *visit) (*eventPage, error) {
 	e := series(p.object.Component)
 	p.Series = repeating(e)
 	if date, err := time.Parse("20060102T150405Z", v.Form.Get("date")); err == nil {
-		if p.event = on(p.object.Component, v.zone(), date); p.event == nil && p.Series {
-			p.event = newOverride(p.object.Component, v.zone(), date)
+		if p.event = p.object.Override(date, v.zone()); p.event == nil && p.Series {
+			p.event = editing.NewOverride(p.object.Component, v.zone(), date)
 		}
 		if p.at = date; p.event != nil {
 			p.Date = v.Form.Get("date")
@@ -193,7 +199,7 @@ func (s *Pages) open(v *visit) (*eventPage, error) {
 		if p.event = e; p.Series {
 			if s, ok := p.object.Stamp(e.Get("DTSTART"), v.zone()); ok {
 				p.at, p.Date = s.Time, ical.UTC(s.Time)
-				p.event = cmp.Or(on(p.object.Component, v.zone(), s.Time), e)
+				p.event = cmp.Or(p.object.Override(s.Time, v.zone()), e)
 			}
 		} else if e == nil { // the user is invited to only some occurrences
 			p.event = p.object.Events()[0]
@@ -359,6 +365,12 @@ func (s *Pages) event(v *visit) error {
 }
 
 func (s *Pages) form(v *visit, code int, p *eventPage) error {
+	targets, err := s.moveTargets(v, p)
+	if err != nil {
+		return err
+	}
+	p.MoveTargets, p.MoveTo = targets, cmp.Or(v.Form.Get("into"), p.Calendar.ID)
+
 	if p.May {
 		p.summarizeRecurrence()
 		s.look(v, p)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/mailstore/access"
 )
 
@@ -144,7 +145,7 @@ func (p *eventPage) hasOvernightTimes() bool {
 func editedTime(day, clock, stored time.Time) time.Time {
 	shown, seconds := stored.In(day.Location()), 0
 	if !stored.IsZero() && shown.Hour() == clock.Hour() && shown.Minute() == clock.Minute() {
-		if wallDay(shown).Equal(wallDay(day)) {
+		if editing.WallDay(shown).Equal(editing.WallDay(day)) {
 			return shown
 		}
 		seconds = shown.Second()

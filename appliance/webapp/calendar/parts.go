@@ -7,47 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 )
-
-// A series that was changed with "This and following events" consists of several parts, each a separate object. A part links to
-// the next one and to the first (RFC 9253 section 5), so that "All events" can reach every part.
-const (
-	nextPart  = "NEXT"
-	firstPart = "FIRST"
-)
-
-// relation returns the UID that e links to with the given RELTYPE, or "".
-func relation(e *ical.Component, kind string) string {
-	for _, p := range e.All("RELATED-TO") {
-		if strings.EqualFold(p.Param("RELTYPE"), kind) {
-			return p.Value
-		}
-	}
-	return ""
-}
-
-func relate(e *ical.Component, kind, uid string) {
-	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
-		return p.Name == "RELATED-TO" && strings.EqualFold(p.Param("RELTYPE"), kind)
-	})
-	e.Add(&ical.Property{Name: "RELATED-TO", Params: []ical.Param{{Name: "RELTYPE", Values: []string{kind}}}, Value: uid})
-}
-
-// startNewPart gives rest, the remainder of the series head, its own UID and links the two.
-func startNewPart(head, rest *ical.Component, uid string) {
-	before := series(head)
-	relate(series(rest), firstPart, cmp.Or(relation(before, firstPart), before.Value("UID")))
-	relate(before, nextPart, uid)
-	for _, e := range rest.Events() {
-		e.Set("UID", uid)
-		e.Del("SEQUENCE", "X-MICROSOFT-CDO-APPT-SEQUENCE", "X-MICROSOFT-CDO-OWNERAPPTID")
-	}
-}
 
 const partsQuery = listQuery +
 	`<c:filter><c:comp-filter name="VCALENDAR"><c:comp-filter name="VEVENT"><c:prop-filter name="%s"><c:text-match>%s</c:text-match>` +
@@ -63,10 +29,10 @@ type seriesPart struct {
 // otherParts returns the other parts of the page's series that are within the scope, in order.
 func (s *Pages) otherParts(v *visit, p *eventPage, which scope) (out []seriesPart, err error) {
 	e := series(p.object.Component)
-	if !p.Series || which == one || relation(e, firstPart)+relation(e, nextPart) == "" {
+	if !p.Series || which == one || editing.Related(e, editing.FirstPart)+editing.Related(e, editing.NextPart) == "" {
 		return nil, nil
 	}
-	first := cmp.Or(relation(e, firstPart), e.Value("UID"))
+	first := cmp.Or(editing.Related(e, editing.FirstPart), e.Value("UID"))
 	var text bytes.Buffer
 	if err := xml.EscapeText(&text, []byte(first)); err != nil {
 		return nil, err
@@ -78,7 +44,7 @@ func (s *Pages) otherParts(v *visit, p *eventPage, which scope) (out []seriesPar
 		}
 		for _, o := range found {
 			x := seriesPart{series: series(o.Component)}
-			if x.series == nil || o.Name == p.Name || x.series.Value("UID") != first && relation(x.series, firstPart) != first {
+			if x.series == nil || o.Name == p.Name || x.series.Value("UID") != first && editing.Related(x.series, editing.FirstPart) != first {
 				continue
 			}
 			if x.object, err = s.program(v).get(v.Context(), p.Calendar.ID, o.Name); err != nil {
@@ -109,7 +75,7 @@ func (p *eventPage) lastDay() (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	s, _ := recurrenceOf(o, series(o), p.home)
+	s, _ := editing.RecurrenceOf(o, series(o), p.home)
 	last, ok := s.Last()
 	if !ok {
 		return time.Time{}, invalidChange(i18n.Text("Enter the date on which the recurrence ends."))
@@ -117,11 +83,12 @@ func (p *eventPage) lastDay() (time.Time, error) {
 	return time.Date(last.Year(), last.Month(), last.Day(), 0, 0, 0, 0, p.home), nil
 }
 
-// writeParts applies the user's change to the other parts of the series. What is specific to a part stays, such as another time.
+// writeParts applies the user's change to the other parts of the series. A part that has its own day or recurrence keeps it, and d
+// then names that part.
 func (s *Pages) writeParts(v *visit, p *eventPage, d *done, others []seriesPart, was, is details) error {
 	isEndChanged := !was.sameEnd(&is)
 	for _, x := range others {
-		c := &change{Component: x.Component, home: v.zone(), owner: p.Calendar.Owner, was: was, is: is}
+		c := &change{Component: x.Component, home: v.zone(), owner: p.Calendar.Owner, was: was, is: is, date: p.at, isOtherPart: true}
 		begins := x.begins.In(v.zone())
 		if is.Repeats == "" || isEndChanged && !is.Until.IsZero() && !begins.Before(midnight(is.Until, 1)) {
 			if err := d.put(v.Context(), p.Calendar.ID, x.Name, nil, x.etag); err != nil {
@@ -129,18 +96,21 @@ func (s *Pages) writeParts(v *visit, p *eventPage, d *done, others []seriesPart,
 			}
 			continue
 		}
-		isDayChanged := !midnight(was.Start, 0).Equal(midnight(is.Start, 0))
-		if clock := "15:04"; begins.Format(clock) != was.Start.Format(clock) || x.Length(x.series, v.zone()) != was.length() ||
-			isDayChanged && !fallsOn(x, was.Start.Weekday(), v.zone()) {
-			c.is.Interval, c.is.AllDay, c.is.Zone = was.Interval, was.AllDay, nil
-		}
+
 		c.was.repetition(x.Component, v.zone())
-		if c.was.Repeats != was.Repeats || was.samePattern(&is) {
+		keepsPattern := c.was.Repeats != was.Repeats && !was.samePattern(&is)
+		if keepsPattern || was.samePattern(&is) {
 			c.is.Repeats, c.is.Pattern = c.was.Repeats, ""
+		}
+		keepsDay := c.move().HasNewDay() && !fallsOn(x, p.at.In(v.zone()).Weekday(), v.zone())
+		if keepsDay { // only the time of day differs then
+			days := editing.WallDay(is.Start).Sub(editing.WallDay(was.Start)) / oneDay
+			c.was.Start, c.was.End = was.Start.AddDate(0, 0, int(days)), was.End.AddDate(0, 0, int(days))
 		}
 		if !isEndChanged || !begins.After(was.Start) || continuesAfter(others, x.begins, is.Until) {
 			c.is.Until, c.is.Count = c.was.Until, c.was.Count
 		}
+
 		err := c.applyToSeries()
 		if err == nil {
 			err = d.put(v.Context(), p.Calendar.ID, x.Name, x.Component, x.etag)
@@ -148,8 +118,22 @@ func (s *Pages) writeParts(v *visit, p *eventPage, d *done, others []seriesPart,
 		if err != nil {
 			return errors.Join(err, d.back(v.Context()))
 		}
+		if keepsDay || keepsPattern {
+			d.Text = i18n.Text("Saved for a part of the series.")
+			d.Notes = append(d.Notes, x.describeUnreached(v))
+		}
 	}
 	return nil
+}
+
+// describeUnreached names the dates of a part that has kept its own day or recurrence.
+func (x seriesPart) describeUnreached(v *visit) string {
+	s, _ := editing.RecurrenceOf(x.Component, x.series, v.zone())
+	first := fullDate(v, freebusy.At(s.Start, s.Zone))
+	if last, hasEnd := s.Last(); hasEnd {
+		return v.Lang.T("The events from %s to %s keep their own day or recurrence.", first, fullDate(v, freebusy.At(last, s.Zone)))
+	}
+	return v.Lang.T("The events from %s on keep their own day or recurrence.", first)
 }
 
 // fallsOn reports whether a part takes place on a weekday during its first week.

@@ -12,7 +12,7 @@ import (
 // for both parts.
 func TestAllDatesAreThoseOfEachPartOfASeries(t *testing.T) {
 	weeks := []string{Path, Path + "?day=2027-01-19", Path + "?day=2027-01-26", Path + "?day=2027-02-02"}
-	const ten, noon = "10:00 – 11:00 A", "12:00 – 13:00 A"
+	const eight, ten, noon = "08:00 – 09:00 A", "10:00 – 11:00 A", "12:00 – 13:00 A"
 	titled := func(b string, scope string) url.Values { return url.Values{"title": {b}, "scope": {scope}} }
 	const tenB, noonB = "10:00 – 11:00 B", "12:00 – 13:00 B"
 	for name, x := range map[string]struct {
@@ -25,8 +25,8 @@ func TestAllDatesAreThoseOfEachPartOfASeries(t *testing.T) {
 		"from the second one on": {1, titled("B", "later"), [4]string{ten, tenB, noonB, noonB}},
 		"from the fourth one on": {3, titled("B", "later"), [4]string{ten, ten, noon, noonB}},
 		"one date stays one":     {2, titled("B", "one"), [4]string{ten, ten, noonB, noon}},
-		"another time leaves the part that has its own": {0, url.Values{"from": {"08:00"}, "to": {"09:00"}, "scope": {"all"}},
-			[4]string{"08:00 – 09:00 A", "08:00 – 09:00 A", noon, noon}},
+		"another time reaches the part that has its own": {0, url.Values{"from": {"08:00"}, "to": {"09:00"}, "scope": {"all"}},
+			[4]string{eight, eight, eight, eight}},
 		"all are deleted":                {3, url.Values{"do": {"delete"}, "scope": {"all"}}, [4]string{}},
 		"deleted from the second one on": {1, url.Values{"do": {"delete"}, "scope": {"later"}}, [4]string{ten}},
 		"it ends in the second part":     {0, url.Values{"ends": {"2027-01-26"}, "scope": {"all"}}, [4]string{ten, ten, noon}},
@@ -58,6 +58,36 @@ func TestAllDatesAreThoseOfEachPartOfASeries(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTimeEnteredOnAMovedDateIsThatOfTheFollowing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOffice(t)
+		o.write("A", url.Values{"repeats": {"week"}, "ends": {"2027-01-26"}})
+		second := Path + "?day=2027-01-19"
+		o.change(second, "10:00 – 11:00 A", url.Values{"from": {"16:00"}, "to": {"17:00"}, "scope": {"one"}})
+		o.change(second, "16:00 – 17:00 A", url.Values{"from": {"17:00"}, "to": {"18:00"}, "scope": {"later"}})
+
+		o.wants(Path, "10:00 – 11:00 A")
+		o.wants(second, "17:00 – 18:00 A")
+		o.wants(Path+"?day=2027-01-26", "17:00 – 18:00 A")
+	})
+}
+
+func TestPageNamesThePartThatAnEditDidNotReach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOffice(t)
+		o.write("A", url.Values{"repeats": {"week"}, "ends": {"2027-02-06"}})
+		o.change(Path+"?day=2027-01-26", "10:00 – 11:00 A", url.Values{"day": {"2027-01-28"}, "scope": {"later"}})
+		to := o.change(Path, "10:00 – 11:00 A", url.Values{"day": {"2027-01-13"}, "from": {"12:00"}, "to": {"13:00"}, "scope": {"all"}})
+
+		const want = "Saved for a part of the series. The events from Thu 28 Jan 2027 to Thu 4 Feb 2027 keep their own day or recurrence."
+		if _, notice, _ := strings.Cut(o.get(to), `action="/calendar/undo"`); !strings.Contains(notice, want) {
+			t.Errorf("the page says %.500s", notice)
+		}
+		o.wants(Path+"?view=day&day=2027-01-20", "12:00 – 13:00 A")
+		o.wants(Path+"?view=day&day=2027-01-28", "12:00 – 13:00 A")
+	})
 }
 
 // Who is added to all dates is invited to those after the change too.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 )
@@ -39,7 +40,7 @@ func (o *office) objectsOf(uid string) (found []*ical.Component) {
 		}
 		if e := object.Events()[0]; e.Value("UID") == uid {
 			found = slices.Insert(found, 0, object)
-		} else if relation(e, firstPart) == uid {
+		} else if editing.Related(e, editing.FirstPart) == uid {
 			found = append(found, object)
 		}
 		return true
@@ -336,12 +337,13 @@ func TestEditsOfOtherClientsEvents(t *testing.T) {
 			"-X-ALT-DESC;FMTTYPE=text/html:<p>Old</p> +DESCRIPTION:New"},
 		{"a title for all, from an override", weekly + moved, "20270511T080000Z", "scope=all&title=C",
 			"-SUMMARY:A -SUMMARY:B +SUMMARY:C +SUMMARY:C"},
-		{"an hour later for all, from an override", weekly + moved, "20270511T080000Z", "scope=all&from=15:00&to=16:00",
+		{"a time for all, from an override", weekly + moved, "20270511T080000Z", "scope=all&from=15:00&to=16:00",
 			"-DTSTART;TZID=Europe/Prague:20270504T100000 -RECURRENCE-ID:20270511T080000Z -DTSTART;TZID=Europe/Prague:20270512T140000 " +
-				"+DTSTART;TZID=Europe/Prague:20270504T110000 +RECURRENCE-ID;TZID=Europe/Prague:20270511T110000 " +
+				"+DTSTART;TZID=Europe/Prague:20270504T150000 +RECURRENCE-ID;TZID=Europe/Prague:20270511T150000 " +
 				"+DTSTART;TZID=Europe/Prague:20270512T150000"},
-		{"a new length leaves exceptions alone", weekly + "\nEXDATE:20270518T080000Z" + moved, "", "scope=all&to=12:00",
-			"-DURATION:PT1H +DURATION:PT2H"},
+		{"a new end gives a moved date the hours of the form", weekly + "\nEXDATE:20270518T080000Z" + moved, "", "scope=all&to=12:00",
+			"-DURATION:PT1H -DTSTART;TZID=Europe/Prague:20270512T140000 -DURATION:PT1H " +
+				"+DURATION:PT2H +DTSTART;TZID=Europe/Prague:20270512T100000 +DURATION:PT2H"},
 		{"an added period moves", weekly + "\nRDATE;VALUE=PERIOD:20270507T080000Z/20270507T100000Z", "", "scope=all&from=11:00&to=12:00",
 			"-DTSTART;TZID=Europe/Prague:20270504T100000 -RDATE;VALUE=PERIOD:20270507T080000Z/20270507T100000Z " +
 				"+DTSTART;TZID=Europe/Prague:20270504T110000 +RDATE;TZID=Europe/Prague;VALUE=PERIOD:20270507T110000/PT2H"},

@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/portal"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/calendars"
@@ -168,7 +169,7 @@ func proposedDetails(proposal schedule.ProposedTime, zone *time.Location) *detai
 func (p *eventPage) occurrenceData() []byte {
 	event := p.event
 	if p.Series && event.Get("RECURRENCE-ID") == nil {
-		event = newOverride(p.object.Component, p.home, p.at)
+		event = editing.NewOverride(p.object.Component, p.home, p.at)
 	}
 	return ical.New("", event).Bytes()
 }

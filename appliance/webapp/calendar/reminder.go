@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 )
 
@@ -18,13 +19,13 @@ const oneDay = 24 * time.Hour
 
 // reminder is an alarm as the form shows it.
 type reminder struct {
-	// Key is the TRIGGER (RFC 5545 section 3.8.6.3) of a notification relative to the start, as formatDuration writes it.
-	// Any other alarm has an opaque key.
+	// Key is the TRIGGER (RFC 5545 section 3.8.6.3) of a notification relative to an event's start or a task's due date, as
+	// formatDuration writes it. Any other alarm has an opaque key.
 	Key  string
 	Text string
 }
 
-// The reminders that the form offers, as offsets from the start.
+// The reminders that the form offers, as offsets from the start or the due date.
 var (
 	reminderOffsets = []time.Duration{0, -5 * time.Minute, -10 * time.Minute, -15 * time.Minute, -30 * time.Minute, -time.Hour,
 		-2 * time.Hour, -oneDay, -2 * oneDay, -7 * oneDay}
@@ -51,54 +52,73 @@ func parseDuration(text string) (d time.Duration, ok bool) {
 	return d, true
 }
 
-// formatDuration writes a duration in the largest unit that divides it. Days follow daylight saving time, so they are optional.
-func formatDuration(d time.Duration, allowDays bool) string {
-	sign := ""
-	if d < 0 {
-		sign, d = "-", -d
-	}
-	switch {
-	case d == 0:
-		return "PT0S"
-	case allowDays && d%oneDay == 0:
-		return fmt.Sprintf("%sP%dD", sign, d/oneDay)
-	case d%time.Hour == 0:
-		return fmt.Sprintf("%sPT%dH", sign, d/time.Hour)
-	case d%time.Minute == 0:
-		return fmt.Sprintf("%sPT%dM", sign, d/time.Minute)
-	}
-	return fmt.Sprintf("%sPT%dS", sign, d/time.Second)
-}
-
 func alarmAction(alarm *ical.Component) string {
 	return strings.ToUpper(strings.TrimSpace(alarm.Value("ACTION")))
-}
-
-// alarmsOf returns the alarms of e, except the placeholder with which Apple Calendar records that there is none.
-func alarmsOf(e *ical.Component) []*ical.Component {
-	return slices.DeleteFunc(slices.Clone(e.Sub), func(x *ical.Component) bool { return x.Name != "VALARM" || alarmAction(x) == "NONE" })
 }
 
 func isRelativeToEnd(alarm *ical.Component) bool {
 	return strings.EqualFold(alarm.Get("TRIGGER").Param("RELATED"), "END")
 }
 
-func reminderKey(alarm *ical.Component) string {
+func isTask(e *ical.Component) bool { return e != nil && e.Name == "VTODO" }
+
+func reminderKey(e, alarm *ical.Component) string {
 	offset, isRelative := parseDuration(alarm.Value("TRIGGER"))
 	action := alarmAction(alarm)
-	if isRelative && !isRelativeToEnd(alarm) && (action == "DISPLAY" || action == "AUDIO") {
-		return formatDuration(offset, true)
+	if isRelative && isRelativeToEnd(alarm) == isTask(e) && (action == "DISPLAY" || action == "AUDIO") {
+		return editing.FormatDuration(offset, true)
 	}
 	sum := sha256.Sum256(fmt.Append(nil, action, " ", alarm.Value("TRIGGER"), isRelativeToEnd(alarm)))
 	return fmt.Sprintf("other-%x", sum[:6])
 }
 
-// offsetText describes a time relative to the start of an event.
-func offsetText(lang *i18n.Language, offset time.Duration, isAllDay bool) string {
+// reminderList is the part of a form that edits the reminders of an event or task.
+type reminderList struct {
+	Keys      []string // see reminder.Key
+	IsFocused bool     // the user has just added or removed a reminder without JavaScript
+
+	lang     *i18n.Language
+	isTask   bool
+	isAllDay bool
+	stored   map[string]reminder // by key
+}
+
+// newReminderList returns the stored reminders of e, which is a component of object or nil.
+func newReminderList(lang *i18n.Language, object, e *ical.Component, home *time.Location, isAllDay bool) *reminderList {
+	r := &reminderList{lang: lang, isTask: isTask(e), isAllDay: isAllDay, stored: map[string]reminder{}}
+	if e == nil {
+		return r
+	}
+
+	r.Keys = reminderKeys(e)
+	for _, alarm := range editing.Alarms(e) {
+		key := reminderKey(e, alarm)
+		r.stored[key] = reminder{key, r.alarmText(object, e, alarm, home)}
+	}
+	return r
+}
+
+// ReminderList returns the reminders of the event form.
+func (p *eventPage) ReminderList() *reminderList {
+	r := newReminderList(p.lang, p.object.Component, p.event, p.home, p.AllDay)
+	r.Keys, r.IsFocused = p.Reminders, p.AtReminders
+	return r
+}
+
+// offsetText describes a time relative to the start of an event or the due date of a task.
+func (r *reminderList) offsetText(offset time.Duration) string {
+	lang, isAllDay := r.lang, r.isAllDay
+	isSameDay := isAllDay && offset > 0 && offset < oneDay
 	switch clock := lang.Time(time.Time{}.Add(offset)); {
+	case r.isTask && offset == 0:
+		return lang.T("When due")
+	case r.isTask && isSameDay:
+		return lang.T("On the due date at %s", clock)
+	case r.isTask && offset > 0:
+		return lang.Count(int(offset/time.Minute), "%d minute after it is due|%d minutes after it is due")
 	case offset == 0:
 		return lang.T("At start of event")
-	case isAllDay && offset > 0 && offset < oneDay:
+	case isSameDay:
 		return lang.T("On the day of the event at %s", clock)
 	case isAllDay && offset < -2*time.Hour && offset > -oneDay:
 		return lang.T("The day before at %s", clock)
@@ -114,26 +134,31 @@ func offsetText(lang *i18n.Language, offset time.Duration, isAllDay bool) string
 	return lang.Count(int(-offset/time.Minute), "%d minute before|%d minutes before")
 }
 
-// alarmText describes an alarm of the page's event.
-func (p *eventPage) alarmText(alarm *ical.Component) (text string) {
+// alarmText describes an alarm of e.
+func (r *reminderList) alarmText(object, e, alarm *ical.Component, home *time.Location) (text string) {
 	offset, isRelative := parseDuration(alarm.Value("TRIGGER"))
-	at, isAbsolute := p.object.Stamp(alarm.Get("TRIGGER"), p.home)
+	at, isAbsolute := object.Stamp(alarm.Get("TRIGGER"), home)
 	switch {
 	case alarm.Get("PROXIMITY") != nil || alarm.Get("X-APPLE-PROXIMITY") != nil:
-		text = p.lang.T("When arriving at or leaving a location")
+		text = r.lang.T("When arriving at or leaving a location")
 	case isAbsolute:
-		text = p.lang.Date(at.In(p.home), "Mon 2 Jan 2006") + ", " + p.lang.Time(at.In(p.home))
+		text = r.lang.Date(at.In(home), "Mon 2 Jan 2006") + ", " + r.lang.Time(at.In(home))
 	case !isRelative:
-		text = p.lang.T("Custom (unchanged)")
-	case !isRelativeToEnd(alarm):
-		text = offsetText(p.lang, offset, p.AllDay)
+		text = r.lang.T("Custom (unchanged)")
+	case r.isTask && !isRelativeToEnd(alarm) && e.Get("DTSTART") != nil && e.Value("DTSTART") != e.Value("DUE"):
+		text = r.lang.Count(int(-offset/time.Minute), "%d minute before the start|%d minutes before the start")
+		if offset > 0 {
+			text = r.lang.Count(int(offset/time.Minute), "%d minute after the start|%d minutes after the start")
+		}
+	case r.isTask || !isRelativeToEnd(alarm):
+		text = r.offsetText(offset)
 	case offset > 0:
-		text = p.lang.Count(int(offset/time.Minute), "%d minute after the end|%d minutes after the end")
+		text = r.lang.Count(int(offset/time.Minute), "%d minute after the end|%d minutes after the end")
 	default:
-		text = p.lang.Count(int(-offset/time.Minute), "%d minute before the end|%d minutes before the end")
+		text = r.lang.Count(int(-offset/time.Minute), "%d minute before the end|%d minutes before the end")
 	}
 	if alarmAction(alarm) == "EMAIL" {
-		return p.lang.T("%s (email)", text)
+		return r.lang.T("%s (email)", text)
 	}
 	return text
 }
@@ -141,40 +166,33 @@ func (p *eventPage) alarmText(alarm *ical.Component) (text string) {
 // reminderKeys returns the keys of the alarms of e, each once.
 func reminderKeys(e *ical.Component) (keys []string) {
 	seen := map[string]bool{}
-	for _, alarm := range alarmsOf(e) {
-		if key := reminderKey(alarm); !seen[key] {
+	for _, alarm := range editing.Alarms(e) {
+		if key := reminderKey(e, alarm); !seen[key] {
 			keys, seen[key] = append(keys, key), true
 		}
 	}
 	return keys
 }
 
-// storedReminders returns the reminders that the page's event has, by key.
-func (p *eventPage) storedReminders() map[string]reminder {
-	stored := map[string]reminder{}
-	if p.event != nil {
-		for _, alarm := range alarmsOf(p.event) {
-			key := reminderKey(alarm)
-			stored[key] = reminder{key, p.alarmText(alarm)}
-		}
-	}
-	return stored
-}
-
-// OfferedReminders returns the options of a new row.
-func (p *eventPage) OfferedReminders() (offered []reminder) {
+// offered returns the options of a new row.
+func (r *reminderList) offered() (offered []reminder) {
 	offsets := reminderOffsets
-	if p.AllDay {
+	if r.isAllDay {
 		offsets = slices.Concat(allDayReminderOffsets, offsets)
 	}
 	for _, offset := range offsets {
-		offered = append(offered, reminder{formatDuration(offset, true), offsetText(p.lang, offset, p.AllDay)})
+		offered = append(offered, reminder{editing.FormatDuration(offset, true), r.offsetText(offset)})
 	}
 	return offered
 }
 
-// SuggestedReminders returns suggestedReminders for the page's script.
-func (p *eventPage) SuggestedReminders() string { return strings.Join(suggestedReminders, " ") }
+// Suggested returns the keys in the order in which "Add reminder" proposes them, separated by spaces.
+func (r *reminderList) Suggested() string {
+	if r.isTask && r.isAllDay { // ten minutes before such a task is in the night
+		return "PT9H -PT15H " + strings.Join(suggestedReminders, " ")
+	}
+	return strings.Join(suggestedReminders, " ")
+}
 
 // reminderRow is one reminder with the options that can replace it.
 type reminderRow struct {
@@ -183,12 +201,12 @@ type reminderRow struct {
 	Options []reminder
 }
 
-// ReminderRows returns the reminders of the form.
-func (p *eventPage) ReminderRows() (rows []reminderRow) {
-	stored, offered := p.storedReminders(), p.OfferedReminders()
-	for i, key := range p.Reminders {
+// Rows returns the reminders of the form.
+func (r *reminderList) Rows() (rows []reminderRow) {
+	offered := r.offered()
+	for i, key := range r.Keys {
 		offset, _ := parseDuration(key)
-		row := reminderRow{cmp.Or(stored[key], reminder{key, offsetText(p.lang, offset, p.AllDay)}), i, offered}
+		row := reminderRow{cmp.Or(r.stored[key], reminder{key, r.offsetText(offset)}), i, offered}
 		if !slices.ContainsFunc(offered, func(r reminder) bool { return r.Key == key }) {
 			row.Options = append([]reminder{row.reminder}, offered...)
 		}
@@ -197,35 +215,38 @@ func (p *eventPage) ReminderRows() (rows []reminderRow) {
 	return rows
 }
 
-// BlankReminder returns the row that the page's script copies.
-func (p *eventPage) BlankReminder() reminderRow { return reminderRow{Options: p.OfferedReminders()} }
+// Blank returns the row that the page's script copies.
+func (r *reminderList) Blank() reminderRow { return reminderRow{Options: r.offered()} }
 
 // ReminderTexts describes the reminders of the event.
 func (p *eventPage) ReminderTexts() (texts []string) {
-	for _, row := range p.ReminderRows() {
+	for _, row := range p.ReminderList().Rows() {
 		texts = append(texts, row.Text)
 	}
 	return texts
 }
 
-// submittedReminders returns the keys of the reminders in the submitted form, after its "Add reminder" or "Remove" button.
-func (p *eventPage) submittedReminders(v *visit) (keys []string) {
+func (p *eventPage) submittedReminders(v *visit) []string { return p.ReminderList().submitted(v) }
+
+// submitted returns the keys of the reminders in the submitted form, after its "Add reminder" or "Remove" button.
+func (r *reminderList) submitted(v *visit) (keys []string) {
 	if !v.Form.Has("reminder-list") { // the popover's buttons send no reminders
-		return p.Reminders
+		return r.Keys
 	}
 	action, row, _ := strings.Cut(v.Form.Get("do"), " ")
-	stored, seen := p.storedReminders(), map[string]bool{}
+	seen := map[string]bool{}
 	for i, key := range v.Form["reminder"] {
 		offset, ok := parseDuration(key)
-		isOffered := ok && key == formatDuration(offset, true) &&
+		isOffered := ok && key == editing.FormatDuration(offset, true) &&
 			(slices.Contains(reminderOffsets, offset) || slices.Contains(allDayReminderOffsets, offset))
 		isRemoved := action == "remove-reminder" && row == strconv.Itoa(i)
-		if (isOffered || stored[key].Key != "") && !isRemoved && !seen[key] {
+		if (isOffered || r.stored[key].Key != "") && !isRemoved && !seen[key] {
 			keys, seen[key] = append(keys, key), true
 		}
 	}
-	if i := slices.IndexFunc(suggestedReminders, func(key string) bool { return !seen[key] }); action == "add-reminder" && i >= 0 {
-		keys = append(keys, suggestedReminders[i])
+	suggested := strings.Fields(r.Suggested())
+	if i := slices.IndexFunc(suggested, func(key string) bool { return !seen[key] }); action == "add-reminder" && i >= 0 {
+		keys = append(keys, suggested[i])
 	}
 	return keys
 }
@@ -236,7 +257,7 @@ func updateReminders(e *ical.Component, was, is []string) {
 		return
 	}
 	e.Sub = slices.DeleteFunc(e.Sub, func(x *ical.Component) bool {
-		key := reminderKey(x)
+		key := reminderKey(e, x)
 		return x.Name == "VALARM" && slices.Contains(was, key) && !slices.Contains(is, key)
 	})
 	present := reminderKeys(e)
@@ -245,6 +266,9 @@ func updateReminders(e *ical.Component, was, is []string) {
 			alarm := &ical.Component{Name: "VALARM"}
 			alarm.Set("ACTION", "DISPLAY")
 			alarm.Set("TRIGGER", key)
+			if isTask(e) {
+				alarm.Get("TRIGGER").SetParam("RELATED", "END")
+			}
 			alarm.SetText("DESCRIPTION", e.Get("SUMMARY").Text())
 			e.Sub = append(e.Sub, alarm)
 		}

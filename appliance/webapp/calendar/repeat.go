@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/recurrence"
 )
@@ -71,63 +72,6 @@ func presetOf(rule recurrence.Rule, start time.Time) string {
 	return custom
 }
 
-// recurrenceOf returns the start and the rule of the event or task e of the object o. hasRule is false unless e has exactly one
-// rule, and that one is valid.
-func recurrenceOf(o, e *ical.Component, home *time.Location) (s recurrence.Series, hasRule bool) {
-	p := e.Get("DTSTART")
-	if p == nil {
-		p = e.Get("DUE")
-	}
-	k, start, ok := clockOf(o, p, home)
-	if !ok {
-		return recurrence.Series{Zone: home}, false
-	}
-	s = startingAt(k, start.Wall)
-	rule, err := recurrence.Parse(e.Value("RRULE"))
-	if err != nil || len(e.All("RRULE")) != 1 || e.Get("EXRULE") != nil {
-		return s, false
-	}
-	s.Rule = rule
-	return s, true
-}
-
-// startingAt returns a series without a rule that starts at a wall-clock time of k.
-func startingAt(k ical.Clock, wall time.Time) recurrence.Series {
-	written := k.Write(wall)
-	isFloating := !k.Date && written[len(written)-1] != 'Z' && (&ical.Property{Params: k.Params}).Param("TZID") == ""
-	return recurrence.Series{Start: wall, Zone: k.Zone, AllDay: k.Date, Floating: isFloating}
-}
-
-// untilDay returns the last day that the UNTIL of s includes, by the series' own clock, as midnight in home. It is zero without UNTIL.
-func untilDay(s recurrence.Series, home *time.Location) time.Time {
-	until, ok := (&ical.Component{}).Stamp(&ical.Property{Value: s.Rule.Until}, s.Zone)
-	if !ok {
-		return time.Time{}
-	}
-	wall := freebusy.Wall(until.Time, s.Zone)
-	if s.AllDay || until.Date {
-		wall = until.Wall
-	} else if timeOfDay(wall) < timeOfDay(s.Start) { // that day's occurrence would be too late
-		wall = wall.AddDate(0, 0, -1)
-	}
-	return time.Date(wall.Year(), wall.Month(), wall.Day(), 0, 0, 0, 0, home)
-}
-
-// wallDay returns midnight of the date that t shows, as a wall-clock time.
-func wallDay(t time.Time) time.Time {
-	return time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC)
-}
-
-func timeOfDay(wall time.Time) time.Duration { return wall.Sub(wallDay(wall)) }
-
-// setEnd makes s end after count occurrences, or else with the day until, or else never.
-func setEnd(s *recurrence.Series, until time.Time, count int) {
-	s.Rule.Count, s.Rule.Until = count, ""
-	if count == 0 && !until.IsZero() {
-		s.Rule.Until = s.Until(wallDay(until).Add(oneDay - time.Second))
-	}
-}
-
 // firstMatch returns the first wall-clock time from start on that fits the days of rule. A series must start with one of its
 // occurrences (RFC 5545 section 3.8.5.3). ok is false if no date fits, as with 30 February.
 func firstMatch(rule recurrence.Rule, start time.Time) (first time.Time, ok bool) {
@@ -143,9 +87,9 @@ func firstMatch(rule recurrence.Rule, start time.Time) (first time.Time, ok bool
 
 // repetition sets the recurrence fields of d from the series in the object o.
 func (d *details) repetition(o *ical.Component, home *time.Location) {
-	s, hasRule := recurrenceOf(o, series(o), home)
+	s, hasRule := editing.RecurrenceOf(o, series(o), home)
 	d.Repeats, d.Until, d.Count = custom, time.Time{}, 0
 	if hasRule {
-		d.Repeats, d.Until, d.Count = presetOf(s.Rule, s.Start), untilDay(s, home), s.Rule.Count
+		d.Repeats, d.Until, d.Count = presetOf(s.Rule, s.Start), editing.UntilDay(s, home), s.Rule.Count
 	}
 }

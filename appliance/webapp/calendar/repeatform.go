@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/recurrence"
 )
@@ -198,7 +199,7 @@ func (p *eventPage) showStoredRecurrence() {
 		f.Count = strconv.Itoa(p.Count)
 	}
 	if p.Repeats == custom {
-		s, hasRule := recurrenceOf(p.object.Component, series(p.object.Component), p.home)
+		s, hasRule := editing.RecurrenceOf(p.object.Component, series(p.object.Component), p.home)
 		if !hasRule {
 			f.Kept, f.IsEndFixed = p.RecurrenceSummary(), true
 		} else if _, ok := patternFieldsOf(s.Rule, s.Start); ok {
@@ -289,7 +290,7 @@ func (p *eventPage) preview() (*ical.Component, error) {
 		return c.Component, c.applyToEvent(cmp.Or(series(c.Component), c.Events()[0]))
 	}
 	if p.Scope == later {
-		c.Component = cmp.Or(c.split(p.at), c.Component)
+		c.Component = cmp.Or(editing.Split(c.Component, p.home, p.at), c.Component)
 	}
 	if p.Scope != all && p.Scope != later {
 		return c.Component, nil
@@ -319,7 +320,7 @@ func (p *eventPage) dates() []freebusy.Interval {
 // summarizeRecurrence describes the series that a save would produce. Editor fields that the user has not set follow that series.
 func (p *eventPage) summarizeRecurrence() {
 	f := &p.Recurrence
-	s, hasRule := recurrence.Series{Start: wallDay(cmp.Or(p.Start, p.was.Start))}, false
+	s, hasRule := recurrence.Series{Start: editing.WallDay(cmp.Or(p.Start, p.was.Start))}, false
 	var o *ical.Component
 	if f.Summary = p.problem; p.problem == "" {
 		var err error
@@ -330,12 +331,12 @@ func (p *eventPage) summarizeRecurrence() {
 		}
 	}
 	if o != nil && repeating(series(o)) {
-		s, hasRule = recurrenceOf(o, series(o), p.home)
+		s, hasRule = editing.RecurrenceOf(o, series(o), p.home)
 		if first := freebusy.At(s.Start, s.Zone).In(p.Start.Location()); !p.Series && first.Format(time.DateOnly) != p.Day {
 			f.Summary += ". " + p.lang.T("The first event is on %s.", p.lang.Date(first, "Monday, 2 January 2006"))
 		}
 	} else if p.Series {
-		s, hasRule = recurrenceOf(p.object.Component, series(p.object.Component), p.home)
+		s, hasRule = editing.RecurrenceOf(p.object.Component, series(p.object.Component), p.home)
 	}
 	if p.Pattern != "" {
 		return

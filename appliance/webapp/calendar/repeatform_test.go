@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/simtest/need"
@@ -252,7 +253,7 @@ func TestPartMovedSeries(t *testing.T) {
 			if which == all || i >= opened {
 				day := target.Day()
 				if style.unit == "days" {
-					day = date.Day() + int(wallDay(target).Sub(wallDay(from))/oneDay)
+					day = date.Day() + int(editing.WallDay(target).Sub(editing.WallDay(from))/oneDay)
 				} else if style.unit == "weekday" {
 					firstOfMonth := date.AddDate(0, 0, 1-date.Day())
 					day = 1 + int(target.Weekday()-firstOfMonth.Weekday()+7)%7 + (target.Day()-1)/7*7

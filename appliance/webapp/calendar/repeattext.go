@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/recurrence"
 )
@@ -22,7 +23,7 @@ func describeRecurrence(lang *i18n.Language, object *ical.Component, home *time.
 	if !repeating(e) {
 		return ""
 	}
-	s, hasRule := recurrenceOf(object, e, home)
+	s, hasRule := editing.RecurrenceOf(object, e, home)
 	switch {
 	case e.Get("RRULE") == nil:
 		return lang.T("On selected dates")
@@ -36,7 +37,7 @@ func describeRecurrence(lang *i18n.Language, object *ical.Component, home *time.
 	if s.Rule.Count > 0 {
 		return text + ", " + lang.Count(s.Rule.Count, "%d time|%d times")
 	}
-	if until := untilDay(s, home); !until.IsZero() {
+	if until := editing.UntilDay(s, home); !until.IsZero() {
 		return lang.T("%s, until %s", text, lang.Date(until, "2 January 2006"))
 	}
 	return text

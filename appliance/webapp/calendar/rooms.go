@@ -141,7 +141,7 @@ func (s *Pages) booked(v *visit, p *shown) {
 	if err != nil || len(o.Events()) == 0 {
 		return // it was deleted, or its office is unreachable
 	}
-	e := on(o.Component, v.zone(), m.date)
+	e := o.Override(m.date, v.zone())
 	if e == nil {
 		e = cmp.Or(series(o.Component), o.Events()[0])
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/mesh/identity"
 )
@@ -36,9 +37,9 @@ func (s *Pages) save(v *visit) error {
 	case p.Name != "" && v.Form.Get("tag") != p.Tag && !isPersonal:
 		return s.reportConflict(v, p, action)
 	case action == "yes" || action == "maybe" || action == "no":
-		d, err = s.answer(v, p, action)
+		d, err = s.inChosenCalendar(v, p, func() (*done, error) { return s.answer(v, p, action) })
 	case action == "reminders":
-		d, err = s.saveOwnCopy(v, p, s.begin(v, i18n.Text("Saved.")))
+		d, err = s.inChosenCalendar(v, p, func() (*done, error) { return s.saveOwnCopy(v, p, s.begin(v, i18n.Text("Saved."))) })
 	case p.AtReminders && !p.May:
 		return s.invitationAgain(v, http.StatusOK, p)
 	case action == "delete" || action == "sure":
@@ -116,7 +117,7 @@ func (s *Pages) submit(v *visit, p *eventPage, action string) error {
 		problem = p.conflictWarning(v.Form["told"])
 	}
 	if problem == "" {
-		d, err := s.write(v, p, p.stored, is)
+		d, err := s.inChosenCalendar(v, p, func() (*done, error) { return s.write(v, p, p.stored, is) })
 		x, isRefusal := errors.AsType[*refusal](err)
 		if !isRefusal {
 			if err == nil {
@@ -181,19 +182,19 @@ func (s *Pages) write(v *visit, p *eventPage, was, is details) (*done, error) {
 	d.meeting = meeting{calendar: in, name: name, date: p.at}
 	var rest *ical.Component
 	if p.Series && p.Scope == later {
-		rest = c.split(p.at)
+		rest = editing.Split(c.Component, c.home, p.at)
 	}
 	switch {
 	case !p.Series:
 		err = c.applyToEvent(c.Sub[slices.Index(p.object.Sub, p.event)])
 	case p.Scope == one:
-		err = c.applyToEvent(single(c.Component, c.home, p.at))
+		err = c.applyToEvent(editing.Detach(c.Component, c.home, p.at))
 	case rest == nil:
 		err = c.applyToSeries()
 	default:
 		following := *c
 		following.Component = rest
-		startNewPart(c.Component, rest, identity.NewID().String())
+		editing.StartNewPart(c.Component, rest, identity.NewID().String())
 		err = following.applyToSeries()
 	}
 	if err != nil {
@@ -220,7 +221,6 @@ func (s *Pages) remove(v *visit, p *eventPage, which scope) (*done, error) {
 		d.Text = cmp.Or(deletedTexts[which], deletedTexts[one])
 	}
 	d.program.comment = v.Form.Get("comment")
-	c := &change{Component: p.object.Component, home: v.zone()}
 	others, err := s.otherParts(v, p, which)
 	if err != nil {
 		return nil, err
@@ -232,13 +232,13 @@ func (s *Pages) remove(v *visit, p *eventPage, which scope) (*done, error) {
 	}
 	if p.Series && which != all {
 		if which == later {
-			if c.split(p.at) == nil {
+			if editing.Split(p.object.Component, v.zone(), p.at) == nil {
 				return d, d.put(v.Context(), p.Calendar.ID, p.Name, nil, p.object.etag)
 			}
 		} else {
-			c.exclude(p.at)
+			p.object.Exclude(p.at, v.zone())
 		}
-		return d, d.put(v.Context(), p.Calendar.ID, p.Name, c.Component, p.object.etag)
+		return d, d.put(v.Context(), p.Calendar.ID, p.Name, p.object.Component, p.object.etag)
 	}
 	return d, d.put(v.Context(), p.Calendar.ID, p.Name, nil, p.object.etag)
 }
@@ -249,7 +249,7 @@ func (s *Pages) answer(v *visit, p *eventPage, response string) (*done, error) {
 	d.program.comment = v.Form.Get("comment")
 	o, events := p.object.Component, p.object.Events()
 	if p.Series && scope(v.Form.Get("scope")) == one {
-		events = []*ical.Component{single(o, v.zone(), p.at)}
+		events = []*ical.Component{editing.Detach(o, v.zone(), p.at)}
 		d.program.commentOn = events[0].Value("RECURRENCE-ID")
 	}
 	for _, e := range events {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
@@ -33,6 +35,7 @@ type taskPage struct {
 	PrivateNote string // why privacy makes the task read-only
 	Error       string
 	Zone        string
+	Reminders   *reminderList
 
 	object object
 }
@@ -78,6 +81,7 @@ func (s *Pages) openTask(v *visit) (*taskPage, error) {
 	if p.Back = v.Form.Get("back"); !strings.HasPrefix(p.Back, Path+"?") {
 		p.Back = at(tasked, v.Now)
 	}
+	p.Reminders = newReminderList(v.Lang, t.data, t.event, t.home, !t.Timed)
 	p.PrivateNote = p.List.privateNote(v.Lang, t.data, t.event)
 	if p.Recurrence = describeRecurrence(v.Lang, o.Component, v.zone()); p.Recurrence == "" {
 		p.Recurrence = v.Lang.T("Custom (unchanged)")
@@ -131,10 +135,10 @@ func (s *Pages) changeTask(v *visit) error {
 		if !p.CanChange() {
 			return &refusal{http.StatusForbidden, cmp.Or(p.PrivateNote, i18n.Text("You can view this list but not edit it."))}
 		}
-		switch v.Form.Get("do") {
-		case "tick", "reopen":
+		switch action := v.Form.Get("do"); {
+		case (action == "tick" || action == "reopen") && !v.Form.Has("title"): // from the list
 			d, err = s.tickTask(v, p)
-		case "delete":
+		case action == "delete":
 			d = s.begin(v, i18n.Text("Deleted."))
 			err = d.put(v.Context(), p.List.ID, p.Name, nil, p.object.etag)
 		default:
@@ -144,6 +148,9 @@ func (s *Pages) changeTask(v *visit) error {
 					return s.taskForm(v, http.StatusConflict, p)
 				}
 				return s.taskForm(v, http.StatusUnprocessableEntity, p)
+			}
+			if p.Reminders.IsFocused {
+				return s.taskForm(v, http.StatusOK, p)
 			}
 		}
 	}
@@ -188,7 +195,7 @@ func (s *Pages) createTask(v *visit, is NewTask) (*done, error) {
 	e.Set("UID", id.String())
 	e.Set("CREATED", ical.UTC(s.d.Now()))
 	e.Set("STATUS", "NEEDS-ACTION")
-	setValue(e, "URL", is.URL)
+	editing.SetValue(e, "URL", is.URL)
 	t := &todo{data: ical.New("", e), home: v.zone(), series: e, event: e}
 	if err := t.change(task{Title: is.Title, Due: is.Due}, s.d.Now()); err != nil {
 		return nil, err
@@ -211,18 +218,22 @@ func (s *Pages) tickTask(v *visit, p *taskPage) (*done, error) {
 	if p.Over == tick || v.Form.Get("seen") != p.Seen() {
 		return nil, nil
 	}
-	text := v.Lang.T("Task marked as not completed.")
-	if tick {
-		p.tick(s.d.Now())
-		text = v.Lang.T("Task completed.")
-		if next, ok := readTodo(p.data, p.home, v.Now); ok && !next.Over {
-			text = v.Lang.T("Task completed. Next due: %s", day(v, next.Due))
-		}
-	} else {
-		p.reopen(s.d.Now())
-	}
-	d := s.begin(v, text)
+	d := s.begin(v, p.setCompleted(v, tick))
 	return d, d.put(v.Context(), p.List.ID, p.Name, p.data, p.object.etag)
+}
+
+// setCompleted completes or reopens the task, and returns the confirmation.
+func (t *todo) setCompleted(v *visit, isCompleted bool) string {
+	if !isCompleted {
+		t.reopen(v.Now)
+		return v.Lang.T("Task marked as not completed.")
+	}
+
+	t.tick(v.Now)
+	if next, ok := readTodo(t.data, t.home, v.Now); ok && !next.Over {
+		return v.Lang.T("Task completed. Next due: %s", day(v, next.Due))
+	}
+	return v.Lang.T("Task completed.")
 }
 
 // Seen identifies the current occurrence of a recurring task.
@@ -233,7 +244,7 @@ func (x *taskLine) Seen() string {
 	return strconv.FormatInt(x.Due.Unix(), 10)
 }
 
-// saveTask stores the user's changes. wrong tells the user what to correct.
+// saveTask stores the user's changes, and completes or reopens the task if that was the button. wrong tells the user what to correct.
 func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err error) {
 	f := v.Form
 	is := p.todo.task
@@ -254,25 +265,43 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 		}
 		is.Due = editedTime(day, at, p.Due)
 	}
+
+	action, _, _ := strings.Cut(f.Get("do"), " ")
+	stored := p.Reminders.Keys
+	p.Reminders.Keys = p.Reminders.submitted(v)
+	p.Reminders.IsFocused = action == "add-reminder" || action == "remove-reminder"
+	isChanged := is != p.todo.task || !slices.Equal(stored, p.Reminders.Keys)
 	switch {
 	case f.Get("tag") != p.Tag:
 		wrong = editedTask
+	case p.Reminders.IsFocused: // the user has not finished
+		wrong = ""
 	case wrong != "":
-	case is.Title == "":
+	case is.Title == "" && p.Title != "":
 		wrong = i18n.Text("Enter a task name.")
 	case p.Day == "" && (p.At != "" || is.Repeats != ""):
 		wrong = i18n.Text("Enter a valid due date.")
+	case p.Day == "" && isChanged && slices.ContainsFunc(p.Reminders.Keys, isOffset):
+		wrong = i18n.Text("A reminder needs a due date. Enter one, or remove the reminder.")
 	}
-	if wrong != "" {
+	if wrong != "" || p.Reminders.IsFocused {
 		p.todo.task = is // the page shows what was typed
 		return nil, wrong, nil
 	}
+
 	d = s.begin(v, i18n.Text("Saved."))
-	if is != p.todo.task {
+	if isChanged {
+		p.setReminders(stored, p.Reminders.Keys, is)
 		if x, ok := errors.AsType[*refusal](p.change(is, s.d.Now())); ok {
 			p.todo.task = is
 			return nil, x.text, nil
 		}
+	}
+	if action == "tick" || action == "reopen" {
+		edited, _ := readTodo(p.data, p.home, v.Now) // the change may have moved the occurrence
+		d.Text, isChanged = edited.setCompleted(v, action == "tick"), true
+	}
+	if isChanged {
 		if err := d.put(v.Context(), p.List.ID, p.Name, p.data, p.object.etag); err != nil {
 			return nil, "", err
 		}
@@ -281,4 +310,25 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 		err = d.move(v.Context(), p.List.ID, p.Name, p.To)
 	}
 	return d, "", err
+}
+
+// isOffset reports whether a reminder's key counts from the due date.
+func isOffset(key string) bool {
+	_, ok := parseDuration(key)
+	return ok
+}
+
+// setReminders replaces the reminders was with keys, before the task changes to is. If it gets a time of day, a reminder that
+// the form showed as "at 09:00" stays at 09:00.
+func (t *todo) setReminders(was, keys []string, is task) {
+	keys = slices.Clone(keys)
+	for i, key := range keys {
+		offset, _ := parseDuration(key)
+		if is.Timed && !t.Timed && slices.Contains(allDayReminderOffsets, offset) {
+			keys[i] = editing.FormatDuration(offset-editing.TimeOfDay(freebusy.Wall(is.Due, t.home)), true)
+		}
+	}
+
+	updateReminders(t.series, was, keys)
+	updateReminders(t.event, was, keys)
 }

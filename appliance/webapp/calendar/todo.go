@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 )
 
@@ -62,10 +63,10 @@ func readTodo(data *ical.Component, home *time.Location, now time.Time) (t *todo
 	if t.begin, ok = data.Stamp(t.series.Get("DTSTART"), home); !ok {
 		t.begin, ok = data.Stamp(t.series.Get("DUE"), home)
 	}
-	t.Over = over(t.series)
+	t.Over = t.series.IsOver()
 	if t.series.Value("RRULE") != "" && ok {
 		t.Repeats = custom
-		if s, hasRule := recurrenceOf(data, t.series, home); hasRule && s.Rule.Count == 0 {
+		if s, hasRule := editing.RecurrenceOf(data, t.series, home); hasRule && s.Rule.Count == 0 {
 			t.Repeats = presetOf(s.Rule, s.Start)
 		}
 		if !t.Over {
@@ -87,12 +88,6 @@ func readTodo(data *ical.Component, home *time.Location, now time.Time) (t *todo
 		t.Ended = at.In(home)
 	}
 	return t, true
-}
-
-// over reports whether a task is completed or canceled.
-func over(e *ical.Component) bool {
-	status := strings.ToUpper(strings.TrimSpace(e.Value("STATUS")))
-	return status == "COMPLETED" || status == "CANCELLED" || status == "" && e.Get("COMPLETED") != nil
 }
 
 // due returns when a component is due. A recurring task may have only a start.
@@ -139,7 +134,7 @@ func (t *todo) find(dates map[int64]*ical.Component, now time.Time) {
 	err := t.each(func(wall, at time.Time) bool {
 		e := dates[at.Unix()]
 		switch {
-		case e != nil && over(e):
+		case e != nil && e.IsOver():
 			open, last = nil, e
 			return true
 		case open != nil && !at.Before(tomorrow):
@@ -175,6 +170,7 @@ func (t *todo) tick(now time.Time) {
 
 // advance starts the series at its next occurrence and reports whether there is one.
 func (t *todo) advance(now time.Time) bool {
+	t.coverShortMonths()
 	due, _ := t.due(t.series)
 	late, today := due.Wall.Sub(t.begin.Wall), midnight(now.In(t.home), 0)
 	var next time.Time
@@ -194,6 +190,15 @@ func (t *todo) advance(now time.Time) bool {
 	}
 	touch(t.series, now)
 	return true
+}
+
+// coverShortMonths makes a task on the 29th to 31st repeat on the last day of a month that lacks its day. It changes the stored
+// rule, so that other apps find the same dates. A series with overrides keeps its rule, which would otherwise gain past dates.
+func (t *todo) coverShortMonths() {
+	s, hasRule := editing.RecurrenceOf(t.data, t.series, t.home)
+	if rule, ok := s.Rule.Clamp(s.Start); ok && hasRule && !t.hasOverrides {
+		editing.SetValue(t.series, "RRULE", rule.String())
+	}
 }
 
 // reopen marks the task as not completed.
@@ -231,13 +236,13 @@ func (t *todo) shift(e *ical.Component, by time.Duration) {
 	}
 	instants := freebusy.At(t.begin.Wall.Add(by), t.begin.Zone).Sub(t.begin.Time)
 	for _, p := range []*ical.Property{e.Get("DTSTART"), e.Get("DUE")} {
-		if k, s, ok := clockOf(t.data, p, t.home); ok && k.Zone == time.UTC && !k.Date {
+		if k, s, ok := editing.ClockOf(t.data, p, t.home); ok && k.Zone == time.UTC && !k.Date {
 			e.Set(p.Name, k.Write(s.Wall.Add(instants)), p.Params...)
 		} else if ok {
 			e.Set(p.Name, k.Write(s.Wall.Add(by)), p.Params...)
 		}
 	}
-	moveAlarms(t.data, e, t.home, instants)
+	editing.MoveAlarms(t.data, e, t.home, instants)
 }
 
 // change writes the differences between the task and is.
@@ -254,7 +259,7 @@ func (t *todo) change(is task, now time.Time) error {
 			setText(e, "DESCRIPTION", is.Note)
 		}
 		if is.Priority != t.Priority {
-			if setValue(e, "PRIORITY", strconv.Itoa(is.Priority)); is.Priority == 0 {
+			if editing.SetValue(e, "PRIORITY", strconv.Itoa(is.Priority)); is.Priority == 0 {
 				e.Del("PRIORITY")
 			}
 		}
@@ -264,6 +269,7 @@ func (t *todo) change(is task, now time.Time) error {
 		if err := t.schedule(is); err != nil {
 			return err
 		}
+		t.coverShortMonths()
 	}
 	t.task = is
 	return nil
@@ -293,13 +299,13 @@ func (t *todo) schedule(is task) error {
 	}
 	oldDue, hadDue := t.due(e)
 	anchor := cmp.Or(e.Get("DTSTART"), e.Get("DUE"))
-	dueClock, _, ok := clockOf(t.data, cmp.Or(e.Get("DUE"), anchor), t.home)
+	dueClock, _, ok := editing.ClockOf(t.data, cmp.Or(e.Get("DUE"), anchor), t.home)
 	if !is.Timed {
 		dueClock = ical.Days(t.home)
 	} else if !ok || dueClock.Date {
 		dueClock = t.data.InZone(t.home, is.Due)
 	}
-	before, oldStart, hadAnchor := clockOf(t.data, anchor, t.home)
+	before, oldStart, hadAnchor := editing.ClockOf(t.data, anchor, t.home)
 	isSameKind := hadAnchor && before.Date == dueClock.Date
 	after := dueClock
 	if isSameKind {
@@ -313,32 +319,32 @@ func (t *todo) schedule(is task) error {
 		start = after.Wall(oldStart.Time)
 	}
 	if after.Date {
-		start = wallDay(start)
+		start = editing.WallDay(start)
 	}
 	if !isNewRule && e.Get("RRULE") != nil && hadAnchor {
-		old, hasRule := recurrenceOf(t.data, e, t.home)
-		next, mapDate, ok := moveSeries(old, hasRule, old.Start, startingAt(after, start))
+		old, hasRule := editing.RecurrenceOf(t.data, e, t.home)
+		next, mapDate, ok := editing.MoveSeries(old, hasRule, old.Start, editing.StartingAt(after, start))
 		if !ok {
 			return invalidChange(cannotMoveSeries)
 		}
-		moveExceptions(t.data, e, t.home, before, after, isSameKind, mapDate)
+		editing.MoveExceptions(t.data, e, t.home, before, after, isSameKind, mapDate)
 		if next.Rule.String() != old.Rule.String() {
-			setValue(e, "RRULE", next.Rule.String())
+			editing.SetValue(e, "RRULE", next.Rule.String())
 		}
 	}
 	if hadDue {
-		moveAlarms(t.data, e, t.home, is.Due.Sub(freebusy.At(oldDue.Wall, oldDue.Zone)))
+		editing.MoveAlarms(t.data, e, t.home, is.Due.Sub(freebusy.At(oldDue.Wall, oldDue.Zone)))
 	}
 	// Without DUE, DTSTART and DURATION continue to express the due date if they can.
 	if e.Get("DUE") != nil || !hadDue || !isSameKind || isNewRule && e.Get("DURATION") == nil {
 		e.Del("DURATION")
-		setTime(e, "DUE", dueClock, dueClock.Wall(is.Due))
+		editing.SetTime(e, "DUE", dueClock, dueClock.Wall(is.Due))
 	}
 	if e.Get("DTSTART") != nil || e == t.series && is.Repeats != "" { // a series must have a start
-		setTime(e, "DTSTART", after, start)
+		editing.SetTime(e, "DTSTART", after, start)
 	}
 	if isNewRule {
-		setValue(e, "RRULE", presetRule(is.Repeats, start))
+		editing.SetValue(e, "RRULE", presetRule(is.Repeats, start))
 	}
 	return nil
 }
@@ -355,7 +361,7 @@ func (t *todo) skipTo(wall time.Time) {
 			return date.Before(wall)
 		})
 		if passed > 0 {
-			setValue(t.series, "RRULE", withFewerDates(rule, passed))
+			editing.SetValue(t.series, "RRULE", editing.WithFewerDates(rule, passed))
 		}
 	}
 	t.shift(t.series, wall.Sub(t.begin.Wall))

@@ -18,6 +18,7 @@ const (
 type done struct {
 	IsFinal bool // it cannot be undone
 	Text    string
+	Notes   []string // translated sentences that follow Text
 
 	program program
 	before  []written

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/webapp/contacts/card"
 	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
 )
@@ -34,13 +35,7 @@ func (c *Converter) ParseEvent(data []byte) (*Event, error) {
 	if len(all) == 0 || all[0].Name != "VEVENT" {
 		return nil, ErrInvalid
 	}
-	e := &Event{c: c, object: object}
-	for _, component := range all {
-		if component.Get("RECURRENCE-ID") == nil {
-			e.main = component
-		}
-	}
-	return e, nil
+	return &Event{c: c, object: object, main: editing.Main(object)}, nil
 }
 
 // NewEvent returns an event that has no fields yet.

@@ -14,7 +14,9 @@ import (
 	"posthouse/appliance/webapp/contacts/card"
 	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/recurrence"
 )
 
 // Limits of an item, which a stored event of ical.MaxSize hardly reaches.
@@ -156,7 +158,9 @@ func (e *Event) Apply(item *wbxml.Node, date time.Time, b Baseline) error {
 		return ErrInvalid
 	}
 	if component == e.main && changed.has("StartTime", "EndTime", "Recurrence") {
-		e.reschedule(changed, zone)
+		if err := e.reschedule(changed, zone); err != nil {
+			return err
+		}
 		if e.c.Version >= V160 { // the device has dropped the exceptions (MS-ASCAL section 2.2.2.22)
 			maps.DeleteFunc(b, func(name string, _ uint32) bool { return strings.HasPrefix(name, exceptionMark) })
 		}
@@ -287,54 +291,48 @@ func (e *Event) remove(component *ical.Component) {
 	e.object.Sub = slices.DeleteFunc(e.object.Sub, func(other *ical.Component) bool { return other == component })
 }
 
-// reschedule changes the time or the rule of the main component. Exceptions stay if the series still has their dates.
-func (e *Event) reschedule(changed fields, zone *time.Location) {
-	excluded := e.excludedDates()
-	overrides := map[*ical.Component]ical.Stamp{}
-	for _, component := range e.object.Events() {
-		if id, ok := e.object.RecurrenceID(component, e.c.Zone); ok {
-			overrides[component] = id
-		}
+// reschedule changes the time or the rule of the main component. The exceptions follow as they do in the web calendar.
+func (e *Event) reschedule(changed fields, zone *time.Location) error {
+	rule := e.main.Value("RRULE")
+	isSeries := rule != ""
+	if changed.has("Recurrence") {
+		rule = changed["Recurrence"]
 	}
-	if !changed.has("StartTime") && e.main.Get("RRULE") != nil { // a device may have replaced the zone with its own
+	if !changed.has("StartTime") && isSeries { // a device may have replaced the zone with its own
 		zone = e.start(e.main).Zone
 	}
-	oldStart := e.start(e.main)
-	e.setTimes(e.main, changed, zone)
-	if rule := changed["Recurrence"]; rule != "" {
-		e.main.Set("RRULE", rule)
-	} else if changed.has("Recurrence") {
-		e.main.Del("RRULE")
-	} else {
-		e.keepLastDate(oldStart)
-	}
-	if !changed.has("StartTime", "Recurrence") {
-		return
-	}
+
 	start := e.start(e.main)
-	clock, _ := e.object.ClockOf(e.main, e.c.Zone) // setTimes has written a valid start
-	e.main.Del("EXDATE")
-	for component, old := range overrides {
-		id := onDate(start, old.Wall)
-		if !e.hasDate(id) {
-			e.remove(component)
-		} else if changed.has("StartTime") {
-			component.Set("RECURRENCE-ID", clock.Write(id.Wall), clock.Params...)
-		}
+	move := editing.Move{Date: start.Time, Was: e.editedTime(e.main, nil, start.Zone), Is: e.editedTime(e.main, changed, zone)}
+	if isSeries && rule == "" {
+		editing.StopRepeating(e.object, e.c.Zone)
+		e.remove(e.object.Override(start.Time, e.c.Zone)) // the device shows the event itself now
 	}
-	for _, old := range excluded {
-		if id := onDate(start, old.Wall); e.hasDate(id) {
-			e.DeleteDate(id.Time)
-		}
+	if !isSeries || rule == "" {
+		editing.SetEventTime(e.object, e.main, e.c.Zone, move.Is)
+		editing.SetValue(e.main, "RRULE", rule)
+		return nil
 	}
+
+	plan := editing.PlanMove(e.object, e.c.Zone, move)
+	parsed, err := recurrence.Parse(rule)
+	if plan == nil || err != nil {
+		return ErrInvalid
+	}
+	if changed.has("Recurrence") || move.HasNewDay() || !plan.CanFollow { // the device goes on showing its own rule
+		next := plan.Series
+		next.Rule = parsed
+		if !changed.has("Recurrence") {
+			editing.SetEnd(&next, editing.UntilDay(plan.Old, e.c.Zone), parsed.Count)
+		}
+		plan.ReplaceRule(next)
+	}
+	plan.Apply()
+	return nil
 }
 
-// hasDate reports whether the rule of the series yields a time.
-func (e *Event) hasDate(id ical.Stamp) bool {
-	return e.main.Get("RRULE") != nil && e.object.HasDate(id.Time, e.c.Zone)
-}
-
-func (e *Event) setTimes(component *ical.Component, changed fields, zone *time.Location) {
+// editedTime returns the time of a component after a device in a zone has changed some fields.
+func (e *Event) editedTime(component *ical.Component, changed fields, zone *time.Location) editing.Time {
 	start := e.start(component)
 	end := e.end(component)
 	if changed.has("StartTime") {
@@ -343,20 +341,16 @@ func (e *Event) setTimes(component *ical.Component, changed fields, zone *time.L
 	if changed.has("EndTime") {
 		end = parseStamp(changed["EndTime"], zone)
 	}
-	clock, ok := e.object.ClockOf(component, e.c.Zone)
 	if start.Date {
-		clock = ical.Days(e.c.Zone)
-		end.Wall = start.Wall.Add(max(end.Wall.Sub(start.Wall), day))
-	} else {
-		if !ok || clock.Date || clock.Zone.String() != zone.String() {
-			clock = e.object.InZone(zone, start.Time)
-		}
-		start.Wall = clock.Wall(start.Time)
-		end.Wall = clock.Wall(start.Add(max(end.Sub(start.Time), 0)))
+		midnight := freebusy.At(start.Wall, e.c.Zone).In(e.c.Zone)
+		return editing.Time{Start: midnight, Length: max(end.Wall.Sub(start.Wall), day), AllDay: true}
 	}
-	component.Set("DTSTART", clock.Write(start.Wall), clock.Params...)
-	component.Set("DTEND", clock.Write(end.Wall), clock.Params...)
-	component.Del("DURATION")
+
+	edited := editing.Time{Start: start.In(zone), Length: max(end.Sub(start.Time), 0)}
+	if clock, ok := e.object.ClockOf(component, e.c.Zone); !ok || clock.Date || clock.Zone.String() != zone.String() {
+		edited.Zone = zone
+	}
+	return edited
 }
 
 // patch writes changed fields to a component, and adds the component to the object if it is new.
@@ -373,7 +367,7 @@ func (e *Event) patch(component *ical.Component, changed fields, item *wbxml.Nod
 		e.object.Sub = append(e.object.Sub, component)
 	}
 	if component != e.main && changed.has("StartTime", "EndTime") {
-		e.setTimes(component, changed, zone)
+		editing.SetEventTime(e.object, component, e.c.Zone, e.editedTime(component, changed, zone))
 	}
 	isInvitation := e.IsInvitation()
 	if !isInvitation { // the time stamp of an invitation is part of the organizer's version

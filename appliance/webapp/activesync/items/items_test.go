@@ -124,7 +124,8 @@ func TestEditingOneFieldOfAnEventChangesNoOther(t *testing.T) {
 		"<Attachments><Add><Content>x</></></>":    "+ATTACH;ENCODING=BASE64;VALUE=BINARY:eA==",
 		"<Recurrence><Type>1</><DayOfWeek>2</></>": "-RRULE:FREQ=WEEKLY;UNTIL=20271231T225959Z +RRULE:FREQ=WEEKLY;BYDAY=MO",
 		"<StartTime>20270104T070000Z</>": strings.ReplaceAll("-DTSTART@04T090000 -EXDATE@11T090000 -RECURRENCE-ID@18T090000 "+
-			"+DTSTART@04T080000 +EXDATE@11T080000 +RECURRENCE-ID@18T080000", "@", prague),
+			"-DTSTART:20270119T090000Z +DTSTART@04T080000 +EXDATE@11T080000 +RECURRENCE-ID@18T080000 +DTSTART@19T080000 +DTEND@19T100000",
+			"@", prague),
 	} {
 		for _, version := range []Version{V140, V141, V161} {
 			event, err := converter(version, "America/New_York").ParseEvent([]byte(richEvent))

@@ -246,6 +246,11 @@ func (e eventEdit) checkDates(t *rapid.T, before, after []ical.Occurrence, id ti
 			want[e.guest] = e.want[e.guest]
 		}
 
+		if id.IsZero() && e.shift != 0 && o.Event.Get("RECURRENCE-ID") != nil { // the new time is that of the exceptions too
+			want["start"] = ical.UTC(o.ID.Add(e.shift))
+			want["end"] = ical.UTC(o.ID.Add(time.Hour))
+		}
+
 		maps.DeleteFunc(want, func(_, value string) bool { return value == "" })
 		if !maps.Equal(got, want) {
 			t.Fatalf("%v (-want +got):\n%s", o.Start, gocmp.Diff(want, got))

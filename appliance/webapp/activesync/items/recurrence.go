@@ -197,22 +197,6 @@ func (c *Converter) renderUntil(until, start ical.Stamp) string {
 	return ical.UTC(last)
 }
 
-// keepLastDate adjusts the UNTIL of a series that would gain or lose a date because its time of day has changed.
-func (e *Event) keepLastDate(oldStart ical.Stamp) {
-	start := e.start(e.main)
-	rule, err := recurrence.Parse(e.main.Value("RRULE"))
-	if err != nil || len(rule.Until) <= len(compactDate) || start.Date {
-		return
-	}
-
-	until := untilOf(e.main, rule, oldStart).Time
-	last := onDate(start, lastStart(oldStart, until).Wall)
-	if !last.Equal(lastStart(start, until).Time) {
-		rule.Until = ical.UTC(last.Time)
-		e.main.Set("RRULE", rule.String())
-	}
-}
-
 // readRecurrence returns the RRULE for a Recurrence element, or "" for an empty one. series supplies what the element
 // omits, and zone is the device's.
 func (c *Converter) readRecurrence(n *wbxml.Node, series *ical.Component, start ical.Stamp, zone *time.Location) (string, error) {
