@@ -43,8 +43,14 @@ func (c *Calendar) Attend(oldObject, newObject *ical.Component) ([]Message, erro
 			answers[date] = newEvent
 		}
 	}
+	if oldDates.series() != nil && newDates.series() != nil { // apps drop properties that they do not know
+		copyProperty(newDates.series(), oldDates.series(), refusedProperty)
+	}
 	for date, id := range c.newlyExcluded(oldObject, newObject, oldDates, newDates) {
 		event := c.single(oldObject, oldDates, date, id)
+		if start, ok := oldObject.Stamp(event.Get("DTSTART"), c.Zone); ok && c.invited(event) != nil && !isCanceled(event) {
+			recordRefusal(newDates.series(), start.Time)
+		}
 		if c.canDecline(event) {
 			c.invited(event).SetParam("PARTSTAT", "DECLINED")
 			answers[date] = event

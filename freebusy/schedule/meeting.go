@@ -139,6 +139,7 @@ func (c *Calendar) Meeting(stored, msg *ical.Component) *Meeting {
 			}
 		}
 	}
+	meeting.IsAbsent = meeting.IsAbsent || stored == nil && c.Withdrawn == moved
 	c.describeEvent(meeting, object, event)
 	isWithdrawn := object == msg && (method == "CANCEL" || Version(msg) <= c.Withdrawn)
 	if isWithdrawn || isCanceled(event) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"posthouse/freebusy"
+	"posthouse/freebusy/editing"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/recurrence"
 )
@@ -138,12 +139,8 @@ func ContinuationUID(oldObject, newObject *ical.Component) string {
 
 // related returns the UID in the series' RELATED-TO of a kind, or "".
 func related(object *ical.Component, kind string) string {
-	for _, event := range orEmpty(object).Events() {
-		for _, p := range event.All("RELATED-TO") {
-			if !isOverride(event) && strings.EqualFold(p.Param("RELTYPE"), kind) {
-				return p.Value
-			}
-		}
+	if series := editing.Main(orEmpty(object)); series != nil {
+		return editing.Related(series, kind)
 	}
 	return ""
 }
@@ -188,4 +185,61 @@ func (c *Calendar) Rest(oldObject, newObject *ical.Component, uid string) *ical.
 		event.Set("UID", uid)
 	}
 	return rest
+}
+
+// A date gets another recurrence ID when its series moves, and another UID when the series is split. It still takes place.
+
+// movedProperty marks a CANCEL whose dates continue under other recurrence IDs or another UID. Its value is their UID.
+const movedProperty = "X-POSTHOUSE-MOVED"
+
+// moved is Calendar.Withdrawn after such a CANCEL. It sorts before every Version, so that no invitation counts as canceled.
+const moved = "+"
+
+// Withdrawal returns Calendar.Withdrawn for the CANCEL that has removed an object.
+func Withdrawal(msg *ical.Component) string {
+	if msg.Get(movedProperty) != nil {
+		return moved
+	}
+	return Version(msg)
+}
+
+// markMoved makes a cancellation quiet if it only withdraws the old names of single dates, for which a colleague gets a request
+// too. hasReplacements is true if the colleague is invited to as many dates of newObject as before.
+func (c *Calendar) markMoved(cancellation Message, oldObject, newObject *ical.Component, hasReplacements bool) Message {
+	uid := ContinuationUID(oldObject, newObject)
+	if hasReplacements {
+		uid = newObject.Events()[0].Value("UID")
+	}
+	if newObject == nil || uid == "" || !c.Ours(cancellation.To) || c.isBookable(cancellation.To) {
+		return cancellation
+	}
+
+	excluded := c.excluded(newObject, c.dates(newObject).series())
+	for date := range c.dates(cancellation.Data) {
+		if _, isExcluded := excluded[date]; isExcluded || date == seriesKey || c.hasOccurrence(newObject, date) {
+			return cancellation
+		}
+	}
+	cancellation.Data.Set(movedProperty, uid)
+	cancellation.Quiet = true
+	return cancellation
+}
+
+// applyMove removes the dates that msg, which markMoved has marked, withdraws from oldObject.
+func (c *Calendar) applyMove(oldObject, msg *ical.Component) Received {
+	newObject := orEmpty(oldObject).Clone()
+	newDates := c.dates(newObject)
+	for date, withdrawn := range c.dates(msg) {
+		if newDates[date] != nil && newer(withdrawn, newDates[date]) {
+			removeEvent(newObject, newDates[date])
+		}
+	}
+
+	switch {
+	case len(newObject.Events()) > 0:
+		return Received{Applied: true, Object: newObject}
+	case msg.Value(movedProperty) == msg.Events()[0].Value("UID"): // a removal would make the late request look outdated
+		return c.applyCancellation(oldObject, msg)
+	}
+	return Received{Applied: true, Remove: oldObject != nil}
 }

@@ -215,7 +215,7 @@ func (c *Calendar) messagesTo(to string, oldObject, newObject *ical.Component, r
 		if allCanceled(oldView) {
 			return nil
 		}
-		return []Message{c.cancel(to, oldObject, oldView, stamp, newObject == nil)}
+		return []Message{c.markMoved(c.cancel(to, oldObject, oldView, stamp, newObject == nil), oldObject, newObject, false)}
 	}
 	leavesSeries := oldView.series() != nil && newView.series() == nil
 	if leavesSeries && !isCanceled(oldView.series()) {
@@ -225,7 +225,8 @@ func (c *Calendar) messagesTo(to string, oldObject, newObject *ical.Component, r
 		out = append(out, request)
 	}
 	if removed := c.removedDates(oldObject, newObject, oldView, newView); len(removed) > 0 {
-		out = append(out, c.cancel(to, oldObject, removed, stamp, false))
+		cancellation := c.cancel(to, oldObject, removed, stamp, false)
+		out = append(out, c.markMoved(cancellation, oldObject, newObject, len(newView) >= len(oldView)))
 	}
 	return out
 }

@@ -81,6 +81,8 @@ func (c *Calendar) Receive(oldObject, msg *ical.Component, from func(address str
 		return Received{} // the UID belongs to another organizer
 	case method == "REQUEST" && c.invitesOwner(msg):
 		return c.applyInvitation(oldObject, msg, quiet)
+	case method == "CANCEL" && msg.Get(movedProperty) != nil && c.Ours(organizer):
+		return c.applyMove(oldObject, msg)
 	case method == "CANCEL":
 		return c.applyCancellation(oldObject, msg)
 	}
@@ -110,7 +112,7 @@ func (c *Calendar) applyInvitation(oldObject, msg *ical.Component, quiet bool) R
 		isChanged = true
 		adoptIntendedStatus(newEvent)
 		keepsResponses, _ := c.keepsResponses(oldObject, oldDates, msg, newEvent, date)
-		if !keepsResponses {
+		if !keepsResponses && partstat(c.invited(newEvent)) != "DECLINED" {
 			quiet = false // the notifying message has not arrived yet
 		}
 		if oldEvent := oldDates.ownOrSeries(date); oldEvent != nil {
@@ -131,8 +133,10 @@ func (c *Calendar) applyInvitation(oldObject, msg *ical.Component, quiet bool) R
 	dropContinuations(oldDates, newDates)
 	newObject := newObjectWithZones(msg, oldObject)
 	newObject.Sub = append(newObject.Sub, newDates.events()...)
+	newObject = newObject.Clone() // it shares events with oldObject
+	replies := c.answer(newObject, c.keepRefusals(newObject, c.refusals(oldObject)))
 	newObject.PackFiles(oldObject)
-	return Received{Applied: true, Object: newObject, Inbox: !quiet}
+	return Received{Applied: true, Object: newObject, Inbox: !quiet, Tell: replies}
 }
 
 // keepOwnResponse copies the DTSTAMP of the owner's last reply to a new version, and the response too if it remains valid,

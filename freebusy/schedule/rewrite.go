@@ -3,6 +3,7 @@ package schedule
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"posthouse/freebusy/ical"
@@ -159,27 +160,39 @@ func (c *Calendar) hasSeriesTime(object *ical.Component, all dates, date string)
 }
 
 // keepAnsweredDates restores the overrides that the organizer's app has dropped from newObject although they held responses to
-// single dates. prepare fills the responses in.
+// single dates, or lacked an acceptance that the series has. prepare fills the responses in, or requests them if the time differs.
 func (c *Calendar) keepAnsweredDates(oldObject, newObject *ical.Component) {
 	oldDates := c.dates(oldObject)
 	newDates := c.dates(newObject)
-	if newDates.series() == nil {
+	if oldDates.series() == nil || newDates.series() == nil {
 		return
 	}
-	isAnsweredApart := func(guest *ical.Property) bool {
-		inSeries := c.attendee(oldDates.series(), ical.Address(guest))
-		return c.isServerScheduledGuest(guest) && partstat(guest) != partstat(inSeries)
-	}
+	keepsSeries := sync.OnceValue(func() bool {
+		areValid, _ := c.keepsResponses(oldObject, oldDates, newObject, newDates.series(), seriesKey)
+		return areValid
+	})
+
 	for _, date := range oldDates.keys() {
-		if newDates[date] != nil || !c.repeatsSeries(oldObject, oldDates, date) {
+		if newDates[date] != nil || !c.hasOccurrence(newObject, date) {
 			continue
 		}
 		dropped := oldDates[date]
-		if !slices.ContainsFunc(dropped.All("ATTENDEE"), isAnsweredApart) {
-			continue
+		id, _ := oldObject.RecurrenceID(dropped, c.Zone)
+		restored := newObject.Instance(id.Time, c.Zone)
+		restored.SetRange(dropped.IsRange())
+
+		isAnsweredApart := func(guest *ical.Property) bool {
+			inSeries := c.attendee(oldDates.series(), ical.Address(guest))
+			return c.isServerScheduledGuest(guest) && partstat(guest) != partstat(inSeries)
 		}
-		restored := c.seriesDate(newObject, newDates.series(), date)
-		if restored != nil && c.start(newObject, restored) == c.start(oldObject, dropped) {
+		wouldGainAcceptance := func(guest *ical.Property) bool {
+			address := ical.Address(guest)
+			isPerson := c.isServerScheduledGuest(guest) && !c.isResource(guest)
+			return isPerson && isAttending(c.attendee(oldDates.series(), address)) && !isAttending(c.attendee(dropped, address))
+		}
+		isUnchanged := c.repeatsSeries(oldObject, oldDates, date) && c.start(newObject, restored) == c.start(oldObject, dropped)
+		hadOwnResponses := isUnchanged && slices.ContainsFunc(dropped.All("ATTENDEE"), isAnsweredApart)
+		if hadOwnResponses || slices.ContainsFunc(restored.All("ATTENDEE"), wouldGainAcceptance) && keepsSeries() {
 			newObject.Sub = append(newObject.Sub, restored)
 		}
 	}

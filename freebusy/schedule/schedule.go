@@ -397,7 +397,7 @@ func forOthers(event *ical.Component) *ical.Component {
 	dropCopiedRule(event)
 	event.Sub = slices.DeleteFunc(event.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
 	event.Props = slices.DeleteFunc(event.Props, func(p *ical.Property) bool {
-		return strings.HasPrefix(p.Name, "X-MOZ-") || p.Name == earlierTimeProperty
+		return strings.HasPrefix(p.Name, "X-MOZ-") || p.Name == earlierTimeProperty || p.Name == refusedProperty
 	})
 	for _, p := range event.Props {
 		if p.Name == "ATTENDEE" || p.Name == "ORGANIZER" {

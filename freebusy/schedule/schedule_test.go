@@ -158,6 +158,11 @@ func (w *company) deliver(m mail) {
 	if !r.Applied {
 		w.t.Errorf("%s to %s stays mail", m.Method, m.To)
 	}
+	if old == nil && r.Object != nil {
+		replies, err := c.Inherit(r.Object, func(uid string) (*ical.Component, error) { return w.objects[m.To][uid], nil })
+		w.must(err)
+		r.Tell = append(r.Tell, replies...)
+	}
 	if r.Object != nil || r.Remove {
 		w.store(m.To, uid, r.Object)
 	}

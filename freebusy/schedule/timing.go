@@ -292,7 +292,11 @@ func (c *Calendar) keepsResponses(
 ) (areValid, hasNewDates bool) {
 	oldEvent := oldDates[date]
 	if oldEvent == nil {
-		areValid = c.keepsTime(oldObject, oldDates, newObject, newEvent, date)
+		// The date inherits the responses to the series only if the series had it, and they still hold.
+		areValid = c.keepsTime(oldObject, oldDates, newObject, newEvent, date) && c.hasOccurrence(oldObject, date)
+		if series := c.dates(newObject).series(); areValid && series != nil {
+			areValid, _ = c.keepsResponses(oldObject, oldDates, newObject, series, seriesKey)
+		}
 		return areValid, !areValid
 	}
 	change := c.difference(c.timing(oldObject, oldEvent), c.timing(newObject, newEvent))

@@ -55,7 +55,9 @@ func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Compone
 		}
 		r := who.Receive(old, data, is, known, quiet)
 		if old == nil && r.Object != nil {
-			return r, who.Inherit(r.Object, x.findByUID)
+			replies, err := who.Inherit(r.Object, x.findByUID)
+			r.Tell = append(r.Tell, replies...)
+			return r, err
 		}
 		return r, nil
 	})
@@ -127,7 +129,7 @@ func (s *Store) apply(ctx context.Context, m mesh.MailboxID, data *ical.Componen
 		}
 		whole := events[0].Get("RECURRENCE-ID") == nil // the invitation is then shown as canceled
 		if (r.Remove || r.Object == nil && old == nil && whole) && method(data) == "CANCEL" && p.Room == nil {
-			put(t, in(m).uid("x", uid), schedule.Version(data))
+			put(t, in(m).uid("x", uid), schedule.Withdrawal(data))
 		}
 		if r.Inbox {
 			if err := x.inbox(data); err != nil {
