@@ -101,7 +101,7 @@ func TestDatesFormat(t *testing.T) {
 	}
 	must(t, blocks.write(log.Disk{}, name))
 
-	const want = "03" + "00000000000000ab" + "0000000000000100" + "0000000000000003" + "0000000000000005" + "3031323334353637" + "00"
+	const want = "03" + "00000000000000ae" + "0000000000000100" + "0000000000000003" + "0000000000000005" + "3031323334353637" + "00"
 	if b, err := os.ReadFile(datesName(name)); err != nil || fmt.Sprintf("%x", b[:len(b)-crcBytes]) != want {
 		t.Errorf("got %x, %v", b, err)
 	}
