@@ -254,7 +254,7 @@ func newRouter(n *Node) *routing.Router {
 			}
 			return nil
 		},
-		Verify: verifier.Verify, CheckDisk: n.diskWatch.Err, Stamp: n.withdrawals.Stamp,
+		Verify: verifier.Verify, CheckDisk: n.diskWatch.Err, Stamp: n.withdrawals.Stamp, OnQueued: n.history.Routed,
 		OnReject: func(s *smtpd.Session, from, to string, why *transport.Fault) {
 			n.history.Add(tracking.RejectedRecipientStep(s.ID, from, to, s.Remote.String(), why))
 		}})

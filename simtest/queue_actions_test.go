@@ -71,7 +71,7 @@ func TestHeldOrDeletedMessageDoesNotLeave(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			w.mustSucceed(api.QueueHold.Do(Ctx(), w.admin(), w.queueRow(chosen, deferringAddress)))
 			w.expectSentAfter(allAttempts, "held at "+chosen, 0)
-			w.expectQueueRows(2, 2)
+			w.expectQueueRows(1, 1)
 
 			w.mustSucceed(api.QueueRelease.Do(Ctx(), w.admin(), w.queueRow(other, deferringAddress)))
 			time.Sleep(5 * time.Second)
@@ -109,7 +109,7 @@ func TestQueueActionLeavesTheOtherRowsOfAMessage(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		w.expectQueueRows(3, 0)
+		w.expectQueueRows(2, 0)
 
 		w.mustSucceed(api.QueueDelete.Do(Ctx(), w.admin(), w.queueRow("plzen", deferringAddress)))
 		w.expectQueueRows(1, 0)

@@ -80,7 +80,8 @@ func (w *World) drainTime() (longest time.Duration) {
 		for _, e := range waiting {
 			cost, goes := e.Size+messageCost, false
 			for _, to := range offices {
-				if to.Name == e.Destination || e.Destination == "gateway" && to.gateway { // any gateway may be chosen
+				isAnyGateway := e.Destination == "gateway" && e.Gateway == ""
+				if to.Name == e.Destination || to.Name == e.Gateway || isAnyGateway && to.gateway {
 					down[to.Name] += cost
 					goes = true
 				}

@@ -345,6 +345,7 @@ func (b *bulkChange) plan(now time.Duration, n legID, r *row) (p legPlan) {
 		p.copies = append(p.copies, before)
 		if e.What != "" {
 			e.ID, e.Queue, e.Dest, e.Recipient, e.Waited = r.ID, ID(n.seq), n.dest, x.R.Address, now-r.Accepted
+			e.Original = r.Original
 			p.events = append(p.events, e)
 		}
 	}

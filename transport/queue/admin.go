@@ -116,6 +116,8 @@ type LegRow struct {
 	Age         time.Duration       `json:"age_ns"`
 	OfferedBy   mesh.NodeID         `json:"offered_by,omitempty"` // the origin, if this gateway sends for another node
 	Recipients  []RcptRow           `json:"recipients"`
+	// Original is transport.Envelope.Original.
+	Original transport.MessageID `json:"-"`
 }
 
 // Quarantined reports whether any recipient of the leg is in quarantine.
@@ -128,7 +130,7 @@ func (q *Queue) legRow(n legID, r *row) LegRow {
 	now := q.clock.now()
 	q.mu.Unlock()
 	l := LegRow{Queue: ID(n.seq), Destination: n.dest.String(), Message: r.ID, From: r.From, Size: r.Size,
-		Accepted: time.Unix(r.Wall, 0).UTC(), Age: now - r.Accepted, OfferedBy: r.OfferedBy}
+		Accepted: time.Unix(r.Wall, 0).UTC(), Age: now - r.Accepted, OfferedBy: r.OfferedBy, Original: r.Original}
 	for i := range r.Rcpts {
 		x := &r.Rcpts[i]
 		rr := RcptRow{Address: x.R.Address, State: x.State, Attempts: x.Attempts, Mailbox: x.R.Mailbox, IsHidden: x.R.IsHidden}

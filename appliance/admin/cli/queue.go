@@ -75,7 +75,8 @@ recipients, when it was accepted, when the next attempt is due, and why it is de
 At a branch-only office, the list has only that office's messages.
 
 DESTINATION is an office, an external domain, local (mailboxes at the same office) or
-gateway (the office that sends mail to the Internet).`,
+gateway (the office that sends mail to the Internet). A message has one line for each
+destination. Mail that a gateway has taken is listed at that gateway, if it responds.`,
 		Example: `  posthouse queue list
   posthouse queue list --json`})
 	list.Flags().StringVar(&which.Destination, "to", "", "list only messages for this destination, as shown in the DESTINATION column")
@@ -171,7 +172,7 @@ func (a *app) queueAction(use, short, said string, ask bool, op api.Op[apitypes.
 				if err != nil {
 					return err
 				}
-				act.Office, to = e.Office, cmp.Or(to, e.Destination)
+				act.Office, to = e.Office, cmp.Or(to, e.Gateway, e.Destination)
 			}
 			k, err := op.Call(c.Context(), n, act)
 			if err != nil {

@@ -102,7 +102,7 @@ func (f *fakeOps) Forked(context.Context) ([]apitypes.DiscardedChange, error) {
 func (f *fakeOps) CompanyQueue(context.Context) (apitypes.CompanyQueue, error) {
 	q := apitypes.CompanyQueue{Unreachable: []string{evil}}
 	for _, id := range []string{"q1", "q2", "q3"}[f.left.Load():] {
-		q.Entries = append(q.Entries, apitypes.QueueEntry{ID: id, From: evil, Destination: evil,
+		q.Entries = append(q.Entries, apitypes.QueueEntry{ID: id, MessageID: id, From: evil, Destination: evil,
 			Recipients: []apitypes.QueueRecipient{{Address: evil, LastReply: evil}}})
 	}
 	return q, nil

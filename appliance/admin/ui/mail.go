@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -14,25 +15,43 @@ import (
 type queueBody struct {
 	apitypes.CompanyQueue // with at most mostRows of the entries
 	Destinations          []*queuedFor
-	Only                  string // the destination to which the page is limited, or ""
-	Hidden                int    // messages that are not in Entries
+	Messages              []*queuedMessage // the rows for Entries
+	Only                  string           // the destination to which the page is limited, or ""
+	Hidden                int              // messages that are not in Entries
+}
+
+// queuedMessage is a row of the queue: a message with its forwarded and list copies.
+type queuedMessage struct {
+	TraceID string
+	Subject string
+	Entries []apitypes.QueueEntry // one for each destination, oldest first
 }
 
 // queuedFor summarizes the queued messages for one destination.
 type queuedFor struct {
 	Name     string
-	IsOffice bool
 	Messages int
-	Offices  []*queuedAt // the one with the oldest message first
+	Causes   []*queuedAt // the one with the oldest message first
 }
 
-// queuedAt summarizes the messages that one office holds for a destination.
+// queueCause is why messages wait at an office, and what can be done about it.
+type queueCause struct {
+	Office        string
+	Reason        string // "" for the messages that are not listed, or whose reason exceeds mostCauses
+	IsHeld        bool
+	FullMailbox   string // an address
+	OfficeToCheck string
+}
+
+// queuedAt summarizes the messages for a destination that have the same cause.
 type queuedAt struct {
-	Office   string
+	queueCause
 	Messages int
 	Since    time.Time
-	Reason   string // why the oldest message is queued
 }
+
+// mostCauses bounds the reasons in a destination's summary, because a server's reply may differ for each message.
+const mostCauses = 10
 
 func (s *Server) queuePage(ctx context.Context, x *frame, r *http.Request) (err error) {
 	x.Title, x.Page, x.Command, x.JSON = "Queue", "mail", "posthouse queue list", "/api/v1/queue/company"
@@ -44,31 +63,71 @@ func (s *Server) queuePage(ctx context.Context, x *frame, r *http.Request) (err 
 	}
 	b.Destinations = summarizeQueue(b.CompanyQueue, x.Status.Members)
 	b.Hidden, b.Entries = max(0, len(b.Entries)-mostRows)+b.Unlisted(), b.Entries[:min(len(b.Entries), mostRows)]
+	b.Messages = groupByMessage(b.Entries)
 	x.Body = b
 	return err
 }
 
+// groupByMessage returns the rows for a queue's entries, in their order.
+func groupByMessage(entries []apitypes.QueueEntry) (rows []*queuedMessage) {
+	byID := map[string]*queuedMessage{}
+	for _, e := range entries {
+		id := cmp.Or(e.OriginalID, e.MessageID)
+		if byID[id] == nil {
+			byID[id] = &queuedMessage{TraceID: id}
+			rows = append(rows, byID[id])
+		}
+		row := byID[id]
+		row.Subject = cmp.Or(row.Subject, e.Subject)
+		row.Entries = append(row.Entries, e)
+	}
+	return rows
+}
+
 // summarizeQueue groups a queue's entries, which are ordered by age.
 func summarizeQueue(q apitypes.CompanyQueue, offices []apitypes.Member) (out []*queuedFor) {
-	destinations, parts := map[string]*queuedFor{}, map[[2]string]*queuedAt{}
+	destinations := map[string]*queuedFor{}
+	add := func(name string, cause queueCause, since time.Time, messages int) {
+		if destinations[name] == nil {
+			destinations[name] = &queuedFor{Name: name}
+			out = append(out, destinations[name])
+		}
+		d := destinations[name]
+		d.Messages += messages
+
+		hasCause := func(at *queuedAt) bool { return at.queueCause == cause }
+		if len(d.Causes) >= mostCauses && !slices.ContainsFunc(d.Causes, hasCause) {
+			cause = queueCause{Office: cause.Office}
+		}
+		if !slices.ContainsFunc(d.Causes, hasCause) {
+			d.Causes = append(d.Causes, &queuedAt{queueCause: cause, Since: since})
+		}
+		d.Causes[slices.IndexFunc(d.Causes, hasCause)].Messages += messages
+	}
+
 	for _, e := range q.Entries {
-		d, key := destinations[e.Destination], [2]string{e.Destination, e.Office}
-		if d == nil {
-			d = &queuedFor{Name: e.Destination, IsOffice: slices.ContainsFunc(offices, func(m apitypes.Member) bool { return m.Name == key[0] })}
-			destinations[d.Name], out = d, append(out, d)
-		}
-		if parts[key] == nil {
-			parts[key] = &queuedAt{Office: e.Office, Since: e.Accepted, Reason: e.Reason}
-			d.Offices = append(d.Offices, parts[key])
-		}
-		d.Messages++
-		parts[key].Messages++
+		add(e.Destination, causeOf(e, offices), e.Accepted, 1)
 	}
 	for _, more := range q.More {
-		if at := parts[[2]string{more.Destination, more.Office}]; at != nil {
-			at.Messages += more.Messages
-			destinations[more.Destination].Messages += more.Messages
+		if destinations[more.Destination] != nil { // otherwise the caller may see none of that mail
+			add(more.Destination, queueCause{Office: more.Office}, time.Time{}, more.Messages)
 		}
 	}
 	return out
+}
+
+func causeOf(e apitypes.QueueEntry, offices []apitypes.Member) queueCause {
+	cause := queueCause{Office: e.Office, Reason: e.Reason, IsHeld: e.Held != ""}
+	if len(e.FullMailboxes) > 0 {
+		cause.FullMailbox = e.FullMailboxes[0]
+	}
+
+	i := slices.IndexFunc(offices, func(m apitypes.Member) bool { return m.Name == e.Destination })
+	if i < 0 || cause.IsHeld {
+		return cause
+	}
+	if cause.FullMailbox == "" || offices[i].State != "serving" {
+		cause.OfficeToCheck = e.Destination
+	}
+	return cause
 }

@@ -27,8 +27,9 @@ func newMailServer(t *testing.T) (*Server, *fakeOps, *atomic.Pointer[apitypes.Tr
 	}
 	const reason = "waiting for plzen, which is unreachable"
 	queued := func(office, subject string) apitypes.QueueEntry {
-		return apitypes.QueueEntry{Office: office, ID: "19", MessageID: "a1", Destination: "plzen", Subject: subject, From: "joe@example.net",
-			Accepted: at, Reason: reason, RetryCondition: "when plzen is online", Recipients: []apitypes.QueueRecipient{{Address: eva[0]}}}
+		return apitypes.QueueEntry{Office: office, ID: "19", MessageID: "id of " + subject, Destination: "plzen", Subject: subject,
+			From: "joe@example.net", Accepted: at, Reason: reason, RetryCondition: "when plzen is online",
+			Recipients: []apitypes.QueueRecipient{{Address: eva[0]}}}
 	}
 	own := api.Handler([]api.Route{
 		api.Trace.Handle(func(_ context.Context, r apitypes.TraceRequest) (apitypes.Trace, error) {
@@ -93,7 +94,8 @@ func TestMailPages(t *testing.T) {
 		"chose the folder “Bills”", "Only the newest matches", "posthouse trace &#39;bank&#39; --since 30d")
 	check(tracePath+"?sender=support", "<bdi>IT Support</bdi>", "/mail/remove?sender=%22IT%20Support%22&amp;")
 	check(tracePath+"?sender=nobody", "No messages found", "Sender: <b>nobody</b>", "did not respond: plzen", "?days=30&amp;sender=nobody")
-	check("/mail", "14 messages", "13 messages at the office hq", `href="/system/office?name=plzen"`, "Invoice 13", "Message 19", "11 more")
+	check("/mail", "14 messages", "2 messages at the office hq", "11 messages at the office hq")
+	check("/mail", `href="/system/office?name=plzen"`, "Invoice 13", "Message 19", "11 more")
 	check("/mail/quarantine", "Spam 276", "Viruses 12", "Blocked attachments 24")
 	check(tracePath+"?status=rejected&language=de", "Meinte der Absender ida@company.test?")
 }

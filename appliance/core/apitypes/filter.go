@@ -155,6 +155,8 @@ type QuarantinedMessage struct {
 	// ID identifies the entry in that office's quarantine.
 	ID        string `json:"id"`
 	MessageID string `json:"message"` // ID that identifies the message at all offices, as shown in a trace
+	// OriginalID is set for a forwarded or list copy. It is the ID of the message whose trace includes the copy.
+	OriginalID string `json:"original,omitempty"`
 	// From is the envelope sender.
 	From string `json:"from"`
 	// Author is the address in the From header.

@@ -13,6 +13,8 @@ type QueueEntry struct {
 	// ID identifies the message in that office's queue.
 	ID        string `json:"id"`
 	MessageID string `json:"message"` // ID that identifies the message at all offices, as shown in a trace
+	// OriginalID is set for a forwarded or list copy. It is the ID of the message whose trace includes the copy.
+	OriginalID string `json:"original,omitempty"`
 	// From is the envelope sender.
 	From string `json:"from"`
 	// Subject is the message's Subject header. Each office provides it for the 200 oldest messages of a list.
@@ -21,6 +23,9 @@ type QueueEntry struct {
 	// "local" means the mailboxes at the office that holds the queue. "gateway" means any office that
 	// sends mail to the Internet.
 	Destination string `json:"destination"`
+	// Gateway is the name of the office that has taken the message for sending, if Destination is "gateway". A list of all
+	// offices has that office's entries in place of this one, if it responds.
+	Gateway string `json:"gateway,omitempty"`
 	// Size is the size of the message in bytes.
 	Size int64 `json:"size"`
 	// Accepted is when the message was accepted.
@@ -34,6 +39,8 @@ type QueueEntry struct {
 	// admin" (put on hold) or "undeliverable". With "hourly limit", it also continues by itself when the user's
 	// limit allows. It is omitted if the message is not held.
 	Held string `json:"held,omitempty"`
+	// FullMailboxes lists the addresses of the waiting recipients whose mailboxes are full.
+	FullMailboxes []string `json:"full_mailboxes,omitempty"`
 	// Recipients lists the queued recipients.
 	Recipients []QueueRecipient `json:"recipients"`
 }
@@ -58,6 +65,8 @@ type QueueOverflow struct {
 	// "gateway". "local" means the mailboxes at the office that holds the queue. "gateway" means any
 	// office that sends mail to the Internet.
 	Destination string `json:"destination"`
+	// Gateway is the name of the office that has taken the messages for sending, if any.
+	Gateway string `json:"gateway,omitempty"`
 	// Messages is the number of omitted messages.
 	Messages int `json:"messages"`
 }

@@ -65,7 +65,7 @@ type TraceSelection struct {
 	Since time.Time `json:"since"` // start of the period in which they were found
 }
 
-// TracedMessage is a message and its delivery history.
+// TracedMessage is a message and its delivery history, including that of its forwarded and list copies.
 type TracedMessage struct {
 	// ID is the ID that Posthouse assigned to the message. It is the same at all offices.
 	ID string `json:"id"`
@@ -109,6 +109,8 @@ type TraceStep struct {
 	Detail string `json:"said,omitempty"`
 	// Folder names the folder that the recipient's rules chose for a delivered message, if they chose one.
 	Folder string `json:"folder,omitempty"`
+	// IsCopy is true if the event concerns a copy that was forwarded, or sent by a mailing list.
+	IsCopy bool `json:"copy,omitempty"`
 }
 
 // Status returns where the step leaves the message, or "" if no TraceStatus describes that.

@@ -83,11 +83,8 @@ func (l MailLog) Record(e queue.Event) {
 	if calendars.Ours(e.ID) {
 		l.RecordInvitation(e)
 	} else {
-		step := tracking.Step{MessageID: e.ID.String(), Action: e.What, To: []string{e.Recipient}, By: e.Result.By, Detail: e.Result.Text}
-		l.History.Add(step)
-		if !e.Original.IsZero() && e.What == transport.Failed.String() {
-			l.History.Add(tracking.FailedForwardStep(step, e.Original))
-		}
+		step := tracking.Step{Action: e.What, To: []string{e.Recipient}, By: e.Result.By, Detail: e.Result.Text}
+		l.History.Add(step.Of(e.ID, e.Original))
 	}
 	l.Log.LogAttrs(context.Background(), slog.LevelInfo, e.What, slog.String("msg_id", e.ID.String()), slog.String("queue", e.Queue.String()),
 		slog.String("dest", e.Dest.String()), slog.String("rcpt", e.Recipient), slog.Int("code", e.Result.Code),

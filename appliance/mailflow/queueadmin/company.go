@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/transport/queue"
 )
 
 // ListAll lists the queued messages at all offices.
@@ -45,15 +46,20 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 	default:
 		all.Entries = []apitypes.QueueEntry{}
 		var silent []string
+		hasResponded := map[string]bool{}
 		silent, err = api.CallAll(ctx, m.h.Offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) (apitypes.CompanyQueue, error) {
 			return officeQueue(ctx, c, selector)
 		}, here, func(office string, some apitypes.CompanyQueue) {
+			hasResponded[office] = true
 			for i := range some.Entries {
 				some.Entries[i].Office = office
 			}
 			all.Entries, all.More = append(all.Entries, some.Entries...), append(all.More, some.More...)
 		})
 		all.Unreachable = silent
+		if selector.ID == "" { // an ID selects one office's copy
+			omitHandedOver(&all, hasResponded)
+		}
 	}
 	all.Entries = slices.DeleteFunc(all.Entries, func(e apitypes.QueueEntry) bool {
 		some, _ := m.d.Users.ManagesUsers(ctx, append(addresses(e.Recipients), e.From)...)
@@ -62,6 +68,35 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 	all.Entries = narrow(all.Entries, selector)
 	slices.SortStableFunc(all.Entries, func(a, b apitypes.QueueEntry) int { return a.Accepted.Compare(b.Accepted) })
 	return all, err
+}
+
+// omitHandedOver leaves the mail that a gateway has taken to that gateway's entries, which have the real destination and
+// reason. The status counts it in the same way. If the gateway no longer lists a waiting recipient, its delivery has ended,
+// and the origin has yet to ask for the result.
+func omitHandedOver(q *apitypes.CompanyQueue, hasResponded map[string]bool) {
+	type listing struct{ office, message, address string }
+	listed := map[listing]*apitypes.QueueEntry{}
+	for i, e := range q.Entries {
+		for _, r := range e.Recipients {
+			listed[listing{e.Office, e.MessageID, r.Address}] = &q.Entries[i]
+		}
+	}
+
+	for i, e := range q.Entries {
+		if !hasResponded[e.Gateway] {
+			continue
+		}
+		q.Entries[i].Recipients = slices.DeleteFunc(e.Recipients, func(r apitypes.QueueRecipient) bool {
+			atGateway := listed[listing{e.Gateway, e.MessageID, r.Address}]
+			if atGateway != nil && e.Accepted.Before(atGateway.Accepted) {
+				atGateway.Accepted = e.Accepted // the message has waited since its origin accepted it
+			}
+			return atGateway != nil || r.State == queue.Waiting.String() || r.State == queue.Done.String()
+		})
+	}
+
+	q.Entries = slices.DeleteFunc(q.Entries, func(e apitypes.QueueEntry) bool { return len(e.Recipients) == 0 })
+	q.More = slices.DeleteFunc(q.More, func(more apitypes.QueueOverflow) bool { return hasResponded[more.Gateway] })
 }
 
 // narrow returns the entries with only the selected destination and recipients.

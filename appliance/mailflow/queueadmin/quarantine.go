@@ -68,7 +68,7 @@ func (qs quarantine) leaving(ctx context.Context, node mesh.NodeID) (what string
 // MessageIDs returns the set of messages that are in this office's quarantine, or else in its queue.
 func (m *Manager) MessageIDs(ctx context.Context, isQuarantined bool) (map[string]bool, error) {
 	ids := map[string]bool{}
-	return ids, m.eachLeg(ctx, isQuarantined, func(l queue.LegRow) { ids[l.Message.String()] = true })
+	return ids, m.eachLeg(ctx, isQuarantined, func(l queue.LegRow) { ids[cmp.Or(l.Original, l.Message).String()] = true })
 }
 
 // QueuedMessage describes a message in this office's queue or quarantine. It is an alias, so that a feature can take it
@@ -130,6 +130,7 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 			reason := l.Recipients[0].Error
 			out = append(out, apitypes.QuarantinedMessage{Office: qs.h.Offices.Name(), ID: l.Queue.String(), MessageID: l.Message.String(),
 				From: l.From, Size: l.Size, Accepted: l.Accepted, Reason: filter.DisplayReason(reason), MayBeHarmful: filter.IsVirus(reason)})
+			out[i].OriginalID = originalID(l)
 			out[i].Subject, out[i].Author = qs.readHeader(l.Queue)
 		}
 		for _, r := range l.Recipients {

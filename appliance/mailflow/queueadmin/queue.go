@@ -83,11 +83,17 @@ func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.
 			}
 			e := m.queueEntry(w.dest, *l)
 			e.Office = m.h.Offices.Name()
-			e.Reason, e.RetryCondition = m.reason(w.dest, *l, full)
+			e.FullMailboxes = withFullMailbox(*l, full)
+			e.Reason, e.RetryCondition = m.reason(w.dest, *l, e.FullMailboxes)
 			out.Entries, listed = append(out.Entries, e), append(listed, id)
 		}
 		if more := len(w.ids) - share; more > 0 {
-			out.More = append(out.More, apitypes.QueueOverflow{Office: m.h.Offices.Name(), Destination: m.destName(w.dest.Key), Messages: more})
+			out.More = append(out.More, apitypes.QueueOverflow{
+				Office:      m.h.Offices.Name(),
+				Destination: m.destName(w.dest.Key),
+				Gateway:     m.gatewayName(w.dest.Key),
+				Messages:    more,
+			})
 		}
 	}
 	oldest := slices.Sorted(slices.Values(listed))[:min(len(listed), maxSubjects)]
@@ -158,16 +164,36 @@ func (m *Manager) named(a apitypes.QueueSelector) (out []waitsFor, err error) {
 	return out, nil
 }
 
+// destName returns QueueEntry.Destination. External mail is not mail for the office that has taken it.
 func (m *Manager) destName(d transport.Destination) string {
+	if d.Scope == transport.ScopeGateway {
+		d.Node = 0
+	}
 	if d.Node != 0 {
 		return m.h.Company.State().NodeName(d.Node)
 	}
 	return d.String()
 }
 
+// gatewayName returns QueueEntry.Gateway.
+func (m *Manager) gatewayName(d transport.Destination) string {
+	if d.Scope != transport.ScopeGateway || d.Node == 0 {
+		return ""
+	}
+	return m.h.Company.State().NodeName(d.Node)
+}
+
+// originalID returns QueueEntry.OriginalID.
+func originalID(l queue.LegRow) string {
+	if l.Original.IsZero() {
+		return ""
+	}
+	return l.Original.String()
+}
+
 func (m *Manager) queueEntry(d queue.DestRow, l queue.LegRow) apitypes.QueueEntry {
 	e := apitypes.QueueEntry{ID: l.Queue.String(), MessageID: l.Message.String(), From: l.From, Destination: m.destName(d.Key),
-		Size: l.Size, Accepted: l.Accepted}
+		OriginalID: originalID(l), Gateway: m.gatewayName(d.Key), Size: l.Size, Accepted: l.Accepted}
 	for _, r := range l.Recipients {
 		e.Attempts = max(e.Attempts, r.Attempts)
 		e.Recipients = append(e.Recipients, apitypes.QueueRecipient{Address: r.Address, State: r.State.String(), LastReply: r.Error})
@@ -246,11 +272,23 @@ func (m *Manager) HoldOutbound(ctx context.Context) error {
 // behindAfter is the age from which a message is described as queued behind others.
 const behindAfter = 5 * time.Second
 
-// reason returns why a message is queued, and when delivery will continue. full holds the mailboxes that are known to be full;
-// reason adds those that refused this message for lack of space.
-func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxID]int) (reason, when string) {
+// withFullMailbox returns QueueEntry.FullMailboxes. full holds the mailboxes that are known to be full, and gains those that
+// refused this message for lack of space.
+func withFullMailbox(l queue.LegRow, full map[mesh.MailboxID]int) (addresses []string) {
+	for _, r := range l.Recipients {
+		if r.NoRoom {
+			full[r.Mailbox]++
+		}
+		if _, isFull := full[r.Mailbox]; isFull && r.State == queue.Waiting {
+			addresses = append(addresses, r.Address)
+		}
+	}
+	return addresses
+}
+
+// reason returns why a message is queued, and when delivery will continue. whose has the recipients with a full mailbox.
+func (m *Manager) reason(d queue.DestRow, l queue.LegRow, whose []string) (reason, when string) {
 	said, state := "", queue.State(0)
-	var whose []string // full mailboxes
 	for _, r := range l.Recipients {
 		if r.ThrottledUser != "" {
 			return "automatic mail of " + r.ThrottledUser + " has reached the hourly limit", "when the limit allows"
@@ -260,12 +298,6 @@ func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxI
 		}
 		if r.State != queue.Done && state != queue.Waiting {
 			state = r.State
-		}
-		if r.NoRoom {
-			full[r.Mailbox]++
-		}
-		if _, is := full[r.Mailbox]; is && r.State == queue.Waiting {
-			whose = append(whose, r.Address)
 		}
 	}
 	switch state {

@@ -119,7 +119,16 @@ func (o *office) start(isOlder bool) {
 
 // olderOperations change whole messages, and only in this office's queue.
 func (o *office) olderOperations() []api.Route {
-	routes := []api.Route{api.OfficeQueue.Handle(o.m.here)}
+	list := func(ctx context.Context, s apitypes.QueueSelector) (apitypes.CompanyQueue, error) {
+		listed, err := o.m.here(ctx, s)
+		for i, e := range listed.Entries {
+			if e.Gateway != "" { // 1.6 names the gateway as the destination
+				listed.Entries[i].Destination, listed.Entries[i].Gateway = e.Gateway, ""
+			}
+		}
+		return listed, err
+	}
+	routes := []api.Route{api.OfficeQueue.Handle(list)}
 	for action, op := range operations {
 		routes = append(routes, op.Handle(func(ctx context.Context, s apitypes.QueueSelector) (int, error) {
 			id, err := strconv.ParseUint(s.ID, 10, 64)

@@ -108,6 +108,9 @@ func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Dra
 	if err != nil {
 		return "", err
 	}
+	if onQueued := p.in.Router.d.OnQueued; onQueued != nil {
+		onQueued(env, s, p.rcpts, p.Bundles)
+	}
 	if p.in.OnAccept != nil {
 		p.in.OnAccept(env, p.Bundles, routed.Quarantine)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
+	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -45,6 +46,8 @@ type Deps struct {
 	ApplyRules func(*Message) error
 	// Stamp records in a submitted message what this office knows about its author. It may be nil.
 	Stamp func(*transport.Envelope)
+	// OnQueued is called for each message that the queue has accepted, with the recipients as named and as routed. It may be nil.
+	OnQueued func(env *transport.Envelope, s *mime.Structure, named []transport.Recipient, routed []transport.Bundle)
 	// OnReject is called for each recipient that is refused in an SMTP session.
 	OnReject func(s *smtpd.Session, from, to string, why *transport.Fault)
 }

@@ -88,7 +88,7 @@ func (h *History) DeliveryStatus(d Deps, id transport.MessageID, to []domain.Rec
 	found, err := h.Find(Query{Text: id.String(), Since: h.now().Add(-sentAround)})
 	var steps []Step
 	for _, m := range found {
-		steps = append(steps, m.Steps...)
+		steps = append(steps, slices.DeleteFunc(m.Steps, func(s Step) bool { return s.CopyID != "" })...)
 	}
 	for _, p := range to {
 		given := Step{Action: accepted, To: []string{p.Address}}
@@ -143,7 +143,7 @@ func (h *History) sent(
 		if s.Action == accepted && s.Detail == "<"+m.ID+">" && by(s.By) {
 			ours[s.MessageID] = true
 		}
-		if ours[s.MessageID] {
+		if ours[s.MessageID] && s.CopyID == "" { // what becomes of a copy does not concern the sender
 			steps = append(steps, *s)
 		}
 	}

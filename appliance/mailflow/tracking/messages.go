@@ -41,12 +41,15 @@ type Step struct {
 	// are stored outside the array; see pack.
 	Author     string `cbor:"-"`
 	AuthorName string `cbor:"-"`
+	// CopyID is set if the step concerns a forwarded or list copy of the message; see Of. It is stored like Author.
+	CopyID string `cbor:"-"`
 }
 
 // stepExtension holds the fields of a Step that are not part of its array.
 type stepExtension struct {
 	Author     string `cbor:"1,keyasint,omitempty"`
 	AuthorName string `cbor:"2,keyasint,omitempty"`
+	CopyID     string `cbor:"3,keyasint,omitempty"`
 }
 
 // Limits.
@@ -238,7 +241,7 @@ func clip(s string, maxBytes int) string {
 func pack(steps []Step) ([]byte, error) {
 	extensions := map[int]stepExtension{}
 	for i, s := range steps {
-		if x := (stepExtension{s.Author, s.AuthorName}); x != (stepExtension{}) {
+		if x := (stepExtension{s.Author, s.AuthorName, s.CopyID}); x != (stepExtension{}) {
 			extensions[i] = x
 		}
 	}
@@ -271,6 +274,7 @@ func unpack(b []byte) (steps []Step, err error) {
 	err = decode(&extensions)
 	for i := range steps {
 		steps[i].Author, steps[i].AuthorName = extensions[i].Author, extensions[i].AuthorName
+		steps[i].CopyID = extensions[i].CopyID
 	}
 	return steps, err
 }

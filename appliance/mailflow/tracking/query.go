@@ -62,7 +62,7 @@ func (q Query) conditions() []func(*Step) bool {
 	}
 	if words := textsearch.Words(q.Text, plain); !words.IsEmpty() || len(all) == 0 {
 		all = append(all, func(s *Step) bool {
-			fields := append(sender(s), s.MessageID, s.Subject)
+			fields := append(sender(s), s.MessageID, s.CopyID, s.Subject)
 			for _, a := range s.To {
 				fields = append(fields, a, name(a))
 			}

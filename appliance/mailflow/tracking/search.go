@@ -63,10 +63,11 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 	for _, id := range selection.IDs {
 		m := found[id]
 		m.Steps = SimplifySteps(m.Steps)
+		m.Steps = tr.visibleSteps(ctx, m)
 		if !r.DelayedUntil.IsZero() && !wasDelayed(m, r.DelayedUntil) {
 			continue
 		}
-		if len(m.Steps) > 0 && tr.isVisible(ctx, m) && (r.Status == "" ||
+		if len(m.Steps) > 0 && (r.Status == "" ||
 			slices.ContainsFunc(m.Outcome(), func(s apitypes.TraceStep) bool { return s.Status() == r.Status })) {
 			t.Messages = append(t.Messages, *m)
 		}
@@ -178,10 +179,20 @@ func (tr tracing) stepsHere(_ context.Context, r apitypes.TraceSelection) ([]api
 	for _, m := range found {
 		x := apitypes.TracedMessage{ID: m.ID}
 		for _, s := range m.Steps {
-			x.From, x.Subject = cmp.Or(x.From, s.From), cmp.Or(x.Subject, s.Subject)
-			x.Author, x.AuthorName = cmp.Or(x.Author, s.Author), cmp.Or(x.AuthorName, s.AuthorName)
-			x.Steps = append(x.Steps,
-				apitypes.TraceStep{At: time.Unix(s.At, 0).UTC(), Office: tr.Offices.Name(), Action: s.Action, To: s.To, By: s.By, Detail: s.Detail})
+			fillHeader(&x, apitypes.TracedMessage{From: s.From, Subject: s.Subject, Author: s.Author, AuthorName: s.AuthorName},
+				s.Action == accepted)
+			if s.Action == routed {
+				continue
+			}
+			x.Steps = append(x.Steps, apitypes.TraceStep{
+				At:     time.Unix(s.At, 0).UTC(),
+				Office: tr.Offices.Name(),
+				Action: s.Action,
+				To:     s.To,
+				By:     s.By,
+				Detail: s.Detail,
+				IsCopy: s.CopyID != "",
+			})
 		}
 		out = append(out, x)
 	}
@@ -214,10 +225,25 @@ func recordedBy(office string, messages []apitypes.TracedMessage) []apitypes.Tra
 func merge(found map[string]*apitypes.TracedMessage, messages []apitypes.TracedMessage) {
 	for _, m := range messages {
 		if x := found[m.ID]; x != nil {
-			x.From, x.Subject, x.Steps = cmp.Or(x.From, m.From), cmp.Or(x.Subject, m.Subject), append(x.Steps, m.Steps...)
-			x.Author, x.AuthorName = cmp.Or(x.Author, m.Author), cmp.Or(x.AuthorName, m.AuthorName)
+			fillHeader(x, m, slices.ContainsFunc(m.Steps, isAcceptance))
+			x.Steps = append(x.Steps, m.Steps...)
 		}
 	}
+}
+
+func isAcceptance(s apitypes.TraceStep) bool { return s.Action == accepted }
+
+// fillHeader completes the senders and the subject of m. Those with which the message was first accepted prevail, because a
+// mailing list changes them in its copy.
+func fillHeader(m *apitypes.TracedMessage, known apitypes.TracedMessage, isAsAccepted bool) {
+	if slices.ContainsFunc(m.Steps, isAcceptance) {
+		return
+	}
+	if isAsAccepted {
+		*m = apitypes.TracedMessage{ID: m.ID, Steps: m.Steps}
+	}
+	m.From, m.Subject = cmp.Or(m.From, known.From), cmp.Or(m.Subject, known.Subject)
+	m.Author, m.AuthorName = cmp.Or(m.Author, known.Author), cmp.Or(m.AuthorName, known.AuthorName)
 }
 
 // addQueued adds a step to each message that is queued or quarantined now, which no stored step records. The step comes
@@ -225,8 +251,8 @@ func merge(found map[string]*apitypes.TracedMessage, messages []apitypes.TracedM
 func (tr tracing) addQueued(ctx context.Context, found map[string]*apitypes.TracedMessage) error {
 	queued, queueErr := tr.ListQueued(ctx)
 	for _, e := range queued.Entries {
-		if m := found[e.MessageID]; m != nil {
-			s := apitypes.TraceStep{At: e.Accepted, Office: e.Office, Action: "waits", Detail: e.Reason}
+		if m := found[cmp.Or(e.OriginalID, e.MessageID)]; m != nil {
+			s := apitypes.TraceStep{At: e.Accepted, Office: e.Office, Action: "waits", Detail: e.Reason, IsCopy: e.OriginalID != ""}
 			for _, r := range e.Recipients {
 				if r.State != "done" {
 					s.To = append(s.To, r.Address)
@@ -237,23 +263,12 @@ func (tr tracing) addQueued(ctx context.Context, found map[string]*apitypes.Trac
 	}
 	quarantined, err := tr.ListQuarantined(ctx)
 	for _, e := range quarantined.Entries {
-		if m := found[e.MessageID]; m != nil {
+		if m := found[cmp.Or(e.OriginalID, e.MessageID)]; m != nil {
 			m.Steps = append(m.Steps, apitypes.TraceStep{At: e.Accepted, Office: e.Office, Action: "in quarantine", To: e.Recipients,
-				Detail: e.Reason})
+				Detail: e.Reason, IsCopy: e.OriginalID != ""})
 		}
 	}
 	return errors.Join(queueErr, err)
-}
-
-// isVisible reports whether the caller manages the envelope sender or a recipient. The From header does not count, because anyone
-// can put a user's address there.
-func (tr tracing) isVisible(ctx context.Context, m *apitypes.TracedMessage) bool {
-	users := []string{m.From}
-	for _, s := range m.Steps {
-		users = append(users, s.To...)
-	}
-	some, _ := tr.Users.ManagesUsers(ctx, users...)
-	return some
 }
 
 // suggestAddresses adds a suggested correction to each rejection of an unknown address.

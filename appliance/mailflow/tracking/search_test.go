@@ -35,7 +35,10 @@ type releasedStep struct {
 }
 
 func TestReleasedVersionsReadChunksWithAuthors(t *testing.T) {
-	steps := []Step{{MessageID: "a1", Action: delivered}, {MessageID: "b2", From: "bounce@x", Author: "billing@bank", AuthorName: "Bank"}}
+	steps := []Step{
+		{MessageID: "a1", Action: delivered, CopyID: "c3"},
+		{MessageID: "b2", From: "bounce@x", Author: "billing@bank", AuthorName: "Bank"},
+	}
 	chunk, err := pack(steps)
 	if err != nil {
 		t.Fatal(err)

@@ -35,6 +35,7 @@ const (
 	junked       = "delivered into Junk"
 	delivered    = "delivered"
 	accepted     = "accepted"
+	routed       = "routed" // it serves only the search; see History.Routed
 )
 
 // compareSteps orders steps by time. Times have a resolution of one second, and the queue may record
@@ -136,9 +137,9 @@ func RejectedRecipientStep(session, from, to, client string, f *transport.Fault)
 // atHome returns a step at a recipient's home office. It includes the sender and subject, so that a search here finds a
 // message that another office accepted.
 func atHome(what string, env *transport.Envelope, st *mime.Structure, somebody string) Step {
-	s := Step{MessageID: env.ID.String(), Action: what, From: env.From, To: []string{somebody}}
+	s := Step{Action: what, From: env.From, To: []string{somebody}}
 	s.setHeader(&st.Envelope)
-	return s
+	return s.Of(env.ID, env.Original)
 }
 
 // FiledStep returns the step for a message that the filter or the recipient's rules directed to a folder.
@@ -216,14 +217,6 @@ func (h *History) Forwards(author string, since time.Time) (steps []Step, err er
 		}
 	})
 	return steps, err
-}
-
-// FailedForwardStep returns a step for the original message's history that shows that forwarding it
-// failed. failure is the step of the forwarded copy. Without the new step, the original's history
-// would end with "forwarded".
-func FailedForwardStep(failure Step, original transport.MessageID) Step {
-	failure.MessageID = original.String()
-	return failure
 }
 
 // IsUnknownAddress reports whether an SMTP reply has the enhanced status code 5.1.1 (unknown
