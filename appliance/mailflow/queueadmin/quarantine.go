@@ -129,7 +129,8 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 			i, positions[l.Queue] = len(out), len(out)
 			reason := l.Recipients[0].Error
 			out = append(out, apitypes.QuarantinedMessage{Office: qs.h.Offices.Name(), ID: l.Queue.String(), MessageID: l.Message.String(),
-				From: l.From, Size: l.Size, Accepted: l.Accepted, Reason: filter.DisplayReason(reason), MayBeHarmful: filter.IsVirus(reason)})
+				From: l.From, Size: l.Size, Accepted: l.Accepted, Reason: filter.DisplayReason(reason)})
+			out[i].MayBeHarmful = filter.MayBeHarmful(reason)
 			out[i].OriginalID = originalID(l)
 			out[i].Subject, out[i].Author = qs.readHeader(l.Queue)
 		}
