@@ -270,7 +270,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	offices := o.others()
 	outside := w.addReports(offices, s.AsOf)
 	s.OutboundMessages = outside.Messages + w.toGateway.messages
-	is.Queue = queueBacklog(rows, s.AsOf)
+	is.Queue = queueBacklog(rows, s.AsOf).Add(o.atAbsentGateways(rows, s.AsOf))
 	if is.Quarantined, err = o.h.Store.Queue().QuarantineLength(); err != nil {
 		return s, is, err
 	}

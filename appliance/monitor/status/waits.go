@@ -232,7 +232,18 @@ func queueBacklog(rows []queue.DestRow, now time.Time) (total Backlog) {
 	return total
 }
 
-// CountWaiting counts the messages in a queue and its quarantine as the status does.
+// atAbsentGateways returns the mail that offline gateways have taken. They cannot count it, and the queue lists it at this office.
+func (o *Monitor) atAbsentGateways(rows []queue.DestRow, now time.Time) (total Backlog) {
+	for _, r := range rows {
+		isTaken := r.Key.Scope == transport.ScopeGateway && r.Key.Node != 0
+		if isTaken && !o.h.Offices.IsOnline(r.Key.Node) {
+			total = total.Add(late{r.Queued, r.Oldest}.report(now))
+		}
+	}
+	return total
+}
+
+// CountWaiting counts the messages in a queue and its quarantine, without those that a gateway has taken.
 func CountWaiting(q *queue.Queue) (apitypes.WaitingMail, error) {
 	rows, err := q.List()
 	if err != nil {
