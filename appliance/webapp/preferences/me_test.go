@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/compose"
 	"posthouse/appliance/users/autoconfig"
