@@ -533,7 +533,8 @@ func TestGuestsAreInvitedAndAskedBefore(t *testing.T) {
 			t.Errorf("guests: %v", f["keep"])
 		}
 		f.Set("do", "delete")
-		if code, page, _ := o.send(Path+"/event", f); code != 200 || !strings.Contains(page, "3 guests will be notified") {
+		if code, page, _ := o.send(Path+"/event", f); code != 200 || !strings.Contains(page, "2 guests will be notified") ||
+			!strings.Contains(page, "1 room will be released") {
 			t.Errorf("not asked: %d", code)
 		}
 		f.Set("do", "save")

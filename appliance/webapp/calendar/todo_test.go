@@ -86,7 +86,7 @@ func TestATaskThatRepeatsMovesOnWhenItIsDone(t *testing.T) {
 			t.Errorf("%s: then over %v, due %s, want %q", x.name, again.Over, again.Due, x.next)
 		}
 		if again.Over {
-			if again.reopen(now); over(again.event) {
+			if again.reopen(now); again.event.IsOver() {
 				t.Errorf("%s: it cannot be opened again", x.name)
 			}
 		}
