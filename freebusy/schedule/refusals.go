@@ -68,12 +68,12 @@ func (c *Calendar) occurrencesAt(object *ical.Component, refusals []refusal) map
 	return byStart
 }
 
-// keepRefusals declines the dates of object, the owner's new copy, that are refused and would count as accepted. It returns those
-// whose refusal the organizer may not get otherwise.
+// keepRefusals declines the dates of object, the owner's new copy, that are refused, unless the organizer asks about them again.
+// It returns those whose refusal the organizer may not get otherwise.
 func (c *Calendar) keepRefusals(object *ical.Component, refusals []refusal) (unreported dates) {
 	series := c.dates(object).series()
 	if series == nil {
-		return dates{}
+		return nil
 	}
 	series.Del(refusedProperty)
 
@@ -85,7 +85,9 @@ func (c *Calendar) keepRefusals(object *ical.Component, refusals []refusal) (unr
 			recordRefusal(series, r.start)
 			continue
 		}
-		if !isAttending(c.invited(occurrence.Event)) {
+		me := c.invited(occurrence.Event)
+		isAskedAgain := isOverride(occurrence.Event) && !isAttending(me)
+		if me == nil || partstat(me) == "DECLINED" || isAskedAgain {
 			continue
 		}
 

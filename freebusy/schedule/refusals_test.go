@@ -71,7 +71,7 @@ func TestNoEditTurnsARefusalIntoAnAcceptance(t *testing.T) {
 		want string
 	}{
 		"all are moved":             {editSeries(func(o *ical.Component) { postpone(o, 0, 15*time.Minute) }), "NNNN"},
-		"all are moved by one week": {editSeries(func(o *ical.Component) { postpone(o, 0, 7*aDay) }), "NNNN"},
+		"all are moved by one week": {editSeries(func(o *ical.Component) { postpone(o, 0, 7*aDay) }), "DNNN"}, // the same time
 		"the following are moved":   {func(w *company) { w.splitSeries(1, 15*time.Minute) }, "ANNN"},
 		"a split keeps the time":    {func(w *company) { w.splitSeries(1, 0) }, "ADAA"},
 		"an app drops the override": {func(w *company) { w.must(w.put("eva@x", "1", event(series+"\nLOCATION:Roof", "jan@x"))) }, "ADAA"},
