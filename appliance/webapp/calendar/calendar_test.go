@@ -487,7 +487,7 @@ func TestDatesThatWereChangedByThemselvesMoveWithTheirSeries(t *testing.T) {
 		o.change(Path, "10:00 – 11:00 A", url.Values{"from": {"15:00"}, "to": {"16:00"}}) // Wednesday
 		o.wants(Path, "10:00 – 11:00 A", "15:00 – 16:00 A", "10:00 – 11:00 B")
 		o.change(Path, "10:00 – 11:00 A", url.Values{"from": {"09:00"}, "to": {"09:30"}, "scope": {"all"}})
-		o.wants(Path, "09:00 – 09:30 A", "15:00 – 16:00 A", "09:00 – 09:30 B")
+		o.wants(Path, "09:00 – 09:30 A", "09:00 – 09:30 A", "09:00 – 09:30 B")
 	})
 }
 

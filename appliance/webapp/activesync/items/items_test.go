@@ -117,7 +117,8 @@ func TestEditingOneFieldOfAnEventChangesNoOther(t *testing.T) {
 		"<BusyStatus>0</>":                "+X-MICROSOFT-CDO-BUSYSTATUS:FREE +TRANSP:TRANSPARENT",
 		"<Categories><Category>x</></>":   `-CATEGORIES:b,a\,c +CATEGORIES:x`,
 		"<Body><Type>1</><Data>New</></>": "-DESCRIPTION:Longer than the phone wants +DESCRIPTION:Newn the phone wants",
-		"<EndTime>20270104T100000Z</>":    "-DTEND" + prague + "04T100000 +DTEND" + prague + "04T110000",
+		"<EndTime>20270104T100000Z</>": strings.ReplaceAll("-DTEND@04T100000 -DTSTART:20270119T090000Z "+
+			"+DTEND@04T110000 +DTSTART@19T090000 +DTEND@19T110000", "@", prague),
 		"<Timezone>" + encodeZone(time.UTC, time.Now()) + "</>":                          "",
 		"<Attendees><Attendee><Email>JAN@c.test</></><Attendee><Email>o@c.test</></></>": "+ATTENDEE;RSVP=TRUE:mailto:o@c.test",
 
