@@ -188,3 +188,46 @@ func TestAccessRuleFromPrahaDecidesAtPlzen(t *testing.T) {
 		}
 	})
 }
+
+func TestHomeKnowsTheRouterOfTheOfficeThatTookTheConnection(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		hq, plzen := w.Office("hq"), w.Office("plzen")
+		hq.enableWeb()
+		plzen.enableWeb()
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.Until("all offices have the change", time.Minute, w.Equal)
+		}
+		router := netip.MustParseAddr("192.168.1.1")
+		hq.router.Store(&router)
+		time.Sleep(2 * time.Minute) // hq publishes its router
+		hidden := accessClient{hq, router}
+
+		// As after an update, the router is trusted.
+		must(api.ChangeSettings.Do(Ctx(), hq.API(), apitypes.SettingsChange{TrustRouter: new(true)}))
+		must(api.AddAccessRule.Do(Ctx(), hq.API(), apitypes.NewAccessRule{Action: apitypes.AccessDeny,
+			When: apitypes.AccessConditions{Offices: []string{"plzen"}}, Except: apitypes.AccessConditions{Networks: []string{"offices"}}}))
+		hidden.expect(t, true)
+		session, err := hidden.imap()
+		must(err)
+		defer session.Close()
+
+		must(api.ChangeSettings.Do(Ctx(), hq.API(), apitypes.SettingsChange{TrustRouter: new(false)}))
+		w.Until("the session through the router ends", 2*time.Second, func() bool { return session.Noop().Wait() != nil })
+		hidden.expect(t, false)
+		accessClient{hq, router.Next()}.expect(t, true)
+		accessClient{plzen, router}.expect(t, true)
+
+		// The two-factor policy draws the same line.
+		must(api.RemoveAccessRule.Do(Ctx(), hq.API(), "1"))
+		w.setTwoFactor("external", 0)
+		if isSignedIn(hidden.web()) {
+			t.Error("a client with the router's address needs no second factor")
+		}
+		must(api.SetNamedNetwork.Do(Ctx(), hq.API(), apitypes.NetworkDefinition{Name: "offices", Addresses: []string{router.String()}}))
+		hidden.expect(t, true)
+	})
+}

@@ -64,7 +64,8 @@ type Office struct {
 	diskHistory diskHistory
 	lastChange  atomic.Int64 // when a client that changed a mailbox last got its reply, in Unix nanoseconds
 
-	newest atomic.Pointer[process] // the process that started last, even if it has ended
+	newest atomic.Pointer[process]    // the process that started last, even if it has ended
+	router atomic.Pointer[netip.Addr] // its default gateway, or nil
 
 	machineLock  chan struct{} // held while starting the node or working on its disk
 	inboxLock    chan struct{} // held while the user's INBOX is read and checked, so that no older state is checked after a newer one
@@ -202,6 +203,12 @@ func (o *Office) start() {
 				return nil, errDead
 			}
 			return o.w.dial(ctx, netip.AddrPortFrom(o.Addr, nodePort), address)
+		},
+		Routers: func() []netip.Addr {
+			if router := o.router.Load(); router != nil {
+				return []netip.Addr{*router}
+			}
+			return nil
 		},
 		Resolver: names{o.w, o.Addr}, ViewOptions: o.viewOptions(), Files: files{environment.DiskFiles(), p}, Random: p.random,
 		Disk: hangingDisk{o.disk(), &p.hang}, ProbeDisk: p.hang.probe, OnRowChange: o.w.checkRowDeclaration,

@@ -241,7 +241,7 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
 	set.Flags().StringVar(&language, "language", "", "language of alerts and other system messages: en, cs or de")
 	set.Flags().StringVar(&from, "admins-from", "", "IP addresses and networks that may access the admin console in addition to the "+
 		"offices' own networks, such as 203.0.113.7,198.51.100.0/24; \"anywhere\" allows all addresses")
-	set.Flags().Var(&trustRouter, "trust-router", "on or off; when on, a router's address is local for the admin console and for devices")
+	set.Flags().Var(&trustRouter, "trust-router", "on or off; when on, a router's address is local for sign-ins, the console and devices")
 	set.Flags().BoolVar(&replaceFreeBusyURLs, "replace-free-busy-urls", false, "give every user's free/busy URL for Outlook a new secret")
 	set.Flags().IntVar(&greetingDelay, "greeting-delay", 0,
 		"`seconds` that other mail servers wait for the SMTP greeting, up to 25; those that send first are rejected")

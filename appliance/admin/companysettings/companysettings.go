@@ -74,6 +74,7 @@ func (s *Service) confirm(ctx context.Context, r apitypes.SettingsChange) (c api
 
 	if r.TrustRouter != nil && !*r.TrustRouter && !siterouter.IsDistrusted.Get(s.company.State()) {
 		c = withEffect(c, phrase.New("Administrators and devices that connect through a router will be refused, unless its address is listed."))
+		c = withEffect(c, phrase.New("Sign-ins through a router will count as external for two-factor authentication and access rules."))
 	}
 	if r.ReplaceFreeBusyURLs {
 		c = withEffect(c, phrase.New("Outlook will show no busy times until each user enters the new search location."))

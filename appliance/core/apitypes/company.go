@@ -51,7 +51,7 @@ type Settings struct {
 	// console, in addition to the offices' local networks. It is a comma-separated list, or
 	// "anywhere".
 	AdminsFrom string `json:"admins_from"`
-	// TrustRouter is true if the address of an office's router counts as local for the admin console and for devices. It is
+	// TrustRouter is true if the address of an office's router counts as local for sign-ins, the admin console and devices. It is
 	// false in a new company.
 	TrustRouter bool `json:"trust_router"`
 	// Recall is true if users can recall a message from colleagues who have not read it, within an
@@ -161,7 +161,7 @@ type SettingsChange struct {
 	AdminsFrom *string `json:"admins_from,omitempty"`
 	// BaseAdminsFrom is the list in AdminsFrom as you last read it. If it is set, concurrent additions and removals are preserved.
 	BaseAdminsFrom []string `json:"seen_admins_from,omitzero"`
-	// TrustRouter sets whether the address of an office's router counts as local for the admin console and for devices.
+	// TrustRouter sets whether the address of an office's router counts as local for sign-ins, the admin console and devices.
 	TrustRouter *bool `json:"trust_router,omitempty"`
 	// ReplaceFreeBusyURLs gives every user's free/busy URL for Outlook a new secret.
 	ReplaceFreeBusyURLs bool `json:"replace_free_busy_urls,omitempty"`

@@ -132,7 +132,7 @@ func System(dnsServer string, logger *slog.Logger) Environment {
 			defer c.Close()
 			return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
 		},
-		Routers:      routers,
+		Routers:      cachedRouters(),
 		IsInstalled:  func(pattern string) bool { found, _ := filepath.Glob(pattern); return len(found) > 0 },
 		LocalDomains: func() []string { return resolver.LocalDomains(os.DirFS("/")) },
 		OpenElection: func(dir string) (election.Storage, error) { return election.NewFileStorage(dir) },

@@ -141,7 +141,7 @@ func (r *Router) isAddressOf(device *domain.Device, client netip.Addr) bool {
 	if err != nil || !network.Contains(client) || client.IsUnspecified() {
 		return false
 	}
-	return network.IsSingleIP() || !siterouter.IsExcluded(r.h, client)
+	return network.IsSingleIP() || !siterouter.IsExcluded(r.h, 0, client)
 }
 
 // checkServing returns the reply that every client gets to MAIL FROM, or nil.

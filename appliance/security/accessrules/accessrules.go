@@ -103,7 +103,7 @@ func (s *Service) decide(a signin.Attempt) (decider *rule, isAllowed bool) {
 	if a.Via == 0 {
 		a.Via = s.h.Offices.Self()
 	}
-	i, isAllowed := set.decide(set.subjectOf(a, s.h.Now()))
+	i, isAllowed := set.decide(set.subjectOf(a, siterouter.IsExcluded(s.h, a.Via, a.From), s.h.Now()))
 	if i < 0 {
 		return nil, isAllowed
 	}
@@ -125,21 +125,26 @@ func (s *Service) Decide(a signin.Attempt) bool {
 	return isAllowed
 }
 
-// IsOfficeNetwork reports whether an IP address is in the company's own networks, which are listed
-// in the named network "offices".
-func (s *Service) IsOfficeNetwork(a netip.Addr) bool {
-	return contains(s.current().offices, normalize(a))
+// IsOfficeNetwork reports whether a client is in the company's own networks, which are listed in the named network "offices".
+// The router of the office that it connected to must be listed by itself.
+func (s *Service) IsOfficeNetwork(a signin.Attempt) bool {
+	return vouchesFor(s.current().offices, normalize(a.From), siterouter.IsExcluded(s.h, a.Via, a.From))
+}
+
+// isDistrustedRouter is siterouter.IsExcluded for a hypothetical attempt, which must raise no alert.
+func (s *Service) isDistrustedRouter(a signin.Attempt) bool {
+	return siterouter.IsDistrusted.Get(s.h.Company.State()) && siterouter.IsRouter(s.h, a.Via, a.From)
 }
 
 // IsLocal reports whether a client may open the admin console without being listed.
 func (s *Service) IsLocal(a netip.Addr) bool {
-	return apitypes.IsLocalAddr(a) && !siterouter.IsExcluded(s.h, a)
+	return apitypes.IsLocalAddr(a) && !siterouter.IsExcluded(s.h, 0, a)
 }
 
 // IsInternal reports whether a client may read metrics without signing in. A definition of "offices" can only narrow
 // that: released versions required a sign-in from the public addresses that it lists.
 func (s *Service) IsInternal(a netip.Addr) bool {
-	return apitypes.IsLocalAddr(a) && s.IsOfficeNetwork(a) && !s.h.Env.IsRouter(a)
+	return apitypes.IsLocalAddr(a) && contains(s.current().offices, normalize(a)) && !s.h.Env.IsRouter(a)
 }
 
 // IsNamedInternal is like IsInternal, but false until an administrator has defined "offices".

@@ -111,7 +111,7 @@ func (set *ruleSet) describeDenial(index int) (lines []*phrase.Message) {
 	r := &set.active[i]
 	count := func(all []credentials.Account) (n int) {
 		for _, account := range all {
-			if s := set.subjectOf(signin.Attempt{Account: account}, time.Time{}); r.when.selects(s) && !r.except.exempts(s) {
+			if s := set.subjectOf(signin.Attempt{Account: account}, false, time.Time{}); r.when.selects(s) && !r.except.exempts(s) {
 				n++
 			}
 		}
@@ -157,7 +157,9 @@ func (s *Service) describeLockout(author apitypes.Actor, p plan) *phrase.Message
 		attempts = s.adminAttempts(p, now)
 	}
 	isOpen := func(set *ruleSet, at time.Time) bool {
-		return slices.ContainsFunc(attempts, func(a signin.Attempt) bool { return set.allows(set.subjectOf(a, at)) })
+		return slices.ContainsFunc(attempts, func(a signin.Attempt) bool {
+			return set.allows(set.subjectOf(a, s.isDistrustedRouter(a), at))
+		})
 	}
 	i := slices.IndexFunc(p.sampleTimes(now), func(at time.Time) bool { return !isOpen(p.after, at) && isOpen(p.before, at) })
 	switch {
@@ -229,7 +231,7 @@ func (s *Service) adminAttempts(p plan, now time.Time) (attempts []signin.Attemp
 	}
 	addresses := []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}
 	for _, r := range ranges {
-		addresses = append(addresses, r.First, r.Last.Next())
+		addresses = append(addresses, r.First, r.First.Next(), r.Last.Next()) // the first may be a router
 	}
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	addresses = slices.DeleteFunc(slices.Compact(addresses), func(a netip.Addr) bool {
@@ -243,8 +245,13 @@ func (s *Service) adminAttempts(p plan, now time.Time) (attempts []signin.Attemp
 				continue
 			}
 			for _, from := range addresses {
-				proof := adminProof(policy.Requirement(isEnrolled, contains(p.after.offices, from), now).NeedsFactor())
-				attempts = append(attempts, signin.Attempt{Account: admin, Protocol: signin.Admin, From: from, Via: office.ID, Proof: proof})
+				a := signin.Attempt{Account: admin, Protocol: signin.Admin, From: from, Via: office.ID}
+				isRouter := s.isDistrustedRouter(a)
+				if isRouter && !accepted.Lists(from) {
+					continue
+				}
+				a.Proof = adminProof(policy.Requirement(isEnrolled, vouchesFor(p.after.offices, from, isRouter), now).NeedsFactor())
+				attempts = append(attempts, a)
 			}
 		}
 	}

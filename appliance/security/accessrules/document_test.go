@@ -111,7 +111,7 @@ func TestUnreadableDocumentLeavesOnlyTheAdminConsoleOpen(t *testing.T) {
 		c.store(stored)
 		c.expect(false, "", "protocol=web")
 		c.expect(true, "admin=jana")
-		if c.IsOfficeNetwork(netip.MustParseAddr("10.0.0.1")) || !strings.HasPrefix(c.alerts(), "access.unreadable") {
+		if c.IsOfficeNetwork(c.attempt("from=10.0.0.1")) || !strings.HasPrefix(c.alerts(), "access.unreadable") {
 			t.Errorf("%v: the offices are trusted, or the alerts are %q", stored, c.alerts())
 		}
 		c.expectError("cannot read the access rules", errorOf(c.addRule(t.Context(), newRule{Action: "allow"})))

@@ -45,6 +45,7 @@ type matcher struct {
 type subject struct {
 	protocol, credential flags
 	from                 netip.Addr // invalid if unknown
+	isRouter             bool       // from is the address of a distrusted router of the office connectedTo
 	// account is the user or administrator. user is the same, or the administrator's linked user, or zero.
 	account, user mesh.ID
 	// localParts and addresses are what patterns are compared with, in lower case.
@@ -107,9 +108,9 @@ func credentialOf(p signin.Proof) (kinds flags) {
 }
 
 // subjectOf takes an attempt whose Via is the office that the client connected to.
-func (set *ruleSet) subjectOf(a signin.Attempt, now time.Time) *subject {
+func (set *ruleSet) subjectOf(a signin.Attempt, isRouter bool, now time.Time) *subject {
 	s := &subject{protocol: flagOf(protocolNames, string(a.Protocol)), credential: credentialOf(a.Proof), from: normalize(a.From),
-		account: a.Account.ID, connectedTo: a.Via}
+		isRouter: isRouter, account: a.Account.ID, connectedTo: a.Via}
 	if s.protocol == 0 { // a newer office's protocol must not bypass the rules
 		s.protocol = userProtocols
 	}
@@ -178,11 +179,12 @@ func (m *matcher) exempts(s *subject) bool {
 	return slices.Contains(m.Offices, s.office) || m.hasAccount(s)
 }
 
+// hasAddress applies the exclusion of routers only where a match favors the client, which is where ifUnknown is false.
 func (m *matcher) hasAddress(s *subject, ifUnknown bool) bool {
 	if !s.from.IsValid() {
 		return ifUnknown
 	}
-	return contains(m.ranges, s.from)
+	return vouchesFor(m.ranges, s.from, s.isRouter && !ifUnknown)
 }
 
 func (m *matcher) hasTime(s *subject) bool {

@@ -1,7 +1,6 @@
 package accessrules
 
 import (
-	"net/netip"
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
@@ -157,7 +156,7 @@ func TestOfficesNetworkIsPrivateUntilDefined(t *testing.T) {
 	check := func(isOffice bool, addresses ...string) {
 		t.Helper()
 		for _, text := range addresses {
-			if a, _ := netip.ParseAddr(text); c.IsOfficeNetwork(a) != isOffice {
+			if c.IsOfficeNetwork(c.attempt("from="+text)) != isOffice {
 				t.Errorf("IsOfficeNetwork(%s) is not %v", text, isOffice)
 			}
 		}

@@ -82,6 +82,15 @@ func (r addrRange) String() string {
 	return r.First.String() + "-" + r.Last.String()
 }
 
+// vouchesFor is contains for ranges that grant something. Anyone can appear with a router's address, so that counts only if
+// it is listed by itself.
+func vouchesFor(ranges []addrRange, a netip.Addr, isRouter bool) bool {
+	if isRouter {
+		return slices.Contains(ranges, addrRange{First: a, Last: a})
+	}
+	return contains(ranges, a)
+}
+
 // contains takes a normalized address. All IPv4 addresses sort before all IPv6 addresses, so a range holds only one kind.
 func contains(ranges []addrRange, a netip.Addr) bool {
 	return slices.ContainsFunc(ranges, func(r addrRange) bool { return r.First.Compare(a) <= 0 && a.Compare(r.Last) <= 0 })

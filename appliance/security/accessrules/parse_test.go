@@ -89,7 +89,7 @@ func FuzzDecodeDocument(f *testing.F) {
 		for i := range set.rules {
 			set.export(i)
 		}
-		if set.allows(set.subjectOf(signin.Attempt{Protocol: signin.IMAP}, time.Time{})) && set.isDamaged {
+		if set.allows(set.subjectOf(signin.Attempt{Protocol: signin.IMAP}, false, time.Time{})) && set.isDamaged {
 			t.Error("a damaged document allows a sign-in")
 		}
 	})

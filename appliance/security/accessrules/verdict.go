@@ -21,17 +21,19 @@ func (s *Service) test(_ context.Context, q apitypes.AccessTest) (v apitypes.Acc
 	if v.At, err = parseMoment(q.At, s.h.Now().In(set.zone)); err != nil {
 		return v, err
 	}
-	i, isAllowed := set.decide(set.subjectOf(a, v.At))
+	isRouter := s.isDistrustedRouter(a)
+	i, isAllowed := set.decide(set.subjectOf(a, isRouter, v.At))
 	if i >= 0 {
 		v.Rule = new(set.export(i))
 	}
 	if u, ok := set.state.User(a.Account.ID); ok && u.Disabled {
 		v.Refusals = append(v.Refusals, "Sign-in is disabled for this user.")
 	}
-	if a.Account.IsAdmin && !s.d.AdminNetworks().Allows(a.From) {
+	if a.Account.IsAdmin && !s.reachesConsole(a) {
 		v.Refusals = append(v.Refusals, "The company's settings do not allow administrators to sign in from this address.")
 	}
-	requirement := signin.PolicyOf(set.state).Requirement(a.Account.Factors(set.state).IsEnrolled(), contains(set.offices, a.From), v.At)
+	isOfficeNetwork := vouchesFor(set.offices, a.From, isRouter)
+	requirement := signin.PolicyOf(set.state).Requirement(a.Account.Factors(set.state).IsEnrolled(), isOfficeNetwork, v.At)
 	v.NeedsSecondFactor = a.Method != signin.AppPassword && a.Factor == "" && requirement.NeedsFactor()
 	switch {
 	case v.NeedsSecondFactor && a.Protocol.IsForClients():
@@ -42,6 +44,14 @@ func (s *Service) test(_ context.Context, q apitypes.AccessTest) (v apitypes.Acc
 	}
 	v.Allowed = isAllowed && len(v.Refusals) == 0
 	return v, nil
+}
+
+// reachesConsole reports whether the company's settings let administrators sign in from an attempt's address.
+func (s *Service) reachesConsole(a signin.Attempt) bool {
+	if s.isDistrustedRouter(a) {
+		return s.d.AdminNetworks().Lists(a.From)
+	}
+	return s.d.AdminNetworks().Allows(a.From)
 }
 
 func (s *Service) parseTest(set *ruleSet, q apitypes.AccessTest) (a signin.Attempt, err error) {

@@ -1,7 +1,6 @@
 package signin
 
 import (
-	"net/netip"
 	"slices"
 	"time"
 
@@ -17,8 +16,8 @@ type Rules interface {
 	// Decide reports whether the access rules allow a sign-in attempt. Unlike Allows, it also
 	// increments the hit count of the deciding rule.
 	Decide(Attempt) bool
-	// IsOfficeNetwork reports whether an address belongs to one of the offices' networks.
-	IsOfficeNetwork(netip.Addr) bool
+	// IsOfficeNetwork reports whether an attempt comes from one of the offices' networks.
+	IsOfficeNetwork(Attempt) bool
 	// DependsOnTime reports whether any rule has a condition on the time of day.
 	DependsOnTime() bool
 }
@@ -70,7 +69,7 @@ func (g *Gate) checkProof(a Attempt) error {
 		return passwords.MainPasswordRequired
 	case a.Method == AppPassword && !g.hasAppPassword(a):
 		return passwords.AppPasswordRequired
-	case a.Method == AppPassword, a.Factor != "", a.Protocol == PasswordCheck, !g.Requirement(a.Account, a.From).NeedsFactor():
+	case a.Method == AppPassword, a.Factor != "", a.Protocol == PasswordCheck, !g.Requirement(a).NeedsFactor():
 		return nil
 	case a.Protocol.IsForClients():
 		return passwords.AppPasswordRequired
@@ -83,13 +82,13 @@ func (g *Gate) hasAppPassword(a Attempt) bool {
 	return ok && slices.ContainsFunc(credentials.AppPasswordsOf(u), func(p credentials.AppPassword) bool { return p.ID == a.AppPasswordID })
 }
 
-// Requirement returns what the two-factor policy demands of an account that signs in from an address.
-func (g *Gate) Requirement(account credentials.Account, from netip.Addr) Requirement {
+// Requirement returns what the two-factor policy demands of an attempt, whatever its Proof.
+func (g *Gate) Requirement(a Attempt) Requirement {
 	p := PolicyOf(g.State)
 	if p.Mode == Off {
 		return NotNeeded
 	}
-	return p.Requirement(account.Factors(g.State).IsEnrolled(), g.Rules.IsOfficeNetwork(from), g.Now())
+	return p.Requirement(a.Account.Factors(g.State).IsEnrolled(), g.Rules.IsOfficeNetwork(a), g.Now())
 }
 
 // DependsOnTime reports whether the passage of time alone can change a decision, because a grace

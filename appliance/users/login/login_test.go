@@ -26,9 +26,9 @@ func (noDirectory) Manages(*domain.User) bool                      { return fals
 // noRules implements signin.Rules for a company without access rules.
 type noRules struct{ signin.Rules }
 
-func (noRules) Allows(signin.Attempt) bool      { return true }
-func (noRules) Decide(signin.Attempt) bool      { return true }
-func (noRules) IsOfficeNetwork(netip.Addr) bool { return false }
+func (noRules) Allows(signin.Attempt) bool          { return true }
+func (noRules) Decide(signin.Attempt) bool          { return true }
+func (noRules) IsOfficeNetwork(signin.Attempt) bool { return false }
 
 func TestSignInClearsOnlyTheDelayForItsOwnPassword(t *testing.T) {
 	const name, password = "admin", "unrelated tulip ladder"

@@ -25,9 +25,9 @@ const enrollmentWindow = 7 * 24 * time.Hour
 // mayEnroll reports whether a request may add a factor. Once the password alone opens nothing, it must not
 // let a thief enroll either, so the first enrollment then needs a second reason to trust the client.
 func (f *Flow) mayEnroll(r *http.Request, s Subject) bool {
-	from, stored := portal.ClientAddr(r), s.Factors(f.state)
+	attempt, stored := attemptOf(r, s), s.Factors(f.state)
 	isRecent := func(t time.Time) bool { return f.d.Host.Now().Before(t.Add(enrollmentWindow)) }
-	return f.d.Gate.Requirement(s.Account, from) != signin.MustEnroll || f.d.Gate.Rules.IsOfficeNetwork(from) ||
+	return f.d.Gate.Requirement(attempt) != signin.MustEnroll || f.d.Gate.Rules.IsOfficeNetwork(attempt) ||
 		s.Proof.Method == signin.SingleSignOn || isRecent(s.Created) || isRecent(time.Unix(max(stored.ResetAt, stored.WelcomedAt), 0))
 }
 

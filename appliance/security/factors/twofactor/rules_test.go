@@ -2,7 +2,6 @@ package twofactor
 
 import (
 	"net/http/httptest"
-	"net/netip"
 	"testing"
 	"time"
 
@@ -23,7 +22,7 @@ const day = 24 * time.Hour
 // privateNetworks are access rules that take private addresses for the offices' networks.
 type privateNetworks struct{ signin.Rules }
 
-func (privateNetworks) IsOfficeNetwork(a netip.Addr) bool { return a.IsPrivate() }
+func (privateNetworks) IsOfficeNetwork(a signin.Attempt) bool { return a.From.IsPrivate() }
 
 // company has a Flow at each office, with one shared state.
 type company struct {

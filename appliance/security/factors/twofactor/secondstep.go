@@ -21,7 +21,7 @@ func (f *Flow) Begin(w http.ResponseWriter, r *http.Request, s Subject, next str
 	if s.Proof.Factor != "" {
 		return false
 	}
-	switch f.d.Gate.Requirement(s.Account, portal.ClientAddr(r)) {
+	switch f.d.Gate.Requirement(attemptOf(r, s)) {
 	case signin.MustVerify:
 		f.askForFactor(w, r, s, next)
 	case signin.MustEnroll:
@@ -128,7 +128,7 @@ type reminder struct {
 func (f *Flow) serveReminder(w http.ResponseWriter, r *http.Request, s Subject) {
 	policy := signin.PolicyOf(f.state)
 	data := reminder{IsExternal: policy.Mode == signin.External, Next: portal.LocalPath(r.FormValue("next"))}
-	if f.d.Gate.Requirement(s.Account, portal.ClientAddr(r)) != signin.ShouldEnroll {
+	if f.d.Gate.Requirement(attemptOf(r, s)) != signin.ShouldEnroll {
 		http.Redirect(w, r, data.Next, http.StatusSeeOther)
 		return
 	}
