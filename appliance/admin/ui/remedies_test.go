@@ -21,7 +21,8 @@ var onlyNotices = []string{
 }
 
 func declaredAlerts(t *testing.T) (names []string) {
-	for _, file := range []string{"../../core/alerts/names.go", "../../../mailstore/journal/condition.go"} {
+	files := []string{"../../core/alerts/names.go", "../../core/alerts/accountnames.go", "../../../mailstore/journal/condition.go"}
+	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,6 @@
 // Package alerts tracks a node's alerts (type Condition): what is wrong, who is affected, since
 // when, and what to do next. The admin console, the command line and the API all show the same list
-// and the same summary. The file names.go lists the alerts by topic. This package detects nothing
+// and the same summary. The files names.go and accountnames.go list the alerts by topic. This package detects nothing
 // itself: to add an alert, declare its name there and build a Condition in the package that detects
 // the problem (see "How to add an alert" in appliance/DESIGN.md).
 package alerts
