@@ -97,3 +97,27 @@ func TestPreviewGroupsOnlyTheCopiesThatAnOrderWouldCover(t *testing.T) {
 		t.Errorf("got %v", places)
 	}
 }
+
+func TestOrderForOneAuthorLeavesAnothersEqualPostOpen(t *testing.T) {
+	const list = "news@company.test"
+	received := time.Unix(50, 0)
+	removed := identified(t, withHeader(fromList, "Subject: Password", namesAuthor, sentByList))
+	all := orders{{Sender: "it@example.net", Contents: []string{removed.content}, Until: 100}}
+
+	for author, want := range map[string]bool{"it@example.net": true, "hr@example.net": false} {
+		post := identified(t, withHeader(fromList, "Subject: Password", "X-Original-From: <"+author+">", sentByList))
+		if got := all[0].matches(post, received); got != want {
+			t.Errorf("the post of %s is removed: %t", author, got)
+		}
+
+		found := apitypes.FoundMessage{Content: post.content, Copies: []apitypes.FoundCopy{{Received: received, Originals: post.originals}}}
+		if got := all.covering(found, author) != nil; got != want {
+			t.Errorf("the preview shows the post of %s as removed: %t", author, got)
+		}
+
+		r := report{Sender: list, Received: received, Content: post.content, Originals: post.originals, Authors: []string{author}}
+		if got := r.isCoveredBy(all); got != want {
+			t.Errorf("the report of the post of %s is closed: %t", author, got)
+		}
+	}
+}

@@ -140,14 +140,14 @@ func (s *Service) placeOrder(ctx context.Context, found *apitypes.RemovalPreview
 		o = blank
 		obeyed := s.obeyedEverywhere()
 		for _, m := range found.Messages {
-			if obeyed.covering(m) == nil {
+			if obeyed.covering(m, o.Sender) == nil {
 				o.include(m)
 			}
 		}
 
 		isNew = len(o.Contents) > 0
 		if !isNew {
-			o = *obeyed.covering(found.Messages[0])
+			o = *obeyed.covering(found.Messages[0], o.Sender)
 			return nil
 		}
 		return s.add(changes, &o)

@@ -101,12 +101,14 @@ func (all orders) index(id string) int {
 // open returns the orders that are not settled.
 func (all orders) open() orders { return all.where(func(o order) bool { return !o.IsSettled }) }
 
-// covering returns an order that is not undone and covers all copies of a previewed message, or nil.
-func (all orders) covering(m apitypes.FoundMessage) *order {
+// covering returns an order that is not undone and covers all copies of a message in the preview for a sender, or nil.
+func (all orders) covering(m apitypes.FoundMessage, sender string) *order {
 	for i := range all {
 		o := &all[i]
 		isMissed := func(c apitypes.FoundCopy) bool {
-			return !o.coversTime(c.Received, c.Date) || !o.names(m.Content, c.Originals)
+			// Equal posts of different authors have the same content once a list has replaced From.
+			mayBeAnothersPost := len(c.Originals) > 0 && !isSameAddress(o.Sender, sender)
+			return mayBeAnothersPost || !o.coversTime(c.Received, c.Date) || !o.names(m.Content, c.Originals)
 		}
 		if !o.IsUndone && !slices.ContainsFunc(m.Copies, isMissed) {
 			return o

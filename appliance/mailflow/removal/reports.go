@@ -34,10 +34,16 @@ type report struct {
 	Content  string         `json:"content"`
 	// Originals are the contents of the messages that it may be a copy of.
 	Originals []string `json:"originals,omitempty"`
+	// Authors are the senders that it may have had before a list replaced From.
+	Authors []string `json:"authors,omitempty"`
 }
 
 func (r *report) isCoveredBy(active orders) bool {
-	return slices.ContainsFunc(active, func(o order) bool { return r.Received.Unix() >= o.Since && o.names(r.Content, r.Originals) })
+	return slices.ContainsFunc(active, func(o order) bool {
+		isOrdersSender := func(sender string) bool { return isSameAddress(sender, o.Sender) }
+		isAnothersPost := len(r.Authors) > 0 && !isOrdersSender(r.Sender) && !slices.ContainsFunc(r.Authors, isOrdersSender)
+		return !isAnothersPost && r.Received.Unix() >= o.Since && o.names(r.Content, r.Originals)
+	})
 }
 
 // Report tells the administrators that the user of a mailbox takes a message for phishing. text is the whole message. If the user
@@ -77,6 +83,9 @@ func (s *Service) Report(ctx context.Context, by mesh.MailboxID, received time.T
 		Received:  received,
 		Content:   contents[0],
 		Originals: contents[1:],
+	}
+	for _, from := range h.authors[1:] {
+		r.Authors = append(r.Authors, senderOf(mime.JoinNames(from)))
 	}
 	if err := s.publish(ctx, reportPieces.Name+"/"+by.String()+"/"+r.Content, r); err != nil {
 		return err

@@ -114,7 +114,7 @@ func (s *Service) search(ctx context.Context, q apitypes.MessageSearch) (apitype
 	})
 	obeyed := s.obeyedEverywhere()
 	for i, m := range all.Messages {
-		all.Messages[i].IsRemoved = obeyed.covering(m) != nil
+		all.Messages[i].IsRemoved = obeyed.covering(m, q.Sender) != nil
 		slices.SortStableFunc(m.Copies, func(a, b apitypes.FoundCopy) int { return cmp.Compare(a.Address, b.Address) })
 	}
 	return all, ctx.Err()
