@@ -76,7 +76,9 @@ At a branch-only office, the list has only that office's messages.
 
 DESTINATION is an office, an external domain, local (mailboxes at the same office) or
 gateway (the office that sends mail to the Internet). A message has one line for each
-destination. Mail that a gateway has taken is listed at that gateway, if it responds.`,
+destination. Mail that a gateway has taken is listed at that gateway. If the gateway
+does not list it, it appears at its origin. --to OFFICE also selects the external mail
+that the office has taken as a gateway.`,
 		Example: `  posthouse queue list
   posthouse queue list --json`})
 	list.Flags().StringVar(&which.Destination, "to", "", "list only messages for this destination, as shown in the DESTINATION column")

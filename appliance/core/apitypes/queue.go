@@ -24,7 +24,7 @@ type QueueEntry struct {
 	// sends mail to the Internet.
 	Destination string `json:"destination"`
 	// Gateway is the name of the office that has taken the message for sending, if Destination is "gateway". A list of all
-	// offices has that office's entries in place of this one, if it responds.
+	// offices has that office's entries in place of this one, if it lists the message.
 	Gateway string `json:"gateway,omitempty"`
 	// Size is the size of the message in bytes.
 	Size int64 `json:"size"`
@@ -98,7 +98,8 @@ type QueueSelector struct {
 	ID string `json:"id,omitempty"`
 	// Destination selects all entries for one destination: an office name, an external domain, "local"
 	// (mailboxes at the office that holds the queue) or "gateway" (any office that sends mail to the
-	// Internet). With ID, it selects that message's entries for the destination.
+	// Internet). An office name also selects the external mail that the office has taken as a gateway.
+	// With ID, it selects that message's entries for the destination.
 	Destination string `json:"destination,omitempty"`
 	// Recipients limits the message that ID selects to these addresses.
 	Recipients []string `json:"recipients,omitempty"`
@@ -106,12 +107,13 @@ type QueueSelector struct {
 	All bool `json:"all,omitempty"`
 }
 
-// SelectsDestination reports whether entries for a destination can match.
-func (s QueueSelector) SelectsDestination(name string) bool {
+// SelectsDestination reports whether entries with the given QueueEntry.Destination and QueueEntry.Gateway can match.
+func (s QueueSelector) SelectsDestination(name, gateway string) bool {
+	isNamed := s.Destination == name || gateway != "" && s.Destination == gateway
 	if s.ID != "" {
-		return s.Destination == "" || s.Destination == name
+		return s.Destination == "" || isNamed
 	}
-	return s.All || s.Destination == name
+	return s.All || isNamed
 }
 
 // SelectsRecipient reports whether a recipient of a matching entry is selected.

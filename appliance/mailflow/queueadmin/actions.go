@@ -127,7 +127,8 @@ func (m *Manager) selectCopies(ctx context.Context, action queue.Action, s apity
 			}
 		}
 		for _, c := range copies {
-			if isListed[c.Dest] && s.SelectsDestination(m.destName(c.Dest)) && s.SelectsRecipient(c.Address) {
+			isSelected := s.SelectsDestination(m.destName(c.Dest), m.gatewayName(c.Dest)) && s.SelectsRecipient(c.Address)
+			if isListed[c.Dest] && isSelected {
 				selected = append(selected, c)
 			}
 		}

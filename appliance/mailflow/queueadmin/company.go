@@ -46,11 +46,9 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 	default:
 		all.Entries = []apitypes.QueueEntry{}
 		var silent []string
-		hasResponded := map[string]bool{}
 		silent, err = api.CallAll(ctx, m.h.Offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) (apitypes.CompanyQueue, error) {
 			return officeQueue(ctx, c, selector)
 		}, here, func(office string, some apitypes.CompanyQueue) {
-			hasResponded[office] = true
 			for i := range some.Entries {
 				some.Entries[i].Office = office
 			}
@@ -58,7 +56,7 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 		})
 		all.Unreachable = silent
 		if selector.ID == "" { // an ID selects one office's copy
-			omitHandedOver(&all, hasResponded)
+			omitHandedOver(&all)
 		}
 	}
 	all.Entries = slices.DeleteFunc(all.Entries, func(e apitypes.QueueEntry) bool {
@@ -71,19 +69,20 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 }
 
 // omitHandedOver leaves the mail that a gateway has taken to that gateway's entries, which have the real destination and
-// reason. The status counts it in the same way. If the gateway no longer lists a waiting recipient, its delivery has ended,
-// and the origin has yet to ask for the result.
-func omitHandedOver(q *apitypes.CompanyQueue, hasResponded map[string]bool) {
+// reason. A recipient that the gateway does not list stays with its origin, because the gateway may have lost it.
+func omitHandedOver(q *apitypes.CompanyQueue) {
 	type listing struct{ office, message, address string }
 	listed := map[listing]*apitypes.QueueEntry{}
 	for i, e := range q.Entries {
 		for _, r := range e.Recipients {
-			listed[listing{e.Office, e.MessageID, r.Address}] = &q.Entries[i]
+			if r.State != queue.Done.String() {
+				listed[listing{e.Office, e.MessageID, r.Address}] = &q.Entries[i]
+			}
 		}
 	}
 
 	for i, e := range q.Entries {
-		if !hasResponded[e.Gateway] {
+		if e.Gateway == "" {
 			continue
 		}
 		q.Entries[i].Recipients = slices.DeleteFunc(e.Recipients, func(r apitypes.QueueRecipient) bool {
@@ -91,12 +90,11 @@ func omitHandedOver(q *apitypes.CompanyQueue, hasResponded map[string]bool) {
 			if atGateway != nil && e.Accepted.Before(atGateway.Accepted) {
 				atGateway.Accepted = e.Accepted // the message has waited since its origin accepted it
 			}
-			return atGateway != nil || r.State == queue.Waiting.String() || r.State == queue.Done.String()
+			return atGateway != nil || r.State == queue.Done.String()
 		})
 	}
 
 	q.Entries = slices.DeleteFunc(q.Entries, func(e apitypes.QueueEntry) bool { return len(e.Recipients) == 0 })
-	q.More = slices.DeleteFunc(q.More, func(more apitypes.QueueOverflow) bool { return hasResponded[more.Gateway] })
 }
 
 // narrow returns the entries with only the selected destination and recipients.
@@ -106,7 +104,7 @@ func narrow(entries []apitypes.QueueEntry, s apitypes.QueueSelector) []apitypes.
 		e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(r apitypes.QueueRecipient) bool {
 			return !s.SelectsRecipient(r.Address)
 		})
-		if s.SelectsDestination(e.Destination) && len(e.Recipients) > 0 {
+		if s.SelectsDestination(e.Destination, e.Gateway) && len(e.Recipients) > 0 {
 			narrowed = append(narrowed, e)
 		}
 	}

@@ -49,17 +49,44 @@ func TestMailAtAGatewayIsListedOnce(t *testing.T) {
 	})
 }
 
-func TestOnlyHeldMailIsListedAfterItsGatewayHasEndedIt(t *testing.T) {
-	entry := func(id, state string) apitypes.QueueEntry {
-		return apitypes.QueueEntry{ID: id, Gateway: "hq", Recipients: []apitypes.QueueRecipient{{Address: jan, State: state}}}
+func TestMailThatItsGatewayDoesNotListStaysWithItsOrigin(t *testing.T) {
+	entry := func(office, gateway, id, state string) apitypes.QueueEntry {
+		recipients := []apitypes.QueueRecipient{{Address: jan, State: state}}
+		return apitypes.QueueEntry{Office: office, Gateway: gateway, MessageID: id, Recipients: recipients}
 	}
 	q := apitypes.CompanyQueue{
-		Entries: []apitypes.QueueEntry{entry("1", "waiting"), entry("2", "held")},
-		More:    []apitypes.QueueOverflow{{Gateway: "hq", Messages: 5}, {Gateway: "praha", Messages: 7}},
+		Entries: []apitypes.QueueEntry{
+			entry("plzen", "hq", "lost", "waiting"),
+			entry("plzen", "hq", "held", "held"),
+			entry("plzen", "hq", "taken", "waiting"),
+			entry("hq", "", "taken", "waiting"),
+		},
+		More: []apitypes.QueueOverflow{{Office: "plzen", Gateway: "hq", Messages: 5}},
 	}
 
-	omitHandedOver(&q, map[string]bool{"hq": true})
-	if len(q.Entries) != 1 || q.Entries[0].ID != "2" || q.Unlisted() != 7 {
+	omitHandedOver(&q)
+	var got []string
+	for _, e := range q.Entries {
+		got = append(got, e.Office+" "+e.MessageID)
+	}
+	if !slices.Equal(got, []string{"plzen lost", "plzen held", "hq taken"}) || q.Unlisted() != 5 {
 		t.Errorf("got %+v", q)
 	}
+}
+
+func TestAGatewaysNameSelectsTheMailThatItHasTaken(t *testing.T) {
+	run(t, func(w *world) {
+		ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
+		w.plzen.submit(w.plzen, jan)
+		for to, want := range map[string]int{"hq": 1, "gateway": 1, "praha": 0, "": 0} {
+			found, err := w.console.m.Find(ctx, apitypes.QueueSelector{Destination: to})
+			if err != nil || len(found.Entries) != want {
+				t.Errorf("%q selects %+v, %v", to, found.Entries, err)
+			}
+		}
+
+		_, err := w.console.m.handler(queue.ActionHold)(ctx, apitypes.QueueSelector{Office: "plzen", Destination: "hq"})
+		w.must(err)
+		w.expectQueued("hq "+jan+" held", "plzen "+jan+" held")
+	})
 }

@@ -147,7 +147,7 @@ func (m *Manager) named(a apitypes.QueueSelector) (out []waitsFor, err error) {
 		return nil, err
 	}
 	for _, d := range rows {
-		if !a.SelectsDestination(m.destName(d.Key)) {
+		if !a.SelectsDestination(m.destName(d.Key), m.gatewayName(d.Key)) {
 			continue
 		}
 		ids, err := m.h.Store.Queue().Waiting(d.Key)
