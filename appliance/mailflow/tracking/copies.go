@@ -82,3 +82,24 @@ func (tr tracing) visibleSteps(ctx context.Context, m *apitypes.TracedMessage) (
 	}
 	return visible
 }
+
+// matchesVisibly reports whether a message that a search has found also matches with only the recipients of its visible steps.
+// Otherwise the hit itself would tell an office administrator that a guessed address got a copy.
+func (tr tracing) matchesVisibly(r apitypes.TraceRequest, m *apitypes.TracedMessage, visible []apitypes.TraceStep) bool {
+	known := &Step{MessageID: m.ID, From: m.From, Subject: m.Subject, Author: m.Author, AuthorName: m.AuthorName}
+	if i := slices.IndexFunc(m.Steps, isAcceptance); i >= 0 {
+		known.Action, known.By, known.Detail = accepted, m.Steps[i].By, m.Steps[i].Detail
+	}
+	for _, s := range visible {
+		known.To = append(known.To, s.To...)
+	}
+
+	// A copy's ID and the tag in its subject are not known here, and name no recipient.
+	words := slices.DeleteFunc(strings.Fields(r.Text), func(word string) bool {
+		isID := new(transport.MessageID).UnmarshalText([]byte(word)) == nil
+		isTag := strings.ContainsAny(word, "[]") && !strings.Contains(word, "@")
+		return isID || isTag
+	})
+	q := tr.query(apitypes.TraceRequest{Text: strings.Join(words, " "), Recipient: r.Recipient})
+	return !slices.ContainsFunc(q.conditions(), func(passes func(*Step) bool) bool { return !passes(known) })
+}

@@ -78,6 +78,59 @@ func TestListCopyIsPartOfItsPost(t *testing.T) {
 			t.Errorf("%s sees %+v, want only the steps for %s", admin.Name, found.Messages, want)
 		}
 	}
+
+	for _, tc := range []struct {
+		office  *parttest.Office
+		request apitypes.TraceRequest
+		want    int
+	}{
+		{brnoOffice, apitypes.TraceRequest{Text: "party", Recipient: eva}, 1},
+		{brnoOffice, apitypes.TraceRequest{Text: "[news] party " + eva}, 1},
+		{brnoOffice, apitypes.TraceRequest{Text: copyID.String()}, 1},
+		{brnoOffice, apitypes.TraceRequest{Text: "party", Recipient: reader}, 0},
+		{brnoOffice, apitypes.TraceRequest{Text: "party " + reader}, 0},
+		{brnoOffice, apitypes.TraceRequest{Text: "read"}, 0},
+		{hqOffice, apitypes.TraceRequest{Recipient: list}, 1},
+	} {
+		ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "petr", Role: apitypes.OfficeAdmin, Office: tc.office.ID})
+		if _, found := outcomes(ctx, t, brno, tc.request); len(found.Messages) != tc.want {
+			t.Errorf("%+v at %s finds %+v", tc.request, tc.office.Name, found.Messages)
+		}
+	}
+}
+
+func TestTheLimitRevealsNoConcealedRecipient(t *testing.T) {
+	const anna, reader = "anna@company.test", "reader@example.net"
+	office := parttest.NewOffice(t)
+	tr := newTracing(office)
+	for i := range apitypes.MaxTraceMatches + 1 {
+		post := transport.MessageID{3, byte(i)}
+		tr.h.Add(Step{MessageID: post.String(), Action: accepted, From: anna, To: []string{"news@company.test"}})
+		tr.h.Add(Step{Action: "relayed", To: []string{reader}}.Of(copyID, post))
+	}
+
+	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "karel", Role: apitypes.OfficeAdmin, Office: office.ID})
+	if _, found := outcomes(ctx, t, tr, apitypes.TraceRequest{Recipient: reader}); len(found.Messages) > 0 || found.IsLimited {
+		t.Errorf("%d messages, limited: %v", len(found.Messages), found.IsLimited)
+	}
+	if _, found := outcomes(ctx, t, tr, apitypes.TraceRequest{Text: anna}); !found.IsLimited {
+		t.Error("a search with visible matches is not marked as limited")
+	}
+}
+
+func TestMailThatAGatewayHasSentNoLongerWaits(t *testing.T) {
+	const sent, lost = "jan@example.net", "ida@example.net"
+	tr := newTracing(parttest.NewOffice(t))
+	tr.ListQueued = func(context.Context) (apitypes.CompanyQueue, error) {
+		recipients := []apitypes.QueueRecipient{{Address: sent, State: "waiting"}, {Address: lost, State: "waiting"}}
+		return apitypes.CompanyQueue{Entries: []apitypes.QueueEntry{{MessageID: "a", Gateway: "hq", Recipients: recipients}}}, nil
+	}
+	m := &apitypes.TracedMessage{Steps: []apitypes.TraceStep{{Office: "hq", Action: "relayed", To: []string{sent}}}}
+
+	err := tr.addQueued(t.Context(), map[string]*apitypes.TracedMessage{"a": m})
+	if err != nil || len(m.Steps) != 2 || !slices.Equal(m.Steps[1].To, []string{lost}) {
+		t.Errorf("got %+v, %v", m.Steps, err)
+	}
 }
 
 func TestOfficeAdministratorFollowsAForward(t *testing.T) {

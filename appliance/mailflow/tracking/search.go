@@ -60,10 +60,19 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		slices.SortStableFunc(m.Steps, compareSteps)
 	}
 	err = tr.addQueued(ctx, found)
+
+	isRestricted := apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin
+	hasMatch := false
 	for _, id := range selection.IDs {
 		m := found[id]
 		m.Steps = SimplifySteps(m.Steps)
-		m.Steps = tr.visibleSteps(ctx, m)
+		visible := tr.visibleSteps(ctx, m)
+		if isRestricted && !tr.matchesVisibly(r, m, visible) {
+			continue
+		}
+		m.Steps = visible
+		hasMatch = true
+
 		if !r.DelayedUntil.IsZero() && !wasDelayed(m, r.DelayedUntil) {
 			continue
 		}
@@ -72,6 +81,8 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 			t.Messages = append(t.Messages, *m)
 		}
 	}
+	t.IsLimited = t.IsLimited && hasMatch // it must not reveal concealed matches either
+
 	tr.suggestAddresses(t.Messages)
 	slices.SortStableFunc(t.Messages, func(a, b apitypes.TracedMessage) int { return b.Steps[0].At.Compare(a.Steps[0].At) })
 	return t, err
@@ -254,11 +265,14 @@ func (tr tracing) addQueued(ctx context.Context, found map[string]*apitypes.Trac
 		if m := found[cmp.Or(e.OriginalID, e.MessageID)]; m != nil {
 			s := apitypes.TraceStep{At: e.Accepted, Office: e.Office, Action: "waits", Detail: e.Reason, IsCopy: e.OriginalID != ""}
 			for _, r := range e.Recipients {
-				if r.State != "done" {
+				hasEnded := r.State == "done" || r.State == "waiting" && hasEndedAt(m, e.Gateway, r.Address)
+				if !hasEnded {
 					s.To = append(s.To, r.Address)
 				}
 			}
-			m.Steps = append(m.Steps, s)
+			if len(s.To) > 0 {
+				m.Steps = append(m.Steps, s)
+			}
 		}
 	}
 	quarantined, err := tr.ListQuarantined(ctx)
@@ -269,6 +283,14 @@ func (tr tracing) addQueued(ctx context.Context, found map[string]*apitypes.Trac
 		}
 	}
 	return errors.Join(queueErr, err)
+}
+
+// hasEndedAt reports whether a gateway has recorded the outcome for a recipient, which its origin learns up to an hour later.
+func hasEndedAt(m *apitypes.TracedMessage, gateway, address string) bool {
+	return gateway != "" && slices.ContainsFunc(m.Steps, func(s apitypes.TraceStep) bool {
+		isFinal := s.Status() == apitypes.TraceDelivered || s.Status() == apitypes.TraceFailed
+		return isFinal && s.Office == gateway && slices.Contains(s.To, address)
+	})
 }
 
 // suggestAddresses adds a suggested correction to each rejection of an unknown address.
