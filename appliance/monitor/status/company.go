@@ -36,7 +36,7 @@ func (o OfficeReport) hasCurrentCounts(now time.Time) bool { return !o.IsAbsent 
 func RemoteConditions(local []alerts.Condition, offices []OfficeReport, now time.Time) (out []alerts.Condition) {
 	said := map[[2]string]bool{}
 	for _, c := range local {
-		said[[2]string{c.Name, c.Subject}] = c.Subject != ""
+		said[[2]string{c.Name, c.Subject}] = isShared(c)
 	}
 	for _, o := range offices {
 		for _, c := range o.Conditions {
@@ -44,7 +44,7 @@ func RemoteConditions(local []alerts.Condition, offices []OfficeReport, now time
 			if said[key] {
 				continue
 			}
-			said[key] = c.Subject != ""
+			said[key] = isShared(c)
 			c.Office = o.Name
 			if c.Name == alerts.OfficeRestored && strings.HasPrefix(c.Text, o.Name+" ") { // already names its office
 				out = append(out, c)
@@ -64,6 +64,12 @@ func RemoteConditions(local []alerts.Condition, offices []OfficeReport, now time
 	return out
 }
 
+// isShared reports whether alerts with the name and subject of c describe the same problem at all offices. The subject of a
+// closed port is a protocol, for which each office has its own.
+func isShared(c alerts.Condition) bool {
+	return c.Subject != "" && c.Name != alerts.ListenerPortUnavailable
+}
+
 // withOfficeLabel makes the text of c begin with c.Office.
 func withOfficeLabel(c alerts.Condition) alerts.Condition {
 	if strings.HasPrefix(c.Text, c.Office+" ") {
@@ -75,7 +81,7 @@ func withOfficeLabel(c alerts.Condition) alerts.Condition {
 // IsReportedElsewhere reports whether another office is responsible for emailing the alert c. That
 // is the case if c is not specific to one office and the other office reported c first.
 func IsReportedElsewhere(c alerts.Condition, localOffice string, offices []OfficeReport) bool {
-	if c.Subject == "" {
+	if !isShared(c) {
 		return false
 	}
 	for _, o := range offices {

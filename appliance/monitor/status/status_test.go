@@ -165,6 +165,21 @@ func TestOneOfficeWritesOfTheSameThing(t *testing.T) {
 	}
 }
 
+func TestEachOfficeReportsItsOwnClosedPort(t *testing.T) {
+	closed := []alerts.Condition{condition(alerts.SeverityCritical, alerts.ListenerPortUnavailable, "SMTP", "Port 25 is in use.")}
+	offices := []OfficeReport{
+		{Name: "plzen", AsOf: now, Report: Report{Conditions: closed}},
+		{Name: "praha", AsOf: now, Report: Report{Conditions: closed}},
+	}
+
+	if got := RemoteConditions(closed, offices, now); len(got) != 2 || got[0].Office != "plzen" || got[1].Office != "praha" {
+		t.Errorf("got %+v", got)
+	}
+	if IsReportedElsewhere(closed[0], "wien", offices) {
+		t.Error("wien leaves the alert about its port to another office")
+	}
+}
+
 func TestOfficesWithoutADirectLineAreNamedTogether(t *testing.T) {
 	to := func(name, path string) apitypes.Member { return apitypes.Member{Name: name, Path: path} }
 	for _, tc := range []struct {
