@@ -97,7 +97,7 @@ func (s *Service) confirmRemoval(ctx context.Context, r apitypes.MessageRemovalR
 	}
 	var older []string
 	for _, office := range s.h.Company.State().Members() {
-		if office.Level < originalsLevel {
+		if office.Level < originalsLevel && office.Version != "" { // an approved office has not reported its version yet
 			older = append(older, office.Name)
 		}
 	}
