@@ -110,7 +110,8 @@ func (all orders) covering(m apitypes.FoundMessage, sender string) *order {
 			mayBeAnothersPost := len(c.Originals) > 0 && !isSameAddress(o.Sender, sender)
 			return mayBeAnothersPost || !o.coversTime(c.Received, c.Date) || !o.names(m.Content, c.Originals)
 		}
-		if !o.IsUndone && !slices.ContainsFunc(m.Copies, isMissed) {
+		isNamed := len(m.Copies) > 0 || slices.Contains(o.Contents, m.Content)
+		if !o.IsUndone && isNamed && !slices.ContainsFunc(m.Copies, isMissed) {
 			return o
 		}
 	}
