@@ -76,12 +76,12 @@ func TestMailThatItsGatewayDoesNotListStaysWithItsOrigin(t *testing.T) {
 
 func TestAGatewaysNameSelectsTheMailThatItHasTaken(t *testing.T) {
 	run(t, func(w *world) {
-		ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
+		ctx := apitypes.WithActor(w.t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
 		w.plzen.submit(w.plzen, jan)
 		for to, want := range map[string]int{"hq": 1, "gateway": 1, "praha": 0, "": 0} {
 			found, err := w.console.m.Find(ctx, apitypes.QueueSelector{Destination: to})
 			if err != nil || len(found.Entries) != want {
-				t.Errorf("%q selects %+v, %v", to, found.Entries, err)
+				w.t.Errorf("%q selects %+v, %v", to, found.Entries, err)
 			}
 		}
 
