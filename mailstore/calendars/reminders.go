@@ -11,6 +11,9 @@ import (
 	"posthouse/mesh"
 )
 
+// TaskReminderLife is how long after it was due the reminder of an open task still counts.
+const TaskReminderLife = 28 * 24 * time.Hour
+
 // Reminder is a time at which a user wants to be reminded of one occurrence of an event or task.
 type Reminder struct {
 	At                time.Time
@@ -22,6 +25,7 @@ type Reminder struct {
 	IsDefault bool // see ical.Reminder
 	// List and Name locate a task. They are "" for an event.
 	List, Name string
+	Changed    time.Time // when the event or task was last written
 }
 
 // Revision returns a value that changes whenever a user's calendars do. It reads no events.
@@ -38,7 +42,7 @@ func (s *Store) Revision(m mesh.MailboxID) (string, error) {
 
 // Reminders calls f with the reminders that are due in w in a user's own calendars, in no particular order; see
 // ical.Component.Reminders. It reads every event. A calendar that does not make the user busy has no default reminders.
-// The alarms of a subscribed calendar are its publisher's, so they are ignored.
+// The alarms of a subscribed calendar are its publisher's, so they are ignored. For tasks, w starts TaskReminderLife earlier.
 func (s *Store) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(Reminder)) error {
 	p, ok := s.d.Person(m)
 	if !ok {
@@ -67,8 +71,12 @@ func (s *Store) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(Reminder
 					e.Sub = nil
 				}
 			}
-			for _, r := range data.Reminders(w, zone, p.Mine) {
-				reminder := Reminder{At: r.At, Interval: r.Interval, UID: o.UID, AllDay: r.AllDay, IsDefault: r.IsDefault}
+			period := w
+			if events := data.Events(); len(events) > 0 && events[0].Name == "VTODO" {
+				period.Start = w.Start.Add(-TaskReminderLife)
+			}
+			for _, r := range data.Reminders(period, zone, p.Mine) {
+				reminder := Reminder{At: r.At, Interval: r.Interval, UID: o.UID, AllDay: r.AllDay, IsDefault: r.IsDefault, Changed: o.Changed}
 				if r.Event.Name == "VTODO" {
 					reminder.List, reminder.Name = c.ID, o.Name
 				}

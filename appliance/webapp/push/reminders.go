@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,8 +21,8 @@ const (
 	// minLife and maxLife bound how long after it was due a reminder is still sent.
 	minLife = 10 * time.Minute
 	maxLife = 24 * time.Hour
-	// maxTaskDelay is how late a task's reminder may be when it is first read. It covers a restart, but keeps an update or an
-	// import from sending a day's reminders at once.
+	// maxTaskDelay is how late a reminder may be when its task is written, or when the user first gets reminders of tasks. It keeps
+	// an import or an update from sending old ones.
 	maxTaskDelay = time.Hour
 	// planPeriod is the least time for which a user's reminders are read ahead. It is up to twice as long, depending on the
 	// mailbox, so that the users' calendars are not all read again in the same minute.
@@ -37,7 +38,7 @@ type plan struct {
 	revision  string // of the calendars and the company's time zone
 	checked   time.Time
 	expires   time.Time
-	reminders []calendars.Reminder // by time
+	reminders []calendars.Reminder // overdue tasks, then the others by time
 }
 
 var remindedUsers = domain.Select(func(u *domain.User) bool { return !u.Disabled && len(devicesOf(u)) > 0 && choiceOf(u).Meetings })
@@ -48,7 +49,7 @@ func (p *Push) remind(ctx context.Context) (time.Duration, error) {
 	for _, u := range p.state.Selected(remindedUsers) {
 		if ctx.Err() == nil && u.Home == p.h.Offices.Self() {
 			current[u.Mailbox] = cmp.Or(p.plans[u.Mailbox], &plan{})
-			p.remindUser(u, current[u.Mailbox], now)
+			p.remindUser(ctx, u, current[u.Mailbox], now)
 		}
 	}
 	if p.plans = current; len(current) == 0 {
@@ -58,16 +59,17 @@ func (p *Push) remind(ctx context.Context) (time.Duration, error) {
 }
 
 // remindUser queues a user's due reminders. Those that were sent before are dropped later, by sendOnce.
-func (p *Push) remindUser(u *domain.User, pl *plan, now time.Time) {
-	if err := p.updatePlan(u.Mailbox, pl, now); err != nil {
+func (p *Push) remindUser(ctx context.Context, u *domain.User, pl *plan, now time.Time) {
+	if err := p.updatePlan(ctx, u.Mailbox, pl, now); err != nil {
 		p.h.Log.Warn("cannot check for reminders", "user", u.Address, "err", err)
 		return
 	}
 	for _, r := range pl.takeDue(now) {
+		life := min(expiry(r).Sub(p.h.Now()), maxLife) // the next plan queues a task's again if it is still open
 		for _, d := range devicesOf(u) {
 			if d.isActive(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
 				p.enqueue(&notification{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
-					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, u.Mailbox, r, show) }}, expiry(r).Sub(p.h.Now()))
+					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, u.Mailbox, r, show) }}, life)
 			}
 		}
 	}
@@ -75,7 +77,7 @@ func (p *Push) remindUser(u *domain.User, pl *plan, now time.Time) {
 
 // updatePlan reads a user's reminders again if the plan is out of date. It includes overdue ones that are still useful: the
 // office may have been down, or the event may have moved.
-func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
+func (p *Push) updatePlan(ctx context.Context, m mesh.MailboxID, pl *plan, now time.Time) error {
 	revision, err := p.d.Calendars().Revision(m)
 	if err != nil {
 		return err
@@ -100,15 +102,21 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 		isCut = isCut || len(list) > maxPlanned
 		list = list[:min(len(list), maxPlanned)]
 	}
+	tasksSince := p.tasksSince(ctx, m, now)
+	overdue := map[string]calendars.Reminder{} // the latest of each task; they must not crowd out the coming reminders
 	err = p.d.Calendars().Reminders(m, period, func(r calendars.Reminder) {
 		// A meeting that was entered at the last minute needs no default reminder.
 		if !expiry(r).After(now) || r.IsDefault && !r.At.After(pl.checked) {
 			return
 		}
-		if r.List != "" && now.Sub(r.At) > maxTaskDelay {
+		r.Title = truncate(r.Title)
+		if r.List != "" && !r.At.After(now) {
+			wasAwaited := max(r.Changed.Sub(r.At), tasksSince.Sub(r.At)) <= maxTaskDelay
+			if wasAwaited && r.At.After(overdue[r.UID].At) {
+				overdue[r.UID] = r
+			}
 			return
 		}
-		r.Title = truncate(r.Title)
 		if list = append(list, r); len(list) == 2*maxPlanned {
 			keepEarliest()
 		}
@@ -117,7 +125,7 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 		return err
 	}
 	keepEarliest()
-	pl.revision, pl.expires, pl.reminders = revision, period.End, list
+	pl.revision, pl.expires, pl.reminders = revision, period.End, append(slices.Collect(maps.Values(overdue)), list...)
 	if isCut {
 		p.h.Log.Warn("too many reminders; some may be late or skipped", "mailbox", m.String(), "limit", maxPlanned)
 		pl.expires = now.Add(max(list[len(list)-1].At.Sub(now), minLife))
@@ -140,7 +148,7 @@ func (pl *plan) takeDue(now time.Time) map[string]calendars.Reminder {
 // remains to be done after it is due.
 func expiry(r calendars.Reminder) time.Time {
 	if r.List != "" {
-		return r.At.Add(maxLife)
+		return r.At.Add(calendars.TaskReminderLife)
 	}
 
 	until := r.Start
@@ -150,9 +158,12 @@ func expiry(r calendars.Reminder) time.Time {
 	return r.At.Add(min(max(until.Sub(r.At), minLife), maxLife))
 }
 
-// topicOf identifies an occurrence, so that its later reminder replaces the earlier one on the device. A topic has at most 32
-// characters (RFC 8030 section 5.4).
+// topicOf identifies a task or an event's occurrence, so that its later reminder replaces the earlier one on the device. A topic
+// has at most 32 characters (RFC 8030 section 5.4).
 func topicOf(r calendars.Reminder) string {
+	if r.List != "" {
+		return fmt.Sprintf("%s%.12x", taskTopic, sha256.Sum256([]byte(r.UID)))
+	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s", r.Start.Unix(), r.UID))
 	return fmt.Sprintf("meeting-%x", sum[:12])
 }

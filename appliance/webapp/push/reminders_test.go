@@ -51,7 +51,8 @@ func newOffice(t testing.TB) *office {
 	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting.Name: "UTC"}})
 	hq.Rows, hq.Env.Now = store, now
 	o.push = &Push{waiting: map[string]*notification{}, h: hq.Host(),
-		d: Deps{Calendars: func() Calendars { return o }, MeetingPath: time.Time.String}}
+		d: Deps{Calendars: func() Calendars { return o }, MeetingPath: time.Time.String,
+			TaskPath: func(list, name string) string { return list + "/" + name }}}
 	return o
 }
 
@@ -73,7 +74,7 @@ func (o *office) expect(d time.Duration, want ...string) {
 	o.Helper()
 	var got []string
 	for end := o.now.Add(d); o.now.Before(end); o.now = o.now.Add(time.Minute) {
-		o.push.remindUser(o.user, &o.plan, o.now)
+		o.push.remindUser(o.Context(), o.user, &o.plan, o.now)
 		for _, r := range o.push.waiting {
 			o.push.sendOnce(o.Context(), o.user.Mailbox, r, func() outcome {
 				n := r.note(i18n.All[0], choiceOf(o.user).ShowPreview)
@@ -187,15 +188,15 @@ func BenchmarkReminders(b *testing.B) {
 		}
 		o.save("calendar", fmt.Sprint(i), lines, ":-PT15M")
 	}
-	o.push.remindUser(o.user, &o.plan, o.now)
+	o.push.remindUser(o.Context(), o.user, &o.plan, o.now)
 	b.Run("unchanged", func(b *testing.B) {
 		for b.Loop() {
-			o.push.remindUser(o.user, &o.plan, o.now)
+			o.push.remindUser(o.Context(), o.user, &o.plan, o.now)
 		}
 	})
 	b.Run("changed", func(b *testing.B) {
 		for b.Loop() {
-			o.push.remindUser(o.user, &plan{}, o.now)
+			o.push.remindUser(o.Context(), o.user, &plan{}, o.now)
 		}
 	})
 	b.Run("busy times", func(b *testing.B) {
@@ -207,23 +208,48 @@ func BenchmarkReminders(b *testing.B) {
 	})
 }
 
+// saveTask stores a task with one reminder. Spaces separate its lines.
+func (o *office) saveTask(title, lines, trigger string) {
+	o.Helper()
+	data := "BEGIN:VCALENDAR BEGIN:VTODO UID:" + title + " SUMMARY:" + title + " " + lines +
+		" BEGIN:VALARM ACTION:DISPLAY TRIGGER" + trigger + " END:VALARM END:VTODO END:VCALENDAR "
+	w := calendars.Write{Mailbox: o.user.Mailbox, Collection: "tasks", Name: title, Data: []byte(strings.ReplaceAll(data, " ", "\r\n"))}
+	if _, err := o.Write(o.Context(), w); err != nil {
+		o.Fatal(err)
+	}
+}
+
 func TestTaskReminders(t *testing.T) {
 	o := newOffice(t)
-	o.push.d.TaskPath = func(list, name string) string { return list + "/" + name }
-	save := func(title, lines, trigger string) {
-		data := "BEGIN:VCALENDAR BEGIN:VTODO UID:" + title + " SUMMARY:" + title + " " + lines +
-			" BEGIN:VALARM ACTION:DISPLAY TRIGGER" + trigger + " END:VALARM END:VTODO END:VCALENDAR "
-		w := calendars.Write{Mailbox: o.user.Mailbox, Collection: "tasks", Name: title, Data: []byte(strings.ReplaceAll(data, " ", "\r\n"))}
-		if _, err := o.Write(t.Context(), w); err != nil {
-			t.Fatal(err)
-		}
-	}
-	save("Old", "DUE;VALUE=DATE:20270104", ";RELATED=END:-PT5H") // was due before the update
-	save("Rent", "DUE;VALUE=DATE:20270105", ";RELATED=END:PT8H")
-	save("Call", "DUE:20270104T150000Z", ";RELATED=END:-PT10M")
-	save("Idea", "PRIORITY:1", ";VALUE=DATE-TIME:20270104T085000Z")
+	o.saveTask("Old", "DUE;VALUE=DATE:20270104", ";RELATED=END:-PT5H") // was due before the update
+	o.saveTask("Rent", "DUE;VALUE=DATE:20270105", ";RELATED=END:PT8H")
+	o.saveTask("Call", "DUE:20270104T150000Z", ";RELATED=END:-PT10M")
+	o.saveTask("Idea", "PRIORITY:1", ";VALUE=DATE-TIME:20270104T085000Z")
 	o.expect(7*time.Hour, "04 09:00 Idea: Task", "04 14:50 Call: Due on Monday, 4 January, 15:00 UTC")
 
-	save("Call", "DUE:20270104T170000Z STATUS:COMPLETED", ";RELATED=END:-PT10M")
+	o.saveTask("Call", "DUE:20270104T170000Z STATUS:COMPLETED", ";RELATED=END:-PT10M")
 	o.expect(24*time.Hour, "05 08:00 Rent: Due on Tuesday, 5 January")
+}
+
+func TestTaskRemindersSurviveAnOutageButNotAnUpdateOrImport(t *testing.T) {
+	o := newOffice(t)
+	const whenDue = ";RELATED=END:PT0S"
+	o.saveTask("BeforeUpdate", "DUE:20270104T120000Z", whenDue)
+	o.saveTask("Rent", "DUE:20270106T120000Z", whenDue)
+	o.saveTask("Done", "DUE:20270106T120000Z STATUS:COMPLETED", whenDue)
+	o.saveTask("Water", "DTSTART:20270106T130000Z DUE:20270106T130000Z RRULE:FREQ=DAILY;COUNT=3", whenDue)
+	restartAfter := func(days int) { o.now, o.plan = o.now.AddDate(0, 0, days), plan{} }
+
+	restartAfter(1) // the update
+	o.expect(time.Hour)
+
+	restartAfter(10)
+	o.saveTask("Imported", "DUE:20270114T120000Z", whenDue)
+	o.expect(time.Hour, "15 10:00 Rent: Due on Wednesday, 6 January, 12:00 UTC", "15 10:00 Water: Due on Friday, 8 January, 13:00 UTC")
+
+	o.saveTask("Call", "DUE:20270116T120000Z", whenDue)
+	restartAfter(5)
+	o.expect(time.Hour, "20 11:00 Call: Due on Saturday, 16 January, 12:00 UTC")
+	restartAfter(1)
+	o.expect(time.Hour)
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/setting"
+	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
@@ -17,6 +19,10 @@ const (
 	recordTimeout = 3 * time.Second
 	// maxPruned is how many old rows one transaction deletes.
 	maxPruned = 1000
+	// taskTopic starts the topic of a task's reminder.
+	taskTopic = "task-"
+	// tasksSinceRow follows sentPrefix. 1.6 prunes it like the other rows, so it starts again after a long rollback.
+	tasksSinceRow = "tasks-since"
 )
 
 // reminderRows are the last reminders that the devices were sent.
@@ -30,6 +36,24 @@ func sentPrefix(m mesh.MailboxID) string { return reminderRows.Key(m) }
 func dueTime(value []byte) time.Time {
 	seconds, _ := strconv.ParseInt(string(value), 10, 64)
 	return time.Unix(seconds, 0)
+}
+
+// tasksSince returns when a user first got reminders of tasks. Its first call records now; so does the next if that fails.
+func (p *Push) tasksSince(ctx context.Context, m mesh.MailboxID, now time.Time) time.Time {
+	since, key := now, sentPrefix(m)+tasksSinceRow
+	err := p.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+		value, err := t.Get(key)
+		if len(value) > 0 {
+			since = dueTime(value)
+		} else if err == nil {
+			t.Put(key, strconv.AppendInt(nil, now.Unix(), 10))
+		}
+		return err
+	})
+	if err != nil {
+		p.h.Log.Warn("cannot check for overdue reminders of tasks", "mailbox", m.String(), "err", err)
+	}
+	return since
 }
 
 // sendOnce calls send, unless r is a reminder that its device already has. It records a reminder only after the push service
@@ -65,7 +89,11 @@ func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *notification, 
 		t.Put(key, strconv.AppendInt(nil, r.remindsAt.Unix(), 10))
 		pruned, oldest := 0, p.h.Now().Add(-2*maxLife) // twice, in case the clock is set back
 		return t.Scan(sentPrefix(m), func(key string, value []byte) bool {
-			if dueTime(value).Before(oldest) {
+			due := dueTime(value)
+			if strings.Contains(key, "/"+taskTopic) {
+				due = due.Add(calendars.TaskReminderLife)
+			}
+			if due.Before(oldest) && !strings.HasSuffix(key, tasksSinceRow) {
 				t.Delete(key)
 				pruned++
 			}
