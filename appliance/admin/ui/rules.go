@@ -52,6 +52,11 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 
 	hasText := *c.AutoReply != "" || r.PostForm.Has("audience") && *internal != ""
 	if !hasText || audience == rules.Nobody || r.PostForm.Has("end") {
+		if hasText {
+			if err := s.storeReplyTexts(ctx, c, *internal, audience); err != nil {
+				return result, err
+			}
+		}
 		c.AutoReply = new("")
 		return result, api.ChangeMailRules.Do(ctx, s.node, c)
 	}
@@ -61,4 +66,19 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 	c.InternalAutoReply = internal
 	c.AutoReplyAudience = new(string(audience))
 	return result, api.ChangeMailRules.Do(ctx, s.node, c)
+}
+
+// storeReplyTexts saves the edited texts of a reply that is about to be turned off. The API takes texts only with a reply that
+// is on, so they get a start date that never comes. Turning off removes that date.
+func (s *Server) storeReplyTexts(ctx context.Context, c apitypes.MailRulesChange, internal string, audience rules.Audience) error {
+	was, err := api.MailRules.Call(ctx, s.node, c.Address)
+	if err != nil || was.AutoReply == *c.AutoReply && was.InternalAutoReply == internal {
+		return err
+	}
+
+	if audience == rules.Nobody {
+		audience = rules.Audience(was.AutoReplyAudience)
+	}
+	c.InternalAutoReply, c.AutoReplyAudience, c.From = &internal, new(string(audience)), new("9999-12-31")
+	return api.ChangeMailRules.Do(ctx, s.node, c)
 }
