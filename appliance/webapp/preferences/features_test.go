@@ -31,7 +31,8 @@ type features struct {
 	office                *parttest.Office
 	now                   time.Time // the real time if zero
 	settings              apitypes.MailRules
-	settingsErr           error    // of a change
+	settingsErr           error // of a change
+	catchUpErr            error
 	external, unconfirmed []string // forwarding addresses
 	keptApps              []string
 	revokeAppsErr         error
@@ -51,6 +52,8 @@ type testCompany struct {
 }
 
 func (c testCompany) Now() time.Time { return cmp.Or(c.f.now, time.Now()) }
+
+func (c testCompany) WaitUntilCaughtUp(context.Context) error { return c.f.catchUpErr }
 
 // testNotifier gives the user the time zone of that clock.
 type testNotifier struct {

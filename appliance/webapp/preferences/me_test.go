@@ -150,9 +150,12 @@ func TestSettingsShowTheSignaturesInUse(t *testing.T) {
 		`href="/me?signature=anna%40company.test"`, "No signature", "Default signature")
 }
 
-func TestARefusedPasswordChangeSaysThatThePasswordIsUnchanged(t *testing.T) {
+func TestAPasswordIsCalledUnchangedOnlyIfThatIsCertain(t *testing.T) {
 	s := openSite(t)
 	s.settingsErr = apitypes.Errorf(apitypes.Unavailable, "mesh.no-master", "No master is currently reachable.")
+	s.has(s.get(422, "/me/password", url.Values{"old": {"correct"}}), "could not be confirmed")
+
+	s.catchUpErr, s.settingsErr = s.settingsErr, nil
 	s.has(s.get(422, "/me/password", url.Values{"old": {"correct"}}), "Your password was not changed")
 }
 
