@@ -260,7 +260,7 @@ func TestASpreadsheetRunsNobodysText(t *testing.T) {
 			t.Errorf("%s: %q", rows[0][i], cell)
 		}
 	}
-	if got := fmt.Sprint(rows[1][6:8]); got != "['+420-555-123 '0170123456]" {
+	if got := fmt.Sprint(rows[1][6:8]); got != "[+420 555 123 0170 123 456]" {
 		t.Errorf("numbers %s", got)
 	}
 	found, left, err := readFile(b.Bytes(), Options{})

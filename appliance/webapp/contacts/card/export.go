@@ -32,22 +32,32 @@ func unescapeFormula(s string) string {
 }
 
 var (
-	// spacedNumber matches a phone number such as +420 555 000 000, which is no valid formula.
-	spacedNumber = regexp.MustCompile(`^\+\d+( \d+)+$`)
-	// numericCell matches what a spreadsheet may convert to a number or a date.
-	numericCell = regexp.MustCompile(`^[\d(][\d\-/().]*$`)
+	phoneNumber     = regexp.MustCompile(`^\+?[\d(][\d \x{a0}\-/().]*$`)
+	phoneSeparators = regexp.MustCompile(`[ \x{a0}\-/.]+`)
+	// keptNumber matches a phoneNumber that is no valid formula, or so short that a spreadsheet shows all of it.
+	keptNumber = regexp.MustCompile(`[\d)] \d|^[1-9]\d{0,10}$`)
 )
 
-// phoneCell returns a phone number as it is. Other programs import an apostrophe as part of the number, so it gets one only if a
-// spreadsheet would evaluate it or drop its leading zeros.
+// phoneCell returns a phone number as it is, unless a spreadsheet would calculate or shorten it. Such a number is grouped with
+// spaces, which do not change what is dialed (ITU-T E.123). Other programs would import an apostrophe, so it is the last resort.
 func phoneCell(s string) string {
-	switch {
-	case spacedNumber.MatchString(s):
+	if !phoneNumber.MatchString(s) {
+		return escapeFormula(s)
+	}
+	if keptNumber.MatchString(s) {
 		return s
-	case numericCell.MatchString(s):
+	}
+
+	spaced := strings.TrimSpace(phoneSeparators.ReplaceAllString(strings.ReplaceAll(s, ")", ") "), " "))
+	if !strings.Contains(spaced, " ") {
+		for end := len(spaced) - 3; end > len("+1"); end -= 3 {
+			spaced = spaced[:end] + " " + spaced[end:]
+		}
+	}
+	if !keptNumber.MatchString(spaced) {
 		return "'" + s
 	}
-	return escapeFormula(s)
+	return spaced
 }
 
 // WriteTable writes an address book as CSV with the headings of Outlook, which Google also reads.

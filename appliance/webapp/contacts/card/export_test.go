@@ -34,12 +34,17 @@ func TestExportedTableKeepsWhatTheImportReads(t *testing.T) {
 
 func TestExportedTableKeepsPhoneNumbers(t *testing.T) {
 	for number, cell := range map[string]string{
-		"+49 (0) 221 123-45": "'+49 (0) 221 123-45",
-		"+420555000000":      "'+420555000000",
+		"+49 (0) 221 123-45": "+49 (0) 221 123-45",
+		"+49(0)221/123-45":   "+49(0) 221 123 45",
+		"+420555000000":      "+420 555 000 000",
 		"+420 555 000 000":   "+420 555 000 000",
-		"0170123456":         "'0170123456",
-		"12-11":              "'12-11",
+		"0170123456":         "0170 123 456",
+		"603123456":          "603123456",
+		"12-11":              "12 11",
 		"(030) 123/45":       "(030) 123/45",
+		"0800":               "'0800",
+		"+1+1":               "'+1+1",
+		"+1 2+SUM(1)":        "'+1 2+SUM(1)",
 	} {
 		var b bytes.Buffer
 		err := WriteTable(&b, []Card{read(t, "BEGIN:VCARD\nVERSION:3.0\nUID:1\nFN:Jan\nTEL:"+number+"\nEND:VCARD\n")})
@@ -51,7 +56,7 @@ func TestExportedTableKeepsPhoneNumbers(t *testing.T) {
 		if err != nil || len(found) != 1 {
 			t.Fatalf("%s: %d contacts, %v", number, len(found), err)
 		}
-		if phones := found[0].Card.Contact().Phones; len(phones) != 1 || phones[0].Value != number {
+		if phones := found[0].Card.Contact().Phones; len(phones) != 1 || phones[0].Value != strings.TrimPrefix(cell, "'") {
 			t.Errorf("%s is imported as %v", number, phones)
 		}
 	}
