@@ -215,3 +215,31 @@ func TestKeywordBeyondTheFolderLimitIsAnOrdinaryOne(t *testing.T) {
 		t.Errorf("back in the inbox: got %v, %v", infos, err)
 	}
 }
+
+func TestSameKeywordsBeyondTheFolderLimitKeepTheModSeq(t *testing.T) {
+	w := newWorld(t, mailstore.Options{})
+	w.create(1)
+	full, err := w.appendMessage("Trash", time.Time{}, numberedKeywords(mailstore.MaxKeywords)...)
+	w.check(err)
+	uid, err := w.appendMessage("INBOX", time.Time{}, "VIP", "Work")
+	w.check(err)
+	moved, err := w.folder(1, "INBOX").Move(t.Context(), []mailstore.UID{uid}, "Trash")
+	w.check(err)
+	trash := w.folder(1, "Trash")
+	before, err := trash.Infos(moved.Dest)
+	w.check(err)
+
+	setAgain := func(when string) {
+		after, _, err := trash.SetFlags(t.Context(), moved.Dest, mailstore.FlagsSet, []mailstore.Flag{"work", "VIP"}, 0)
+		w.check(err)
+		if after[0].ModSeq != before[0].ModSeq || !slices.Equal(after[0].Flags, before[0].Flags) {
+			t.Errorf("%s: got %v, want %v", when, after, before)
+		}
+	}
+	setAgain("in the full folder")
+
+	_, err = trash.Remove(t.Context(), []mailstore.UID{full})
+	w.check(err)
+	setAgain("once the folder has room")
+	w.sameAfterReplay(1)
+}

@@ -166,7 +166,12 @@ func (f *Folder) applyFlags(r *flagsRecord, uids []UID, arg bits, out *flagOutco
 
 		flags, extra := r.Op.combine(m.flags, arg), m.excess
 		if b != nil && (lacksBits || !extra.isEmpty()) {
-			flags, extra = f.represent(flags, r.Op.combineWords(f.keywords.keywordsOf(m), r.Keywords), b)
+			words := r.Op.combineWords(f.keywords.keywordsOf(m), r.Keywords)
+			if f.hasFlags(m, flags, words) { // another order, or a bit that has become free, is no change
+				flags = m.flags
+			} else {
+				flags, extra = f.represent(flags, words, b)
+			}
 		}
 		if (flags != m.flags || extra != m.excess || r.Exact) && b != nil {
 			if m.mod > out.seen {

@@ -143,7 +143,9 @@ func (m *Mailbox) removeKeyword(ctx context.Context, keyword mailstore.Flag) err
 
 	var ids []ID
 	for _, f := range folders {
-		if !HasFlag(keywordsOf(m.Box.Folder(f.Name)), keyword) {
+		known := keywordsOf(m.Box.Folder(f.Name))
+		isComplete := len(known) < mailstore.MaxKeywords // a full folder may not list all keywords of its messages
+		if isComplete && !HasFlag(known, keyword) {
 			continue
 		}
 		found, err := m.SearchIDs(ctx, f.Name, Query{WithFlags: []mailstore.Flag{keyword}}, math.MaxInt)

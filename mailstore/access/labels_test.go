@@ -96,3 +96,26 @@ func TestMoveKeepsLabelsInAFullFolder(t *testing.T) {
 		t.Errorf("a deleted label stays on %v", found)
 	}
 }
+
+func TestDeletedLabelLeavesAFolderThatNoLongerListsIt(t *testing.T) {
+	m := newMarkedMailbox(t)
+	m.s.d.LabelRows = m.rows
+	addWithNewKeywords := func(prefix int) {
+		var keywords []mailstore.Flag
+		for i := range mailstore.MaxKeywords {
+			keywords = append(keywords, mailstore.Flag(fmt.Sprint("k", prefix, "-", i)))
+		}
+		addMessage(t, m, inbox, simple("full"), testDate, keywords...)
+	}
+	addWithNewKeywords(0)
+	id := addMessage(t, m, inbox, simple("a"), testDate, "VIP", "k0-0").ID
+	for i := range 5 {
+		addWithNewKeywords(i + 1)
+	}
+	if HasFlag(keywordsOf(m.Box.Folder(inbox)), "VIP") {
+		t.Fatal("the folder still lists the label")
+	}
+
+	valueOf(m.ChangeLabel(t.Context(), "", labels.Label{Keyword: "VIP", IsDeleted: true}))
+	m.wantFlags(id, "k0-0")
+}

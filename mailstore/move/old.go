@@ -368,6 +368,7 @@ func (d *Deps) add(ctx context.Context, c *Conn, box *mailstore.Mailbox, part *f
 	}
 	for i, k := range missing {
 		batch[i].Flags = part.Messages[k].Flags
+		batch[i].AllowsExcess = true
 	}
 	f, err := box.EnsureFolder(ctx, part.Folder, part.Use)
 	if err != nil {

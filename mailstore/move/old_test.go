@@ -209,3 +209,34 @@ func TestMergeBackupCountsWhatIsInTrash(t *testing.T) {
 		t.Errorf("%d messages existed, %d of them in Trash; want 4 and 2", existing, inTrash)
 	}
 }
+
+func TestMergeKeepsKeywordsBeyondTheFolderLimit(t *testing.T) {
+	there, here := open(t), open(t)
+	old, box := there.mailbox(t, mesh.MailboxID{1}), here.mailbox(t, mesh.MailboxID{1})
+	var keywords []mailstore.Flag
+	for i := range mailstore.MaxKeywords {
+		keywords = append(keywords, mailstore.Flag(fmt.Sprint("k", i)))
+	}
+	there.put(t, old, "Contracts", "full", keywords...)
+	there.put(t, old, "INBOX", "labeled", "VIP")
+
+	inbox, err := old.Folder("INBOX")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := inbox.Move(t.Context(), []mailstore.UID{1}, "Contracts"); err != nil {
+		t.Fatal(err)
+	}
+
+	err = exchange(1<<30, func(c *Conn) error {
+		return Give(t.Context(), there, c, old, noProgress)
+	}, func(c *Conn) error {
+		return Merge(t.Context(), here, c, box, "", func(rows.Reader) error { return nil })
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(list(t, old), list(t, box)); diff != "" {
+		t.Error(diff)
+	}
+}
