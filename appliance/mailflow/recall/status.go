@@ -51,7 +51,9 @@ func (s *Service) serveStatus(_ context.Context, from peer.Caller, q *request) (
 		author, exists := s.user(m)
 		return exists && sharing.PermissionOf(state, reader, author) != sharing.NoAccess
 	}
-	if !slices.ContainsFunc(r.Submissions, func(x *submission) bool { return slices.ContainsFunc(x.Authors, canRead) }) {
+	// Any office can report a submission with authors of its choice, which must not reveal the others.
+	r.Submissions = slices.DeleteFunc(r.Submissions, func(x *submission) bool { return !slices.ContainsFunc(x.Authors, canRead) })
+	if len(r.Submissions) == 0 {
 		return &recall{}, nil
 	}
 	return r, nil

@@ -34,3 +34,25 @@ func TestOnlyTheAuthorSeesTheRecallByHerAssistant(t *testing.T) {
 		}
 	})
 }
+
+func TestAuthorOfOneSubmissionDoesNotSeeAnother(t *testing.T) {
+	inCompany(t, func(c *company) {
+		ctx := c.t.Context()
+		const writer = "anna@" + parttest.Domain
+		sender, _ := c.offices[brno].Host().Company.State().Login(writer)
+		service := c.offices[brno].service
+		private := Sent{ID: [16]byte{1}, Sender: sender.Mailbox, MessageID: messageID, Mailboxes: []mesh.MailboxID{clara}}
+		c.must(c.home(clara).service.RecordSent(ctx, private))
+		claimed := Sent{ID: [16]byte{2}, Sender: sender.Mailbox, MessageID: messageID, External: []string{"petra@example.net"}}
+		claimed.Authors = []mesh.MailboxID{boris}
+		c.must(c.home(boris).service.RecordSent(ctx, claimed))
+		_, err := service.Recall(ctx, sender.Mailbox, messageID)
+		c.must(err)
+
+		result, _, err := c.home(boris).service.StatusFor(ctx, names[boris]+"@"+parttest.Domain, writer, messageID)
+		c.must(err)
+		if len(result.Recipients) != 1 || result.Recipients[0].State != External {
+			c.t.Errorf("got %+v", result)
+		}
+	})
+}
