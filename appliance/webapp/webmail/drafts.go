@@ -96,7 +96,7 @@ func (s *Webmail) saveForm(v *request, f *postedForm) error {
 		e.Reason = compose.Close
 	}
 	if e.Draft.InReplyTo != "" {
-		s.exchangeReplies(v, e.Draft.From, replyNote{MessageID: e.Draft.InReplyTo, HasEnded: do == "discard" || e.Reason == compose.Send})
+		s.exchangeReplies(v, e.Draft.From, replyNote{Message: replyKey(e.Draft.InReplyTo), HasEnded: do == "discard" || e.Reason == compose.Send})
 	}
 	account := s.account(v.User, v.Mail)
 	if do == "discard" {

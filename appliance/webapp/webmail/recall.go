@@ -74,7 +74,8 @@ func (s *Webmail) recallStatus(v *request, user identity, m *access.Message) (_ 
 	if writer == "" || user.owns(writer) {
 		return s.d.Recall.Status(v.User.Mailbox, m.Envelope.MessageID)
 	}
-	if isRefresh(v) || v.Now.Sub(m.Received) > deliveryRetention || !s.hasInternalRecipient(m) {
+	isShown := !isRefresh(v) || v.URL.Query().Has("delivery") // the delivery status depends on it
+	if !isShown || v.Now.Sub(m.Received) > deliveryRetention || !s.hasInternalRecipient(m) {
 		return recall.Result{}, false, nil
 	}
 	return s.d.Recall.StatusFor(v.Context(), v.User.Address, writer, m.Envelope.MessageID)
