@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -52,13 +53,9 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 
 	hasText := *c.AutoReply != "" || r.PostForm.Has("audience") && *internal != ""
 	if !hasText || audience == rules.Nobody || r.PostForm.Has("end") {
-		if hasText {
-			if err := s.storeReplyTexts(ctx, c, *internal, audience); err != nil {
-				return result, err
-			}
-		}
+		storeErr := s.storeReplyTexts(ctx, c, *internal, audience)
 		c.AutoReply = new("")
-		return result, api.ChangeMailRules.Do(ctx, s.node, c)
+		return result, cmp.Or(api.ChangeMailRules.Do(ctx, s.node, c), storeErr)
 	}
 
 	c.From = given(r, "from")
@@ -72,7 +69,8 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 // is on, so they get a start date that never comes. Turning off removes that date.
 func (s *Server) storeReplyTexts(ctx context.Context, c apitypes.MailRulesChange, internal string, audience rules.Audience) error {
 	was, err := api.MailRules.Call(ctx, s.node, c.Address)
-	if err != nil || was.AutoReply == *c.AutoReply && was.InternalAutoReply == internal {
+	isEdited := was.AutoReply != *c.AutoReply || was.InternalAutoReply != internal
+	if err != nil || !isEdited || *c.AutoReply+internal == "" {
 		return err
 	}
 

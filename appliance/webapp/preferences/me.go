@@ -386,9 +386,8 @@ func (p *Preferences) changePassword(r *http.Request, who portal.User, old, pass
 	ctx := context.WithoutCancel(r.Context()) // closing the connection must not suppress the message
 	// A proposal that fails may still have reached the master. Only a refusal before it is certain.
 	if err := p.h.Company.WaitUntilCaughtUp(ctx); err != nil {
-		return apitypes.Errorf(apitypes.Unavailable, "mesh.no-master",
-			i18n.Text("Your password was not changed, because the company’s other offices are unreachable. "+
-				"Keep using your current password, and try again in a few minutes."))
+		return apitypes.Errorf(apitypes.Unavailable, "mesh.no-master", i18n.Text("Your password was not changed, because the "+
+			"company’s other offices are unreachable. Keep using your current password, and try again in a few minutes."))
 	}
 	_, err := p.d.Accounts.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Password: &password})
 	if x, ok := errors.AsType[*apitypes.Error](err); ok && x.Code == "mesh.no-master" {

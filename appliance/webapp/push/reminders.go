@@ -65,11 +65,10 @@ func (p *Push) remindUser(ctx context.Context, u *domain.User, pl *plan, now tim
 		return
 	}
 	for _, r := range pl.takeDue(now) {
-		life := min(expiry(r).Sub(p.h.Now()), maxLife) // the next plan queues a task's again if it is still open
 		for _, d := range devicesOf(u) {
 			if d.isActive(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
 				p.enqueue(&notification{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
-					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, u.Mailbox, r, show) }}, life)
+					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, u.Mailbox, r, show) }}, min(expiry(r).Sub(now), maxLife))
 			}
 		}
 	}
@@ -162,7 +161,7 @@ func expiry(r calendars.Reminder) time.Time {
 // has at most 32 characters (RFC 8030 section 5.4).
 func topicOf(r calendars.Reminder) string {
 	if r.List != "" {
-		return fmt.Sprintf("%s%.12x", taskTopic, sha256.Sum256([]byte(r.UID)))
+		return fmt.Sprintf("task-%.12x", sha256.Sum256([]byte(r.UID)))
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s", r.Start.Unix(), r.UID))
 	return fmt.Sprintf("meeting-%x", sum[:12])

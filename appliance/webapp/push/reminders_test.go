@@ -163,7 +163,7 @@ func TestSentRowFormat(t *testing.T) {
 		return o.push.sendOnce(t.Context(), m, r, func() outcome { return outcome{verdict: answer} }).verdict
 	}
 	send("pruned", sent)
-	o.now = o.now.Add(72 * time.Hour)
+	o.now = o.now.AddDate(0, 0, 30)
 	send("retried", later)
 	send(topicOf(calendars.Reminder{UID: "1", Interval: freebusy.Interval{Start: time.Unix(1800000000, 0)}}), sent)
 	if err := store.Hold(t.Context(), part.SettingsRows(m)); err != nil || send("moving", sent) != later {
@@ -172,7 +172,7 @@ func TestSentRowFormat(t *testing.T) {
 	got := map[string]string{}
 	err := store.Scan("rules/", func(key string, value []byte) bool { got[key] = string(value); return true })
 	const key = "rules/01000000000000000000000000000000/push/sent/0123456789ab/meeting-04edce4a7f8950cbc3a2eaa9"
-	if err != nil || !maps.Equal(got, map[string]string{key: "1799312400"}) {
+	if err != nil || !maps.Equal(got, map[string]string{key: "1801645200"}) {
 		t.Error(got, err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/part"
@@ -18,11 +17,8 @@ const (
 	// recordTimeout is how long recording a sent reminder may delay a shutdown.
 	recordTimeout = 3 * time.Second
 	// maxPruned is how many old rows one transaction deletes.
-	maxPruned = 1000
-	// taskTopic starts the topic of a task's reminder.
-	taskTopic = "task-"
-	// tasksSinceRow follows sentPrefix. 1.6 prunes it like the other rows, so it starts again after a long rollback.
-	tasksSinceRow = "tasks-since"
+	maxPruned     = 1000
+	tasksSinceRow = "tasks-since" // follows sentPrefix; 1.6 prunes it, so it starts again after a long rollback
 )
 
 // reminderRows are the last reminders that the devices were sent.
@@ -87,13 +83,9 @@ func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *notification, 
 	defer cancel()
 	err = p.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
 		t.Put(key, strconv.AppendInt(nil, r.remindsAt.Unix(), 10))
-		pruned, oldest := 0, p.h.Now().Add(-2*maxLife) // twice, in case the clock is set back
+		pruned, oldest := 0, p.h.Now().Add(-calendars.TaskReminderLife-maxLife) // a day more, in case the clock is set back
 		return t.Scan(sentPrefix(m), func(key string, value []byte) bool {
-			due := dueTime(value)
-			if strings.Contains(key, "/"+taskTopic) {
-				due = due.Add(calendars.TaskReminderLife)
-			}
-			if due.Before(oldest) && !strings.HasSuffix(key, tasksSinceRow) {
+			if dueTime(value).Before(oldest) && key != sentPrefix(m)+tasksSinceRow {
 				t.Delete(key)
 				pruned++
 			}

@@ -49,10 +49,9 @@ func phoneCell(s string) string {
 	}
 
 	spaced := strings.TrimSpace(phoneSeparators.ReplaceAllString(strings.ReplaceAll(s, ")", ") "), " "))
-	if !strings.Contains(spaced, " ") {
-		for end := len(spaced) - 3; end > len("+1"); end -= 3 {
-			spaced = spaced[:end] + " " + spaced[end:]
-		}
+	isOneGroup := !strings.Contains(spaced, " ")
+	for end := len(spaced) - 3; isOneGroup && end > len("+1"); end -= 3 {
+		spaced = spaced[:end] + " " + spaced[end:]
 	}
 	if !keptNumber.MatchString(spaced) {
 		return "'" + s
