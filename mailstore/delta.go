@@ -106,9 +106,13 @@ type DeltaMessage struct {
 	IsDamaged bool `cbor:"11,keyasint,omitempty"`
 	// Offer is set if other mailboxes probably have the same bytes.
 	Offer *BodyOffer `cbor:"12,keyasint,omitempty"`
+	// Excess has the keywords without a bit at the source. In Keywords, they would displace others at a replica that has only bits.
+	Excess []string `cbor:"13,keyasint,omitempty"`
 
 	ref log.Ref // only at the source
 }
+
+func (m *DeltaMessage) allKeywords() []string { return slices.Concat(m.Keywords, m.Excess) }
 
 const (
 	sumSize = 16
@@ -184,7 +188,7 @@ func (d *Delta) addEvents(events []Event) {
 
 func describeMessage(folder uint32, m *msg, keywords keywordTable) DeltaMessage {
 	return DeltaMessage{Folder: folder, UID: m.uid, ModSeq: m.mod, Created: m.created, System: uint8(m.flags & systemMask),
-		Keywords: keywords.keywordsOf(m), Size: m.size, Received: m.received, ref: m.ref()}
+		Keywords: keywords.words(m.flags), Excess: m.excess.words(), Size: m.size, Received: m.received, ref: m.ref()}
 }
 
 // snapshot describes the folders at one instant. It loads the folders that it needs, and starts again

@@ -33,6 +33,14 @@ func TestExcessOnlyExtendsRows(t *testing.T) {
 	}
 }
 
+// A replica on release 1.6 must get the keywords that a later list of flags has, or a drill would find differences.
+func TestExcessIsASeparateFieldOfADelta(t *testing.T) {
+	m := describeMessage(1, &msg{flags: 1 << systemBits, excess: newExcess([]string{"VIP"})}, keywordTable{"Later"})
+	if !slices.Equal(m.Keywords, []string{"Later"}) || !slices.Equal(m.allKeywords(), []string{"Later", "VIP"}) {
+		t.Errorf("got %+v", m)
+	}
+}
+
 func FuzzUnpackExcess(f *testing.F) {
 	f.Add(packExcess([]msg{{uid: 1}, {uid: 3, excess: newExcess([]string{"VIP", "Work"})}}))
 	f.Add([]byte{1, 0xff, 0xff, 0x03})

@@ -240,8 +240,8 @@ func (u *Update) addShared(ctx context.Context, m *DeltaMessage, body *sharedBod
 		Copies: []placed{{Mailbox: u.mb.id, Folder: m.Folder, UID: m.UID, ModSeq: created}}})})
 	u.size += int64(len(structure))
 	u.delivered[m.Offer.Delivered] = true
-	if m.System != 0 || len(m.Keywords) > 0 || mod != created {
-		u.setFlags(m.Folder, []UID{m.UID}, mod, bits(m.System), m.Keywords)
+	if m.System != 0 || len(m.allKeywords()) > 0 || mod != created {
+		u.setFlags(m.Folder, []UID{m.UID}, mod, bits(m.System), m.allKeywords())
 	}
 	if m.DeletedOn != 0 {
 		u.expunge(m.Folder, []UID{m.UID}, mod, m.DeletedOn)

@@ -110,8 +110,8 @@ func (d *Delta) check() error {
 	}
 	for i := range d.Messages {
 		m := &d.Messages[i]
-		if m.Size < 0 || m.UID == 0 || m.UID == 1<<32-1 || m.ModSeq > maxPeerModSeq || m.Created > m.ModSeq || !areKeywords(m.Keywords) ||
-			m.DeletedOn != 0 && d.IsPartial || m.DeletedOn == 0 && i >= maxDeltaMessages {
+		if m.Size < 0 || m.UID == 0 || m.UID == 1<<32-1 || m.ModSeq > maxPeerModSeq || m.Created > m.ModSeq ||
+			!areKeywords(m.allKeywords()) || m.DeletedOn != 0 && d.IsPartial || m.DeletedOn == 0 && i >= maxDeltaMessages {
 			return errState
 		}
 		if i > 0 && m.DeletedOn == 0 {
@@ -337,7 +337,7 @@ func (u *Update) Add(ctx context.Context, index int, draft *log.Draft, structure
 	if m.DeletedOn != 0 {
 		r.Deleted = deletedKey(u.mb.id, m.DeletedOn, m.Folder, m.UID)[deletedKeySize-deletedSuffixSize:]
 	} else {
-		r.Folder, r.UID, r.ModSeq, r.Created, r.Keywords = m.Folder, m.UID, m.ModSeq, m.Created, m.Keywords
+		r.Folder, r.UID, r.ModSeq, r.Created, r.Keywords = m.Folder, m.UID, m.ModSeq, m.Created, m.allKeywords()
 	}
 	if _, isDamaged := u.present[index]; isDamaged {
 		delete(u.present, index)
@@ -385,7 +385,7 @@ func (u *Update) copyUpTo(ctx context.Context, index int) error {
 			r.From, r.UIDs = from.folder, packUIDs([]UID{from.uid})
 		}
 		u.entries = append(u.entries, log.Entry{Kind: log.KindCopy, Meta: encode(&r)})
-		u.setFlags(m.Folder, []UID{m.UID}, m.ModSeq, bits(m.System), m.Keywords)
+		u.setFlags(m.Folder, []UID{m.UID}, m.ModSeq, bits(m.System), m.allKeywords())
 	}
 	return nil
 }

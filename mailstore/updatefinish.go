@@ -60,7 +60,7 @@ func (u *Update) updatePresent() error {
 		} else if have, _, err := u.lookUp(m.Folder, m.UID); err != nil {
 			return err
 		} else if have.mod != m.ModSeq {
-			u.setFlags(m.Folder, []UID{m.UID}, m.ModSeq, bits(m.System), m.Keywords)
+			u.setFlags(m.Folder, []UID{m.UID}, m.ModSeq, bits(m.System), m.allKeywords())
 		}
 	}
 	for _, key := range order {
