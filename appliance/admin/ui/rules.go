@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -53,9 +52,8 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 
 	hasText := *c.AutoReply != "" || r.PostForm.Has("audience") && *internal != ""
 	if !hasText || audience == rules.Nobody || r.PostForm.Has("end") {
-		storeErr := s.storeReplyTexts(ctx, c, *internal, audience)
 		c.AutoReply = new("")
-		return result, cmp.Or(api.ChangeMailRules.Do(ctx, s.node, c), storeErr)
+		return result, api.ChangeMailRules.Do(ctx, s.node, c)
 	}
 
 	c.From = given(r, "from")
@@ -63,20 +61,4 @@ func (s *Server) changeAutoReply(ctx context.Context, r *http.Request) (done, er
 	c.InternalAutoReply = internal
 	c.AutoReplyAudience = new(string(audience))
 	return result, api.ChangeMailRules.Do(ctx, s.node, c)
-}
-
-// storeReplyTexts saves the edited texts of a reply that is about to be turned off. The API takes texts only with a reply that
-// is on, so they get a start date that never comes. Turning off removes that date.
-func (s *Server) storeReplyTexts(ctx context.Context, c apitypes.MailRulesChange, internal string, audience rules.Audience) error {
-	was, err := api.MailRules.Call(ctx, s.node, c.Address)
-	isEdited := was.AutoReply != *c.AutoReply || was.InternalAutoReply != internal
-	if err != nil || !isEdited || *c.AutoReply+internal == "" {
-		return err
-	}
-
-	if audience == rules.Nobody {
-		audience = rules.Audience(was.AutoReplyAudience)
-	}
-	c.InternalAutoReply, c.AutoReplyAudience, c.From = &internal, new(string(audience)), new("9999-12-31")
-	return api.ChangeMailRules.Do(ctx, s.node, c)
 }

@@ -148,7 +148,6 @@ func TestUserPageFormsChangeOnlyTheirOwnSettings(t *testing.T) {
 	h := s.PublicHandler()
 	cookie := login(t, h)
 	ops.leaver = &apitypes.User{Address: "karel@x", SendAs: []string{"a@x"}}
-	ops.rules = &apitypes.MailRules{AutoReply: "Away"}
 	for _, tc := range []struct {
 		action, form, want string
 		got                any

@@ -25,7 +25,6 @@ func TestChangedReply(t *testing.T) {
 		{limited, `{"vacation":"","vacation_colleagues":""}`, limited.TurnedOff()},
 		{on.TurnedOff(), `{"vacation":"Has left"}`, AutoReply{Text: "Has left"}},
 		{limited, `{"vacation":"Away"}`, on},
-		{on, `{"vacation":"Rome","from":"9999-12-31"}`, AutoReply{Text: "Rome", InternalText: "Ill", From: "9999-12-31"}},
 		{limited, `{"keep_copy":true}`, limited},
 		{none, `{"vacation":"Ill","vacation_to":"colleagues"}`, limited},
 		{none, `{"vacation":"","vacation_colleagues":"Ill"}`, limited},
