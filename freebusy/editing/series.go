@@ -142,8 +142,8 @@ func StartNewPart(head, rest *ical.Component, uid string) {
 	}
 }
 
-// Split ends the series of o before date and returns the remainder as a separate object with the same UID. It returns nil and changes
-// nothing if no occurrence comes before date.
+// Split ends the series of o before date and returns the remainder as a separate object with the same UID. If no occurrence comes
+// before date, it returns nil, and o is the remainder.
 func Split(o *ical.Component, home *time.Location, date time.Time) *ical.Component {
 	head := Main(o)
 	k, first, ok := ClockOf(o, head.Get("DTSTART"), home)
@@ -183,6 +183,11 @@ func Split(o *ical.Component, home *time.Location, date time.Time) *ical.Compone
 		}
 	}
 	setTimes(rest, tail, home, k, start, o.Length(head, home))
+
+	if earlier, err := o.Occurrences(time.Time{}, date.AddDate(100, 0, 0), home); err == nil && len(earlier) == 0 { // all were deleted
+		*o = *rest
+		return nil
+	}
 	return rest
 }
 
