@@ -18,7 +18,13 @@ const (
 )
 
 // IsFree reports whether an event leaves its time available (RFC 5545 section 3.8.2.7).
-func (c *Component) IsFree() bool { return c.has("TRANSP", "TRANSPARENT") }
+func (c *Component) IsFree() bool { return c.has("TRANSP", "TRANSPARENT") || c.isFreeByStatus() }
+
+// isFreeByStatus reports whether only Outlook's status makes an event free. In a meeting, that status may be the organizer's, and
+// must not free a room.
+func (c *Component) isFreeByStatus() bool {
+	return c.Get("TRANSP") == nil && c.Get("ORGANIZER") == nil && c.has(BusyStatus, "FREE")
+}
 
 func (c *Component) has(name, value string) bool {
 	return strings.EqualFold(strings.TrimSpace(c.Value(name)), value)
@@ -29,10 +35,11 @@ func (c *Component) has(name, value string) bool {
 func (c *Component) AdoptBusyStatus(previous *Component) {
 	isShownAsFree := func(e *Component) bool { return e.has(BusyStatus, "FREE") }
 	isOutdated := previous != nil && slices.ContainsFunc(previous.Sub, isShownAsFree)
+	hadOnlyStatus := previous != nil && slices.ContainsFunc(previous.Sub, (*Component).isFreeByStatus)
 	for _, e := range c.Sub {
 		switch {
-		case !isShownAsFree(e) || e.IsFree():
-		case isOutdated:
+		case !isShownAsFree(e) || e.has("TRANSP", "TRANSPARENT"):
+		case isOutdated && (!hadOnlyStatus || e.Get("TRANSP") != nil):
 			e.Del(BusyStatus, IntendedStatus)
 		default:
 			e.Set("TRANSP", "TRANSPARENT")

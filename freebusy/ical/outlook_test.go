@@ -71,3 +71,28 @@ func TestFreeStatusOfAnImportAndOfALaterEdit(t *testing.T) {
 		}
 	}
 }
+
+func TestFreeStatusOfAStoredEvent(t *testing.T) {
+	parse := func(lines string) *Component {
+		object, err := Parse(eventData("DTSTART:20270203T100000Z\nX-MICROSOFT-CDO-BUSYSTATUS:FREE" + lines))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return object
+	}
+	stored := parse("")
+	if !stored.Events()[0].IsFree() {
+		t.Error("the stored event is busy")
+	}
+	if parse("\nORGANIZER:mailto:eva@x").Events()[0].IsFree() {
+		t.Error("the organizer's status frees a room's booking")
+	}
+
+	for edit, wantFree := range map[string]bool{"\nSUMMARY:New": true, "\nTRANSP:OPAQUE": false} {
+		edited := parse(edit)
+		edited.AdoptBusyStatus(stored)
+		if got := edited.Events()[0].IsFree(); got != wantFree {
+			t.Errorf("after adding %q, IsFree is %t", edit, got)
+		}
+	}
+}

@@ -261,7 +261,7 @@ func (s *Pages) read(v *visit, p *eventPage) {
 	p.Attachments = p.storedAttachments()
 	p.OmittedFiles = eventtext.OmittedFiles(v.Lang, e)
 	p.Reminders, p.Colour = reminderKeys(e), colourOf(e)
-	p.Private, p.Free = o.IsPrivate(e), strings.EqualFold(e.Value("TRANSP"), "TRANSPARENT")
+	p.Private, p.Free = o.IsPrivate(e), e.IsFree()
 	start, _ := o.Stamp(e.Get("DTSTART"), home)
 	p.AllDay = start.Date
 	p.Start = start.In(home)
