@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -196,8 +197,8 @@ const movedProperty = "X-POSTHOUSE-MOVED"
 const moved = "+"
 
 // Withdrawal returns Calendar.Withdrawn for the CANCEL that has removed an object.
-func Withdrawal(msg *ical.Component) string {
-	if msg.Get(movedProperty) != nil {
+func (c *Calendar) Withdrawal(msg *ical.Component) string {
+	if msg.Get(movedProperty) != nil && c.Ours(organizerOf(msg.Events()[0])) {
 		return moved
 	}
 	return Version(msg)
@@ -225,13 +226,29 @@ func (c *Calendar) markMoved(cancellation Message, oldObject, newObject *ical.Co
 	return cancellation
 }
 
-// applyMove removes the dates that msg, which markMoved has marked, withdraws from oldObject.
+// Rejoin is Organize for deleting a part of a split series whose dates are about to return to head, the part before it, which may
+// be nil. Colleagues who are invited to head are notified by its update alone.
+func (c *Calendar) Rejoin(part, head *ical.Component) []Message {
+	messages := c.Organize(part, nil)
+	series := c.dates(head).series()
+	isNext := series != nil && c.IsOrganizer(head) && related(head, "NEXT") == part.Events()[0].Value("UID")
+	for i, m := range messages {
+		if isNext && c.Ours(m.To) && !c.isBookable(m.To) && c.attendee(series, m.To) != nil {
+			messages[i].Data = m.Data.Clone()
+			messages[i].Data.Set(movedProperty, series.Value("UID"))
+			messages[i].Quiet = true
+		}
+	}
+	return messages
+}
+
+// applyMove removes the dates that msg, which markMoved or Rejoin has marked, withdraws from oldObject.
 func (c *Calendar) applyMove(oldObject, msg *ical.Component) Received {
 	newObject := orEmpty(oldObject).Clone()
-	newDates := c.dates(newObject)
-	for date, withdrawn := range c.dates(msg) {
-		if newDates[date] != nil && newer(withdrawn, newDates[date]) {
-			removeEvent(newObject, newDates[date])
+	sent := c.dates(msg)
+	for date, event := range c.dates(newObject) {
+		if withdrawn := cmp.Or(sent[date], sent.series()); withdrawn != nil && newer(withdrawn, event) {
+			removeEvent(newObject, event)
 		}
 	}
 

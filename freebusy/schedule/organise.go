@@ -34,6 +34,11 @@ func (c *Calendar) Organize(oldObject, newObject *ical.Component) []Message {
 			}
 		}
 		c.keepSequence(oldObject, newObject, renumbered)
+		if series := c.dates(newObject).series(); series != nil && oldDates.series() != nil && isRecurring(series) {
+			if areValid, _ := c.keepsResponses(oldObject, oldDates, newObject, series, seriesKey); areValid {
+				c.keepAbsentResponses(oldObject, oldDates, newObject, series)
+			}
+		}
 	}
 	newDates := c.dates(newObject)
 	addsMinutes := isOver && hasNewFile(oldObject, newObject)
@@ -89,6 +94,7 @@ func (c *Calendar) prepare(oldObject *ical.Component, oldDates dates, newObject,
 	newEvent.Set("DTSTAMP", stamp)
 	c.keepPlace(newEvent, oldEvent)
 	for _, guest := range newEvent.All("ATTENDEE") {
+		guest.SetParam(absentParam, "")
 		address := ical.Address(guest)
 		if c.Mine(address) {
 			if guest.Param("PARTSTAT") == "" {
@@ -253,7 +259,8 @@ func (c *Calendar) requestTo(to string, oldObject, newObject *ical.Component, ol
 		c.addRoomsToLocation(oldView)
 		c.addRoomsToLocation(newView)
 	}
-	if notifies && isColleague && ContinuationUID(oldObject, newObject) != "" { // the series that continues it sends the notification
+	isSplit := ContinuationUID(oldObject, newObject) != "" && c.Rejoined == nil
+	if notifies && isColleague && isSplit { // the series that continues it sends the notification
 		notifies = c.changedUntil(oldObject, newObject, oldView, newView)
 	}
 	if !notifies {

@@ -96,6 +96,8 @@ type Calendar struct {
 	CommentOn string
 	// Renamed is true if the previous object had another UID, so that no attendee knows the new one.
 	Renamed bool
+	// Rejoined is the deleted part of a split series whose dates return to the object, or nil.
+	Rejoined *ical.Component
 	// Proposals has the proposed times that the caller stores for the object. Only the methods for proposals use or change it.
 	Proposals []ProposedTime
 }
@@ -401,7 +403,7 @@ func forOthers(event *ical.Component) *ical.Component {
 	})
 	for _, p := range event.Props {
 		if p.Name == "ATTENDEE" || p.Name == "ORGANIZER" {
-			for _, n := range []string{"SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", replied, commented, intendedParam} {
+			for _, n := range []string{"SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", replied, commented, intendedParam, absentParam} {
 				p.SetParam(n, "")
 			}
 		}

@@ -1,6 +1,9 @@
 package calendars
 
-import "posthouse/freebusy/ical"
+import (
+	"posthouse/freebusy/ical"
+	"posthouse/freebusy/schedule"
+)
 
 // A client changes a series from one date on with two writes: it ends the series there, and creates another with a new
 // UID. The first write names that UID (schedule.ContinuationUID). The removed occurrences are kept for the second write, so
@@ -29,4 +32,19 @@ func (x *change) carriedOn(uid string) *ical.Component {
 	e := event{x.p.Mailbox, hash(uid)}
 	defer delete(x.carried, e) // an event that is deleted and written again later is a new invitation
 	return x.carried[e]
+}
+
+// rejoin returns the messages about a deleted part of a series, and keeps its responses for the part with headUID.
+func (x *change) rejoin(who *schedule.Calendar, part *ical.Component, headUID string) ([]schedule.Message, error) {
+	head, err := x.findByUID(headUID)
+	if err != nil {
+		return nil, err
+	}
+	if part, _, err = x.withAnswers(who, hash(uidOf(part)), part); err != nil {
+		return nil, err
+	}
+	if head != nil {
+		x.carryOn(headUID, part)
+	}
+	return who.Rejoin(part, head), nil
 }

@@ -129,7 +129,7 @@ func (s *Store) apply(ctx context.Context, m mesh.MailboxID, data *ical.Componen
 		}
 		whole := events[0].Get("RECURRENCE-ID") == nil // the invitation is then shown as canceled
 		if (r.Remove || r.Object == nil && old == nil && whole) && method(data) == "CANCEL" && p.Room == nil {
-			put(t, in(m).uid("x", uid), schedule.Withdrawal(data))
+			put(t, in(m).uid("x", uid), who.Withdrawal(data))
 		}
 		if r.Inbox {
 			if err := x.inbox(data); err != nil {

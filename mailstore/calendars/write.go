@@ -37,6 +37,8 @@ type Write struct {
 	SendsNoMail bool
 	// Quiet deletes an invitation without declining it (Schedule-Reply: F).
 	Quiet bool
+	// Rejoins is, for the deletion of a part of a split series, the UID of the part before it, to which the next write returns its dates.
+	Rejoins string
 	// Comment is sent with the resulting reply or cancellation, if any. For CommentOn, see schedule.Calendar.
 	Comment, CommentOn string
 }
@@ -264,6 +266,8 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 		if old == nil {
 			old = x.carriedOn(uid)
 			who.Renamed = old != nil
+		} else {
+			who.Rejoined = x.carriedOn(uid)
 		}
 		if len(invitees(data)) > 0 || old != nil && len(invitees(old)) > 0 {
 			if old != nil && !who.Renamed {
@@ -433,6 +437,10 @@ func (x *change) delete(c *Collection, o *Object, w Write) error {
 	var tell []schedule.Message
 	switch {
 	case x.p.Room != nil:
+	case who.IsOrganizer(old) && w.Rejoins != "":
+		if tell, err = x.rejoin(who, old, w.Rejoins); err != nil {
+			return err
+		}
 	case who.IsOrganizer(old):
 		tell = who.Organize(old, nil)
 	case !w.Quiet:

@@ -34,6 +34,9 @@ const CommentField = "X-Posthouse-Comment"
 // CommentOnField accompanies CommentField and has the value for calendars.Write.CommentOn.
 const CommentOnField = "X-Posthouse-Comment-On"
 
+// RejoinsField is a header of our own. It has the value for calendars.Write.Rejoins, escaped like a URL query.
+const RejoinsField = "X-Posthouse-Rejoins"
+
 // SendsNoMailField is a header of our own. Any value sets calendars.Write.SendsNoMail.
 const SendsNoMailField = "X-Posthouse-Sends-No-Mail"
 
@@ -148,9 +151,10 @@ func (s *Server) delete(me Principal, t *resource, w http.ResponseWriter, r *htt
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
+	rejoins, _ := url.QueryUnescape(r.Header.Get(RejoinsField)) // an invalid value names no part
 	_, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Check: preconditions(r),
 		Colleague: t.colleague(), Sender: t.sender(), Comment: comment(r), Quiet: strings.EqualFold(r.Header.Get("Schedule-Reply"), "F"),
-		SendsNoMail: sendsNoMail(r)})
+		SendsNoMail: sendsNoMail(r), Rejoins: rejoins})
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
 	}

@@ -34,6 +34,7 @@ type program struct {
 	// comment accompanies the reply or cancellation that a write causes. commentOn is the RECURRENCE-ID of the occurrence that it
 	// concerns, or "".
 	comment, commentOn string
+	rejoins            string // see calendars.Write.Rejoins
 }
 
 func (s *Pages) program(v *visit) program { return program{serve: s.d.Program, who: v.Who} }
@@ -120,6 +121,9 @@ func (p program) put(ctx context.Context, calendar, name string, data []byte, et
 	headers := []string{match, etag, "Content-Type", "text/calendar; charset=utf-8", davd.SendsNoMailField, "yes"}
 	if etag == "*" && match == "If-Match" {
 		headers = headers[2:]
+	}
+	if p.rejoins != "" {
+		headers = append(headers, davd.RejoinsField, url.QueryEscape(p.rejoins))
 	}
 	if p.comment != "" {
 		headers = append(headers, davd.CommentField, url.QueryEscape(schedule.Comment(p.comment)), davd.CommentOnField, p.commentOn)

@@ -210,6 +210,7 @@ func (s *Pages) write(v *visit, p *eventPage, was, is details) (*done, error) {
 		if err := d.put(v.Context(), in, d.meeting.name, rest, ""); err != nil {
 			return nil, errors.Join(err, d.back(v.Context()))
 		}
+		d.before[len(d.before)-1].splitFrom = series(c.Component).Value("UID")
 	}
 	return d, s.writeParts(v, p, d, others, was, is)
 }

@@ -29,6 +29,7 @@ type written struct {
 	calendar, name string
 	data           []byte // nil if the object did not exist
 	movedTo        string // the calendar that it was moved to; "" if it was written in place
+	splitFrom      string // the UID of the series that a new part continues, or ""
 }
 
 func (s *Pages) begin(v *visit, text string) *done {
@@ -83,6 +84,7 @@ func (d *done) back(ctx context.Context) (err error) {
 			err = errors.Join(err, d.program.move(ctx, x.movedTo, x.name, x.calendar))
 			continue
 		}
+		d.program.rejoins = x.splitFrom
 		err = errors.Join(err, d.program.put(ctx, x.calendar, x.name, x.data, "*"))
 	}
 	return err
