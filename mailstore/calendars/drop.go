@@ -51,6 +51,9 @@ func (s *Store) cancelMeetings(ctx context.Context, m mesh.MailboxID, id string)
 	if err := s.d.UpdateAddresses(ctx, m); err != nil {
 		return err
 	}
+	if err := s.preferDuplicates(ctx, p, id, ""); err != nil {
+		return err
+	}
 	var names []string
 	err = s.Objects(m, id, func(o *Object) bool {
 		if len(ical.ParticipantAddresses(o.Data)) > 1 {

@@ -64,6 +64,11 @@ func (s *Store) Write(ctx context.Context, w Write) (out Written, err error) {
 	if !ok {
 		return out, ErrNoCollection
 	}
+	if w.Data == nil {
+		if err := s.preferDuplicates(ctx, p, w.Collection, w.Name); err != nil {
+			return out, err
+		}
+	}
 	sends := false
 	err = s.update(ctx, w.Mailbox, func(t *rows.Tx) error {
 		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: w.Comment, commentOn: w.CommentOn, sender: w.Sender}
