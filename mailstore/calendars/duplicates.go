@@ -8,9 +8,6 @@ import (
 	"posthouse/mailstore/rows"
 )
 
-// duplicatesPerTransaction leaves room for their busy times.
-const duplicatesPerTransaction = 100
-
 // preferDuplicates precedes the deletion of an object, or of all objects of a calendar if name is "". If a client has left an equal
 // event in another calendar, that one takes over the UID. Deleting a copy then notifies nobody and frees no time.
 func (s *Store) preferDuplicates(ctx context.Context, p Person, id, name string) error {
@@ -26,35 +23,25 @@ func (s *Store) preferDuplicates(ctx context.Context, p Person, id, name string)
 		leaving[o.UID] = name == "" || o.Name == name
 		return true
 	})
-	if err != nil {
-		return err
-	}
 
 	var duplicates []place
 	for _, c := range slices.Delete(collections, own, own+1) {
-		if err := s.Objects(p.Mailbox, c.ID, func(o *Object) bool {
+		err = cmp.Or(err, s.Objects(p.Mailbox, c.ID, func(o *Object) bool {
 			if leaving[o.UID] {
 				duplicates = append(duplicates, place{Collection: c.ID, Name: o.Name})
 			}
 			return true
-		}); err != nil {
-			return err
-		}
+		}))
 	}
 
-	for batch := range slices.Chunk(duplicates, duplicatesPerTransaction) {
-		if err := s.update(ctx, p.Mailbox, func(t *rows.Tx) (err error) {
+	for i := 0; err == nil && i < len(duplicates); i++ {
+		err = s.update(ctx, p.Mailbox, func(t *rows.Tx) error {
 			t.Removal()
 			x := &change{Store: s, t: t, p: p, now: s.d.Now()}
-			for _, at := range batch {
-				err = cmp.Or(err, x.preferDuplicate(at, id))
-			}
-			return err
-		}); err != nil {
-			return err
-		}
+			return x.preferDuplicate(duplicates[i], id)
+		})
 	}
-	return nil
+	return err
 }
 
 // preferDuplicate indexes the object at a place if its UID leads to an equal one in the calendar id.
