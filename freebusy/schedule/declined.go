@@ -220,3 +220,17 @@ func (c *Calendar) extendToUnchangedDates(object *ical.Component, all, answers d
 		}
 	}
 }
+
+// extendBooking copies a room's response to the series to the overrides that it has not seen: those that a guest's reply has added
+// while the room's was in transit. The room has decided their dates with the series, and names those that it declines.
+func (c *Calendar) extendBooking(object *ical.Component, all, answers dates, address string) {
+	for date, event := range all {
+		room := c.attendee(event, address)
+		isWaiting := room != nil && partstat(room) == "NEEDS-ACTION" && answers[date] == nil
+		if isWaiting && sequence(event) == sequence(all.series()) && c.hasSeriesTime(object, all, date) {
+			copyResponse(room, c.attendee(all.series(), address))
+			room.SetParam("RSVP", "")
+			c.place(event)
+		}
+	}
+}

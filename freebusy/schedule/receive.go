@@ -337,6 +337,9 @@ func (c *Calendar) applyReply(oldObject, msg *ical.Component, from func(string) 
 		if c.room(address) != "" {
 			c.place(event)
 		}
+		if date == seriesKey && c.isResource(guest) {
+			c.extendBooking(newObject, newDates, replies, address)
+		}
 		if isNewOverride {
 			newObject.Sub = append(newObject.Sub, event)
 		}
