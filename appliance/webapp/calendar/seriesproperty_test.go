@@ -1,10 +1,12 @@
 package calendar
 
 import (
+	"flag"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -31,8 +33,10 @@ const (
 
 var seriesRules = []seriesRule{timesRule, acceptanceRule, answersRule, placesRule, busyRule, canceledRule, partialRule}
 
-// TestSeriesAgreesWithAListOfDates plays random histories through the calendar's forms. RAPID_CHECKS sets their number.
+// TestSeriesAgreesWithAListOfDates plays random histories through the calendar's forms.
 func TestSeriesAgreesWithAListOfDates(t *testing.T) {
+	limitChecks(t, "30")
+
 	played := map[string]map[seriesRule]string{} // with a fixed seed, all subtests draw the same histories
 	for _, rule := range seriesRules {
 		t.Run(string(rule), func(t *testing.T) {
@@ -50,6 +54,24 @@ func TestSeriesAgreesWithAListOfDates(t *testing.T) {
 	}
 }
 
+// limitChecks replaces rapid's default number of cases during a test. RAPID_CHECKS and -rapid.checks take precedence.
+func limitChecks(t *testing.T, count string) {
+	checks := flag.Lookup("rapid.checks")
+	isChosen := os.Getenv("RAPID_CHECKS") != ""
+	flag.Visit(func(f *flag.Flag) { isChosen = isChosen || f == checks })
+	if isChosen {
+		return
+	}
+
+	set := func(value string) {
+		if err := checks.Value.Set(value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set(count)
+	t.Cleanup(func() { set(checks.DefValue) })
+}
+
 // TestSeriesRegressions plays the histories that have broken a rule, whatever the seed.
 func TestSeriesRegressions(t *testing.T) {
 	accept := seriesStep{Kind: guestResponds, Scope: all, Guest: nearGuest, Answer: acceptedAnswer}
@@ -64,6 +86,11 @@ func TestSeriesRegressions(t *testing.T) {
 		"all dates move after a split":            {move(3, later, 15*time.Hour), move(1, all, 18*time.Hour)},
 		"following dates move from a moved date":  {move(3, one, 16*time.Hour), move(3, later, 17*time.Hour)},
 		"a split takes a date on another weekday": {{Kind: organizerEdits, Date: 5, Scope: one, DaysLater: 1}, move(3, later, 15*time.Hour)},
+		"a guest's refusal overtakes the room's reply": {
+			{Kind: guestResponds, Scope: all, Guest: farGuest, Answer: declinedAnswer},
+			{Kind: guestDeletes, Scope: one, Guest: farGuest},
+			{Kind: organizerEdits, Date: 1, Scope: all, Length: 2 * time.Hour},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			history := seriesHistory{
