@@ -86,8 +86,8 @@ func (s ruleStory) releaseAll() (subjects []string) {
 	held, err := api.CompanyQuarantine.Call(Ctx(), s.hq)
 	s.must(err)
 	for _, m := range held.Entries {
-		if !m.MayBeHarmful || !strings.HasPrefix(m.Reason, "mail rule: ") {
-			s.t.Errorf("users can release it, or it does not name the rule: %+v", m)
+		if m.MayBeHarmful || !strings.HasPrefix(m.Reason, "mail rule: ") {
+			s.t.Errorf("it warns of a virus, or it does not name the rule: %+v", m)
 		}
 		s.must(api.ReleaseQuarantined.Do(Ctx(), s.hq, apitypes.QueueSelector{Office: m.Office, ID: m.ID}))
 		subjects = append(subjects, m.Subject)
