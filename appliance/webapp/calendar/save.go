@@ -244,15 +244,24 @@ func (s *Pages) remove(v *visit, p *eventPage, which scope) (*done, error) {
 	return d, d.put(v.Context(), p.Calendar.ID, p.Name, nil, p.object.etag)
 }
 
-// answer stores the user's response to an invitation.
+// answer stores the user's response to an invitation. A response to all events reaches every part of a split series.
 func (s *Pages) answer(v *visit, p *eventPage, response string) (*done, error) {
 	d := s.begin(v, i18n.Text("Response saved."))
 	d.program.comment = v.Form.Get("comment")
-	o, events := p.object.Component, p.object.Events()
+
+	which, events := all, p.object.Events()
 	if p.Series && scope(v.Form.Get("scope")) == one {
-		events = []*ical.Component{editing.Detach(o, v.zone(), p.at)}
+		which, events = one, []*ical.Component{editing.Detach(p.object.Component, v.zone(), p.at)}
 		d.program.commentOn = events[0].Value("RECURRENCE-ID")
 	}
+	others, err := s.otherParts(v, p, which)
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range others {
+		events = append(events, x.Events()...)
+	}
+
 	for _, e := range events {
 		for _, a := range e.All("ATTENDEE") {
 			if s.d.Same(ical.Address(a), p.Calendar.Owner.Address) {
@@ -261,22 +270,22 @@ func (s *Pages) answer(v *visit, p *eventPage, response string) (*done, error) {
 			}
 		}
 	}
-	return s.saveOwnCopy(v, p, d)
+	return s.saveOwnCopy(v, p, d, others...)
 }
 
-// saveOwnCopy stores an invitation with the submitted reminders. They apply to every occurrence: an override that only held a
-// reminder would not survive the organizer's next update of the series.
-func (s *Pages) saveOwnCopy(v *visit, p *eventPage, d *done) (*done, error) {
+// saveOwnCopy stores an invitation, and those other parts of its series that the caller has changed, with the submitted reminders.
+// They apply to every occurrence: an override that only held a reminder would not survive the organizer's next update of the series.
+func (s *Pages) saveOwnCopy(v *visit, p *eventPage, d *done, others ...seriesPart) (_ *done, err error) {
 	was, is := p.Reminders, p.submittedReminders(v)
-	objects := []object{p.object}
-	if !slices.Equal(was, is) {
-		others, err := s.otherParts(v, p, all)
-		if err != nil {
+	if len(others) == 0 && !slices.Equal(was, is) {
+		if others, err = s.otherParts(v, p, all); err != nil {
 			return nil, err
 		}
-		for _, x := range others {
-			objects = append(objects, x.object)
-		}
+	}
+
+	objects := []object{p.object}
+	for _, x := range others {
+		objects = append(objects, x.object)
 	}
 	for _, o := range objects {
 		for _, e := range o.Events() {

@@ -261,10 +261,10 @@ func (list listedDates) cancel(s seriesStep) {
 	}
 }
 
-// respond applies a guest's response to a date, or to the invitation that it belongs to.
+// respond applies a guest's response to a date, or to all dates.
 func (list listedDates) respond(s seriesStep) {
 	for i, d := range list {
-		isCovered := i == s.Date || s.Scope == all && d.part == list[s.Date].part
+		isCovered := i == s.Date || s.Scope == all
 		if isCovered && !d.isDeletedBy[s.Guest] {
 			d.answers[s.Guest] = s.Answer
 		}
