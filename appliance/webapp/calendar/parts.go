@@ -51,6 +51,9 @@ func (s *Pages) otherParts(v *visit, p *eventPage, which scope) (out []seriesPar
 				return nil, err
 			}
 			x.series = series(x.Component)
+			if !s.d.Same(p.organizerOf(x.series), p.organizerOf(e)) { // anybody's invitation can claim to be a part
+				continue
+			}
 			begins, _ := x.Stamp(x.series.Get("DTSTART"), v.zone())
 			if x.begins = begins.Time; which == all || x.begins.After(p.at) {
 				out = append(out, x)
@@ -59,6 +62,11 @@ func (s *Pages) otherParts(v *visit, p *eventPage, which scope) (out []seriesPar
 	}
 	slices.SortFunc(out, func(a, b seriesPart) int { return a.begins.Compare(b.begins) })
 	return out, nil
+}
+
+// organizerOf returns the address of an event's organizer. That of an event without guests is the calendar's owner.
+func (p *eventPage) organizerOf(e *ical.Component) string {
+	return cmp.Or(ical.Address(e.Get("ORGANIZER")), p.Calendar.Owner.Address)
 }
 
 // continuesAfter reports whether a part begins after a date and no later than the day until, if that is set. The end of the

@@ -116,3 +116,22 @@ func TestOnlyPeopleAreCountedAsGuests(t *testing.T) {
 		}
 	})
 }
+
+func TestInvitationOfAnotherOrganizerIsNoPartOfASeries(t *testing.T) {
+	const weekly = "DTSTART:20270504T080000Z\nRRULE:FREQ=WEEKLY\nATTENDEE;PARTSTAT=NEEDS-ACTION:mailto:eva@x\n"
+	for _, action := range []string{"no", "delete"} {
+		o := newOffice(t)
+		o.putObject("real.ics", calendarOf("real", weekly+"ORGANIZER:mailto:pat@example.net"))
+		o.putObject("other.ics", calendarOf("other", weekly+"ORGANIZER:mailto:sam@example.org\nRELATED-TO;RELTYPE=FIRST:real"))
+
+		f := form(o.get(eventURL("other.ics", "")))
+		f.Set("do", action)
+		f.Set("scope", "all")
+		o.post(Path+"/event", f)
+
+		isUnanswered := func(data string) bool { return strings.Contains(data, "UID:real") && strings.Contains(data, "NEEDS-ACTION") }
+		if !slices.ContainsFunc(o.stored(), isUnanswered) {
+			t.Errorf("%q has reached the other organizer's meeting: %s", action, o.stored())
+		}
+	}
+}

@@ -142,7 +142,6 @@ type listedDate struct {
 
 	// "This and following" starts a new part, which is a separate invitation. A date's weekday and place differ from those of its
 	// part if they were changed for that date alone.
-	part        int
 	partWeekday int
 	partPlace   string
 }
@@ -223,13 +222,9 @@ func (list listedDates) edit(s seriesStep, typed listedDate) (isPartial bool) {
 		return false
 	}
 
-	startsPart := s.Scope == later && (hasNewHours || hasNewDay || hasNewPlace)
 	chosen := list.chosen(s)
 	for i := range chosen {
 		d := &chosen[i]
-		if startsPart && d.part == shown.part {
-			d.part = s.Date // a part is named by its first date
-		}
 		if hasNewHours {
 			d.from, d.length = typed.from, typed.length
 		}
