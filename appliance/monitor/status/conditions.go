@@ -56,7 +56,7 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 			Text:     "This office has joined and is downloading the company's users and settings; it will accept mail shortly.",
 			NextStep: "No action is needed."})
 	}
-	o.linkConditions(s, m, w, add)
+	o.linkConditions(s, m, add)
 	o.tunnelConditions(m, add)
 	for _, x := range o.h.Company.State().Members() {
 		if o.d.Cluster.Peers.IsDiskHung(x.ID) {
@@ -77,7 +77,7 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 }
 
 // linkConditions reports the offices that are unreachable, or reachable only through others.
-func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, add func(alerts.Condition)) {
+func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, add func(alerts.Condition)) {
 	self, name := o.h.Offices.Self(), o.h.Offices.Name()
 	people := func(home mesh.NodeID) string {
 		return apitypes.Pluralize(o.d.UserCounts()[home], "user", "users")
@@ -113,13 +113,7 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, 
 	}
 	for _, x := range s.Members {
 		id, _ := mesh.ParseNodeID(x.ID)
-		addOutage := func(c alerts.Condition) {
-			if k := w.nodes[id].Messages; k > 0 {
-				c = c.WithText("%v %v", c.TextPhrase(),
-					phrase.Plural("%d message is queued for that office.|%d messages are queued for that office.", k))
-			}
-			add(c.WithSince(x.Since))
-		}
+		addOutage := func(c alerts.Condition) { add(withQueued(c, x).WithSince(x.Since)) }
 		since := apitypes.FormatTime(x.Since, s.AsOf)
 		switch {
 		case slices.ContainsFunc(m.Links, func(p link.PeerInfo) bool { return p.ID == id && len(p.Twins) > 0 }): // it has its own alert
@@ -146,6 +140,16 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, 
 	if len(indirect) > 0 {
 		add(indirectLinks(indirect))
 	}
+}
+
+// withQueued adds the mail that waits for an office, at all offices, to the alert about its outage.
+func withQueued(c alerts.Condition, office apitypes.Member) alerts.Condition {
+	count := office.QueuedMessages()
+	if count == 0 {
+		return c
+	}
+	return c.WithText("%v %v", c.TextPhrase(),
+		phrase.Plural("%d message is queued for that office.|%d messages are queued for that office.", count))
 }
 
 // tunnelConditions reports the offices that are connected over HTTPS, in one alert for each reason.

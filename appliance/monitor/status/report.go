@@ -24,6 +24,8 @@ type Report struct {
 	OutageBacklog map[string]int `json:"outage,omitempty"`
 	Queue         Backlog        `json:"queue,omitzero"`        // all mail queued at the office, including mail on hold
 	Quarantined   int            `json:"quarantined,omitempty"` // number of messages in the office's quarantine
+	// HeldFor is the number of recipients on hold whose mail the office has taken as a gateway, by their origin's name.
+	HeldFor map[string]int `json:"held_for,omitempty"`
 }
 
 // Backlog holds a count of queued messages and the time at which the oldest was queued. The zero

@@ -118,12 +118,13 @@ func (r *Reporter) Next(now time.Time, current Report) (Report, bool) {
 // MarkFailed records that the last report could not be stored, so that Next returns a report again.
 func (r *Reporter) MarkFailed() { r.said, r.at = Report{}, time.Time{} }
 
-// news reports whether something began or ended, or the mail for an absent office has changed, and not only a text.
+// news reports whether something began or ended, or a count that other offices' alerts use has changed, and not only a text.
 func (r *Reporter) news(is Report) bool {
 	waits := func(x Report) [4]bool {
 		return [4]bool{x.ExternalBacklog.Messages > 0, x.GatewayBacklog.Messages > 0, x.Queue.Messages > 0, x.Quarantined > 0}
 	}
 	return r.at.IsZero() || waits(is) != waits(r.said) || !maps.Equal(is.OutageBacklog, r.said.OutageBacklog) ||
+		!maps.Equal(is.HeldFor, r.said.HeldFor) ||
 		!slices.EqualFunc(is.Conditions, r.said.Conditions, func(a, b alerts.Condition) bool {
 			return a.Name == b.Name && a.Subject == b.Subject && a.Severity == b.Severity
 		})

@@ -277,6 +277,11 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	if apitypes.ActorFromContext(ctx).Role != apitypes.OfficeAdmin { // the totals include mail that this role cannot list
 		s.QueuedMessages, s.QuarantinedMessages = companyTotals(is, offices, s.AsOf)
 	}
+
+	is.OutageBacklog = countQueued(&s, &w, offices)
+	is.HeldFor = w.heldFor
+	w.omitHeldAtGateways(o.h.Offices.Name(), offices, s.AsOf)
+
 	found := append(o.h.Alerts.Conditions(), o.conditions(&s, &m, &w)...)
 	o.onsets.date(found, s.AsOf)
 	is.Conditions = silence(v, explainRestarts(&s, found))
@@ -288,7 +293,6 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	if worst > 0 {
 		s.Health.Level = worst.String()
 	}
-	is.OutageBacklog = countQueued(&s, &w, offices)
 	s.Health.Outage = o.describeOutage(&s)
 	o.describeInternet(&s.Health)
 	if worst > 0 {

@@ -57,6 +57,51 @@ func TestBannerTableAndSidebarCountTheSameMail(t *testing.T) {
 	if got := s.Members[0].QueuedMessages(); got != 3 || total != 3 {
 		t.Errorf("%d messages wait for plzen, and %d in all; want 3", got, total)
 	}
+
+	line := withQueued(alerts.Warningf(alerts.OfficeUnreachable, "plzen", "Down."), s.Members[0])
+	if want := "Down. 3 messages are queued for that office."; line.Text != want {
+		t.Errorf("the office's alert is %q, want %q", line.Text, want)
+	}
+}
+
+func TestHeldMailIsLeftOnlyToAGatewayThatReportsIt(t *testing.T) {
+	const alert = `"conditions":[{"name":"mail.held","severity":"warning"}]`
+	for name, c := range map[string]struct {
+		fields   string // of the gateway's report
+		isAbsent bool
+		age      time.Duration
+		want     int
+	}{
+		"held at both":             {fields: alert + `,"held_for":{"plzen":2}`, want: 1},
+		"one only at the origin":   {fields: alert + `,"held_for":{"plzen":1}`, want: 2},
+		"another origin's mail":    {fields: alert + `,"held_for":{"praha":2}`, want: 3},
+		"the gateway's own mail":   {fields: alert, want: 3},
+		"no alert yet":             {fields: `"held_for":{"plzen":2}`, want: 3},
+		"offline gateway":          {fields: alert + `,"held_for":{"plzen":2}`, isAbsent: true, want: 3},
+		"stale report":             {fields: alert + `,"held_for":{"plzen":2}`, age: time.Hour, want: 3},
+		"more than it was offered": {fields: alert + `,"held_for":{"plzen":9}`, want: 1},
+		"negative count":           {fields: alert + `,"held_for":{"plzen":-9}`, want: 3},
+	} {
+		report, err := Decode([]byte(`{"v":1,` + c.fields + `}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		gateway := OfficeReport{Name: "hq", Report: report, AsOf: now.Add(-c.age), IsAbsent: c.isAbsent}
+		w := waits{heldRecipients: 3, heldAt: map[string]int{"hq": 2}}
+
+		w.omitHeldAtGateways("plzen", []OfficeReport{gateway}, now)
+		if w.heldRecipients != c.want {
+			t.Errorf("%s: the origin reports %d recipients, want %d", name, w.heldRecipients, c.want)
+		}
+	}
+}
+
+func TestAChangedCountOfHeldMailIsPublishedAtOnce(t *testing.T) {
+	var r Reporter
+	r.Next(now, Report{HeldFor: map[string]int{"plzen": 2}})
+	if _, isDue := r.Next(now.Add(time.Second), Report{HeldFor: map[string]int{"plzen": 1}}); !isDue {
+		t.Error("the origin does not learn that the gateway holds less of its mail")
+	}
 }
 
 func TestIsolationIsOneProblem(t *testing.T) {

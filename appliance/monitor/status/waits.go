@@ -32,6 +32,9 @@ type waits struct {
 	// toGateway waits to be taken over by a gateway, outside for mail servers outside.
 	toGateway, outside late
 	heldRecipients     int // they wait for an administrator
+	// heldAt counts those of them that a gateway has taken, by its name. heldFor counts those that this office has taken as a
+	// gateway, by their origin's name.
+	heldAt, heldFor map[string]int
 }
 
 // late is a number of messages and how long the oldest has waited.
@@ -55,8 +58,11 @@ func (l late) String() string {
 // sorted classifies the rows of the queue.
 func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, err error) {
 	w = waits{nodes: map[mesh.NodeID]queue.DestRow{}, late: map[mesh.NodeID]late{}, full: o.d.FullMailboxes()}
+	w.heldAt = map[string]int{}
+	w.heldFor = map[string]int{}
+
 	for _, r := range rows {
-		held, err := o.countHeld(ctx, r)
+		held, err := o.countHeld(ctx, r, w.heldFor)
 		if err != nil {
 			return w, err
 		}
@@ -67,6 +73,8 @@ func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, er
 		case transport.ScopeGateway:
 			if r.Key.Node == 0 {
 				w.toGateway.add(r)
+			} else {
+				w.heldAt[o.h.Company.State().NodeName(r.Key.Node)] = held
 			}
 			continue
 		case transport.ScopeOutside:
@@ -92,7 +100,8 @@ func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, er
 
 // countHeld returns a destination's held recipients, without those that only wait for a user's hourly limit.
 // Recipients beyond the first lateLooked messages are assumed to wait for it if all held ones before them do.
-func (o *Monitor) countHeld(ctx context.Context, r queue.DestRow) (int, error) {
+// It adds the examined ones that another office has offered to byOrigin.
+func (o *Monitor) countHeld(ctx context.Context, r queue.DestRow, byOrigin map[string]int) (int, error) {
 	if r.Held == 0 {
 		return 0, nil
 	}
@@ -105,6 +114,9 @@ func (o *Monitor) countHeld(ctx context.Context, r queue.DestRow) (int, error) {
 				throttled++
 			} else if to.State == queue.Held {
 				held++
+				if leg.OfferedBy != 0 {
+					byOrigin[o.h.Company.State().NodeName(leg.OfferedBy)]++
+				}
 			}
 		}
 	}
@@ -112,6 +124,17 @@ func (o *Monitor) countHeld(ctx context.Context, r queue.DestRow) (int, error) {
 		return 0, err
 	}
 	return max(r.Held-throttled, held), err
+}
+
+// omitHeldAtGateways leaves the alert about held mail to the gateways that report it for origin, which is this office. Until a
+// gateway's current report has the alert, its mail stays in this office's count, so that it is never unreported.
+func (w *waits) omitHeldAtGateways(origin string, offices []OfficeReport, now time.Time) {
+	for _, x := range offices {
+		hasAlert := slices.ContainsFunc(x.Conditions, func(c alerts.Condition) bool { return c.Name == alerts.MailHeld })
+		if hasAlert && x.hasCurrentCounts(now) {
+			w.heldRecipients -= min(max(x.HeldFor[origin], 0), w.heldAt[x.Name])
+		}
+	}
 }
 
 // lateFor finds the overdue messages for a reachable office. Messages for full mailboxes are counted in full instead.
