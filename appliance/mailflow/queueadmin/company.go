@@ -42,6 +42,7 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 		all, err = here(ctx)
 		all.LocalOnly = true
 		all.Entries = narrow(all.Entries, selector)
+		sortByAge(&all)
 		return all, err
 	default:
 		all.Entries = []apitypes.QueueEntry{}
@@ -64,8 +65,17 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 		return !some
 	})
 	all.Entries = narrow(all.Entries, selector)
-	slices.SortStableFunc(all.Entries, func(a, b apitypes.QueueEntry) int { return a.Accepted.Compare(b.Accepted) })
+	sortByAge(&all)
 	return all, err
+}
+
+// sortByAge puts the oldest entries first. Their times are whole seconds, so names break ties; otherwise the order would depend
+// on which office responded first.
+func sortByAge(q *apitypes.CompanyQueue) {
+	slices.SortStableFunc(q.Entries, func(a, b apitypes.QueueEntry) int {
+		return cmp.Or(a.Accepted.Compare(b.Accepted), cmp.Compare(a.Office, b.Office), cmp.Compare(a.Destination, b.Destination))
+	})
+	slices.SortStableFunc(q.More, func(a, b apitypes.QueueOverflow) int { return cmp.Compare(a.Office, b.Office) })
 }
 
 // omitHandedOver leaves the mail that a gateway has taken to that gateway's entries, which have the real destination and

@@ -1,6 +1,7 @@
 package queueadmin
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -89,4 +90,25 @@ func TestAGatewaysNameSelectsTheMailThatItHasTaken(t *testing.T) {
 		w.must(err)
 		w.expectQueued("hq "+jan+" held", "plzen "+jan+" held")
 	})
+}
+
+func TestOrderDoesNotDependOnWhichOfficeRespondsFirst(t *testing.T) {
+	now := time.Now()
+	want := apitypes.CompanyQueue{
+		Entries: []apitypes.QueueEntry{
+			{Office: "praha", Destination: "wien", Accepted: now.Add(-time.Second)},
+			{Office: "hq", Destination: "example.net", Accepted: now},
+			{Office: "hq", Destination: "praha", Accepted: now},
+			{Office: "plzen", Destination: "brno", Accepted: now},
+		},
+		More: []apitypes.QueueOverflow{{Office: "hq"}, {Office: "plzen"}},
+	}
+	got := apitypes.CompanyQueue{Entries: slices.Clone(want.Entries), More: slices.Clone(want.More)}
+	slices.Reverse(got.Entries)
+	slices.Reverse(got.More)
+
+	sortByAge(&got)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }
