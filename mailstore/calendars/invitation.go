@@ -29,8 +29,16 @@ func (s *Store) MeetingFor(p Person, data []byte) (*schedule.Meeting, error) {
 	if err != nil || len(part.Events()) == 0 {
 		return nil, nil
 	}
+	return s.meetingOf(s.d.Rows, p, s.current(p, part))
+}
+
+// current returns a message with this office's addresses and the present name of its date; see schedule.Calendar.Follow.
+func (s *Store) current(p Person, part *ical.Component) *ical.Component {
 	s.localize(part)
-	return s.meetingOf(s.d.Rows, p, part)
+	return s.owned(p, s.d.Now(), "").Follow(part, func(uid string) *ical.Component {
+		_, _, object, _ := existing(s.d.Rows, p.Mailbox, uid) // an unreadable part leaves the message as it is
+		return object
+	})
 }
 
 // meetingOf is like Meeting for a parsed part that has at least one event.
@@ -133,7 +141,7 @@ func (s *Store) ReplyAs(ctx context.Context, m mesh.MailboxID, by Delegate, data
 	if err := s.d.UpdateAddresses(ctx, m); err != nil {
 		return "", err
 	}
-	s.localize(part)
+	part = s.current(p, part)
 	uid, sends := part.Events()[0].Value("UID"), false
 	err = s.update(ctx, m, func(t *rows.Tx) error {
 		x := &change{Store: s, t: t, p: p, now: s.d.Now(), comment: comment, sender: by.Member}

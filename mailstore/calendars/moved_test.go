@@ -9,7 +9,7 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-func TestMessageAboutAMovedDateIsNotCanceledWhenItsSeriesMoves(t *testing.T) {
+func TestMessageAboutAMovedDateFollowsItWhenItsSeriesMoves(t *testing.T) {
 	january := func(day, hour int) editing.Time {
 		return editing.Time{Start: time.Date(2027, 1, day, hour, 0, 0, 0, time.UTC), Length: time.Hour}
 	}
@@ -46,12 +46,43 @@ func TestMessageAboutAMovedDateIsNotCanceledWhenItsSeriesMoves(t *testing.T) {
 			}
 			w.post()
 
-			if m := w.meeting("jan@x", message); m.Cancelled || !m.IsAbsent {
-				t.Errorf("the message shows %+v", m)
-			}
 			stored := strings.Join(w.data("jan@x"), "")
 			if !strings.Contains(stored, "DTSTART:20270126T12") || strings.Contains(stored, "CANCELLED") {
 				t.Errorf("the guest has %s", stored)
+			}
+
+			m := w.meeting("jan@x", message)
+			if strings.Contains(name, "guest") { // without the series, nothing links the parts
+				if m.Cancelled || !m.IsAbsent {
+					t.Errorf("the message shows %+v", m)
+				}
+				return
+			}
+			if m.Cancelled || m.IsAbsent || !m.Open || !m.Changed || !m.Start.Equal(january(26, 12).Start) {
+				t.Fatalf("the message shows %+v", m)
+			}
+
+			w.reply("jan@x", message, "DECLINED", "NEEDS-ACTION")
+			organizers := strings.Join(w.data("eva@x"), "")
+			if w.meeting("jan@x", message).Answer != "DECLINED" || strings.Count(organizers, "PARTSTAT=DECLINED") != 1 {
+				t.Errorf("after the refusal, the organizer has %s", organizers)
+			}
+			if err := w.s.ReplyQuietly(t.Context(), people["jan@x"], message, "TENTATIVE"); err != nil {
+				t.Errorf("a quiet reply: %v", err)
+			}
+
+			foreign := strings.ReplaceAll(string(message), "eva@x", "room@x")
+			if m := w.meeting("jan@x", []byte(foreign)); m.Kept || m.Start.Hour() != 10 {
+				t.Errorf("another organizer's message shows %+v", m)
+			}
+
+			if _, _, err := w.s.DeleteMessageEvents(t.Context(), people["jan@x"], message); err == nil {
+				t.Error("a date that the guest may attend was removed")
+			}
+			w.reply("jan@x", message, "DECLINED", "TENTATIVE")
+			_, _, err = w.s.DeleteMessageEvents(t.Context(), people["jan@x"], message)
+			if err != nil || !w.meeting("jan@x", message).IsAbsent {
+				t.Errorf("the date was not removed: %v", err)
 			}
 		})
 	}

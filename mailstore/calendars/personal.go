@@ -41,7 +41,7 @@ func (s *Store) editFromMessage(
 	if err := s.d.UpdateAddresses(ctx, m); err != nil {
 		return 0, nil, err
 	}
-	s.localize(part)
+	part = s.current(p, part)
 	var edits []edit
 	err = s.changeQuietly(ctx, p, func(x *change) (err error) {
 		edits, err = f(x, part)

@@ -11,14 +11,15 @@ import (
 
 // ReplyQuietly is like Reply, but sends nothing to the organizer.
 func (s *Store) ReplyQuietly(ctx context.Context, m mesh.MailboxID, data []byte, answer string) error {
+	p, ok := s.d.Person(m)
 	part, err := ical.Parse(data)
-	if err != nil {
+	if !ok || err != nil {
 		return ErrNothingToAnswer
 	}
 	if err := s.d.UpdateAddresses(ctx, m); err != nil {
 		return err
 	}
-	s.localize(part)
+	part = s.current(p, part)
 
 	isApplied, err := s.apply(ctx, m, part, func(_ *change, who *schedule.Calendar, _ string, old *ical.Component) (schedule.Received, error) {
 		if meeting := who.Meeting(old, part); meeting == nil || !meeting.Open {

@@ -165,6 +165,9 @@ var views = []viewLink{{daily, i18n.Text("Day"), "d"}, {weekly, i18n.Text("Week"
 // At returns the URL of a view at a day.
 func (p *shown) At(v view, day time.Time) string { return at(v, day) }
 
+// DayURL returns the URL of the day view.
+func DayURL(day time.Time) string { return at(daily, day) }
+
 func at(v view, day time.Time) string {
 	q := url.Values{"day": {day.Format(time.DateOnly)}}
 	if v != "" && v != weekly {

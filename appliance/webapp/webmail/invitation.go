@@ -27,6 +27,7 @@ type invitation struct {
 	Back        string     // URL of the page with the card
 	LockReason  string     // see readPage
 	ProposalURL string     // of the form for proposing a new time, or ""
+	DayURL      string     // of the event's day in the calendar
 	When        string
 	Before      string // the previous time, if the message reschedules the event
 	Currently   string // summarizes Current
@@ -166,6 +167,7 @@ func (s *Webmail) addOwnDay(v *request, card *invitation) {
 func (s *Webmail) newCard(v *request, m *access.Message, event *schedule.Meeting, owner string) *invitation {
 	out := &invitation{Meeting: *event, ID: m.Ref(), When: formatMeetingTime(v, event), Repeats: formatRecurrence(v, event), Owner: owner}
 	out.When += zoneSuffix(v, event)
+	out.DayURL = calendar.DayURL(event.Start.In(meetingZone(v, event)))
 	if event.Was != nil && !event.Changed {
 		out.Before = formatMeetingTime(v, event.Was)
 	}

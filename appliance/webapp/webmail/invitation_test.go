@@ -116,6 +116,23 @@ func TestUpdatedMeetingShowsChanges(t *testing.T) {
 	}
 }
 
+func TestMessageAboutAnAbsentDateLinksToItsDay(t *testing.T) {
+	m := schedule.Meeting{Method: "REQUEST", IsAbsent: true, Interval: freebusy.Interval{Start: at(12, 23, 30), End: at(13, 0, 30)}}
+	s, err := newWithFakes(fakes{Colleague: func(string) (name, office string, ok bool) { return }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := &request{Lang: i18n.All[0], Now: at(4, 9, 0).In(time.FixedZone("", 3600))}
+
+	var page bytes.Buffer
+	if err := s.pages.Execute(&page, v.Lang, "invitation", s.newCard(v, &access.Message{}, &m, "")); err != nil {
+		t.Fatal(err)
+	}
+	if want := `href="/calendar?day=2027-01-13&amp;view=day"`; !strings.Contains(page.String(), want) {
+		t.Errorf("%q is missing in %s", want, &page)
+	}
+}
+
 func TestDayViewLayout(t *testing.T) {
 	busy := []freebusy.Busy{
 		{Interval: freebusy.Interval{Start: at(12, 6, 0), End: at(12, 7, 0)}, Title: "Train"},
