@@ -185,7 +185,7 @@ func Split(o *ical.Component, home *time.Location, date time.Time) *ical.Compone
 	setTimes(rest, tail, home, k, start, o.Length(head, home))
 
 	if earlier, err := o.Occurrences(time.Time{}, date.AddDate(100, 0, 0), home); err == nil && len(earlier) == 0 { // all were deleted
-		*o = *rest
+		o.Props, o.Sub = rest.Props, rest.Sub
 		return nil
 	}
 	return rest

@@ -129,7 +129,9 @@ func TestInvitationOfAnotherOrganizerIsNoPartOfASeries(t *testing.T) {
 		f.Set("scope", "all")
 		o.post(Path+"/event", f)
 
-		isUnanswered := func(data string) bool { return strings.Contains(data, "UID:real") && strings.Contains(data, "NEEDS-ACTION") }
+		isUnanswered := func(data string) bool {
+			return strings.Contains(data, "UID:real") && strings.Contains(data, "NEEDS-ACTION")
+		}
 		if !slices.ContainsFunc(o.stored(), isUnanswered) {
 			t.Errorf("%q has reached the other organizer's meeting: %s", action, o.stored())
 		}
