@@ -46,7 +46,12 @@ func TestErasureWaitsForTheWithdrawalOfPublishedTimes(t *testing.T) {
 
 		w.HealAll()
 		w.Until("the mesh is whole", 5*time.Minute, w.isHealthy)
-		s.must(erase("olga"))
+		if err := erase("olga"); err != nil && strings.Contains(err.Error(), "plzen has not withdrawn") {
+			time.Sleep(time.Minute) // right after a cut, gossip can take longer than a request waits; the error asks to repeat it
+			s.must(erase("olga"))
+		} else {
+			s.must(err)
+		}
 		if isStored("olga") {
 			t.Error("hq has begun to erase while it stores Olga's times")
 		}
