@@ -55,9 +55,19 @@ func TestUndoOfASplitCancelsNothingAndKeepsRefusals(t *testing.T) {
 				press(nearGuest, 0, all, "yes", nil)
 				press(nearGuest, 4, one, "no", nil)
 
+				c.inbox = nil
 				next, err := url.Parse(press(organizerAddress, 2, later, "save", x.edit))
 				c.must(err)
-				press(nearGuest, 3, x.refusal, "no", nil)
+				if x.refusal == one {
+					press(nearGuest, 3, one, "no", nil)
+				} else { // from its message, because "All events" would reach both parts
+					i := slices.IndexFunc(c.inbox, func(m meetingMail) bool {
+						return m.to == nearGuest && strings.Contains(string(m.data), "LOCATION:Roof")
+					})
+					_, err = c.store.Reply(t.Context(), c.people[nearGuest].Mailbox, c.inbox[i].data, declinedAnswer, "")
+					c.must(err)
+					c.deliverMail()
+				}
 				c.inbox = nil
 				c.browse(organizerAddress, http.MethodPost, Path+"/undo", url.Values{"did": next.Query()["did"], "back": {Path}})
 				c.deliverMail()
