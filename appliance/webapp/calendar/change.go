@@ -108,7 +108,9 @@ func (c *change) applyFields(e, base *ical.Component) {
 		}
 	}
 	if c.was.Private != c.is.Private {
-		if editing.SetValue(e, "CLASS", "PRIVATE"); !c.is.Private {
+		if c.is.Private {
+			editing.SetValue(e, "CLASS", "PRIVATE")
+		} else {
 			e.Del("CLASS")
 		}
 	}

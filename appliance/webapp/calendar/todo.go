@@ -259,8 +259,10 @@ func (t *todo) change(is task, now time.Time) error {
 			setText(e, "DESCRIPTION", is.Note)
 		}
 		if is.Priority != t.Priority {
-			if editing.SetValue(e, "PRIORITY", strconv.Itoa(is.Priority)); is.Priority == 0 {
+			if is.Priority == 0 {
 				e.Del("PRIORITY")
+			} else {
+				editing.SetValue(e, "PRIORITY", strconv.Itoa(is.Priority))
 			}
 		}
 		touch(e, now)

@@ -86,7 +86,8 @@ func TestATaskThatRepeatsMovesOnWhenItIsDone(t *testing.T) {
 			t.Errorf("%s: then over %v, due %s, want %q", x.name, again.Over, again.Due, x.next)
 		}
 		if again.Over {
-			if again.reopen(now); again.event.IsOver() {
+			again.reopen(now)
+			if again.event.IsOver() {
 				t.Errorf("%s: it cannot be opened again", x.name)
 			}
 		}

@@ -319,7 +319,7 @@ func (e *Event) reschedule(changed fields, zone *time.Location) error {
 	if plan == nil || err != nil {
 		return ErrInvalid
 	}
-	if changed.has("Recurrence") || move.HasNewDay() || !plan.CanFollow { // the device goes on showing its own rule
+	if changed.has("Recurrence") || move.HasNewDay() || !plan.CanFollow { // the device still shows its own rule
 		next := plan.Series
 		next.Rule = parsed
 		if !changed.has("Recurrence") {
