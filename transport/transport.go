@@ -121,7 +121,20 @@ type Envelope struct {
 	// MayBeRepeat is set by a home that may have acted on the message before, and lost the record of that in a revert or a
 	// restore. The mail that it causes inherits the mark, and starts on hold for external recipients.
 	MayBeRepeat bool `cbor:"28,keyasint,omitempty"`
+	// Unverified is set by an office that received the message from a branch-only office that may not speak for its sender.
+	// The mail that the message causes inherits it.
+	Unverified UnverifiedSender `cbor:"29,keyasint,omitzero"`
 }
+
+// UnverifiedSender is a sender that a branch-only office has named without the right to do so.
+type UnverifiedSender struct {
+	// Address is in lower case. It is untrusted text, and need not be a valid address.
+	Address string      `cbor:"1,keyasint"`
+	Office  mesh.NodeID `cbor:"2,keyasint"`
+}
+
+// IsZero reports whether u is unset.
+func (u UnverifiedSender) IsZero() bool { return u == UnverifiedSender{} }
 
 // IsOld reports whether the message is old mail, which keeps its date and causes no outgoing mail.
 func (e *Envelope) IsOld() bool { return e.ReceivedUnix != 0 }
