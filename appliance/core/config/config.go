@@ -76,6 +76,7 @@ type Config struct {
 
 	named, hosted bool    // the file has name, host
 	original      *Config // see Original
+	container     string  // see WithEncryption
 }
 
 // Listen holds the node's listen addresses. Each is "address:port", ":port" for all interfaces, or
@@ -231,6 +232,20 @@ func (c *Config) WithNames(name, host string) *Config {
 
 // Original returns the configuration as it was before any call of WithNames.
 func (c *Config) Original() *Config { return cmp.Or(c.original, c) }
+
+// WithEncryption returns a configuration whose DataDir is the encrypted directory below the configured one; see package cryptdir.
+func (c *Config) WithEncryption() *Config {
+	x := *c
+	x.container = c.ContainerDir()
+	x.DataDir = filepath.Join(x.container, "encrypted")
+	return &x
+}
+
+// IsEncrypted reports whether DataDir is an encrypted directory.
+func (c *Config) IsEncrypted() bool { return c.container != "" }
+
+// ContainerDir returns the configured data directory, which is never encrypted. At a plain office, it is DataDir.
+func (c *Config) ContainerDir() string { return cmp.Or(c.container, c.DataDir) }
 
 // WithHost returns a copy of c with another host name. The node name is derived from the new host
 // name unless the file sets it.

@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"posthouse/appliance/core/fscrypt"
 	"posthouse/appliance/core/memory"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/core/safehttp"
@@ -85,6 +86,8 @@ type Environment struct {
 	OpenElection func(dir string) (election.Storage, error)
 	// Files stores the node's small files: its identity, join parameters and certificates.
 	Files Files
+	// Encryption encrypts directories. If it is nil, the machine cannot.
+	Encryption Encryption
 	// Now returns the wall-clock time, which has no monotonic reading and may jump when an
 	// administrator or a time server sets the clock. This time is used for timestamps in headers,
 	// records, certificates and tokens; durations and timers always use package time instead. If
@@ -96,6 +99,15 @@ type Environment struct {
 	// NewVerifier hashes a new password. Only the simulator sets it; if it is nil,
 	// passwords.NewVerifier is used.
 	NewVerifier func(password string, random io.Reader) (string, error)
+}
+
+// Encryption is the file system's directory encryption. The methods of fscrypt.Kernel state the contracts.
+type Encryption interface {
+	CheckSupport(parent string) error
+	Create(dir string, key fscrypt.Key) error
+	IsLocked(dir string) (bool, error)
+	Unlock(dir string, key fscrypt.Key) error
+	Remove(dir string) error
 }
 
 // System returns the Environment of the real machine. dnsServer is the address:port of a
@@ -110,6 +122,7 @@ func System(dnsServer string, logger *slog.Logger) Environment {
 	local := resolver.Local{Resolver: r, Server: dnsServer}
 	return Environment{
 		ConserveMemory: memory.Conserve,
+		Encryption:     fscrypt.Kernel{},
 
 		ListenPacket: func(address string) (net.PacketConn, error) { return net.ListenPacket("udp", address) },
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
