@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/certs/branchnames"
 	"posthouse/appliance/certs/devicetls"
 	"posthouse/appliance/certs/manager"
+	"posthouse/appliance/cluster/escrow"
 	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/merge/joiner"
@@ -44,6 +45,7 @@ import (
 	"posthouse/appliance/mailflow/companyrules"
 	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/freespace"
+	"posthouse/appliance/mailflow/heldmail"
 	"posthouse/appliance/mailflow/localdelivery"
 	"posthouse/appliance/mailflow/maildomains"
 	"posthouse/appliance/mailflow/mailinglists"
@@ -135,6 +137,7 @@ type Node struct {
 
 	// wire_cluster.go
 	cluster      *membership.Cluster
+	escrow       *escrow.Service
 	merges       *merge.Target
 	reachability *reachability.Service
 	reconciler   *reconcile.Reconciler
@@ -173,6 +176,7 @@ type Node struct {
 	relaying      *relaying.Service
 	resend        *resend.Service
 	queueCopies   *queuecopies.Service
+	heldMail      *heldmail.Service
 	returnedMail  *returnedmail.Service
 	router        *routing.Router
 	sending       *sending
@@ -229,6 +233,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.lastStatus = laststatus.New(n.env.Files, cfg.DataDir, n.logger("status"))
 	n.record = record.New(n.env.Files, cfg.DataDir)
 	n.cluster = newCluster(n)
+	n.escrow = escrow.New(n.host("escrow"), n.cluster.Peers)
 	n.reconciler = newReconciler(n)
 	n.reachability = newReachability(n)
 	n.switchover = newSwitchover(n)
@@ -281,6 +286,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.retention = newRetention(n)
 	n.queueCopies = newQueueCopies(n)
 	n.queueAdmin = newQueueAdmin(n)
+	n.heldMail = heldmail.New(n.host("heldmail"))
 	n.recall = newRecall(n)
 	n.removals = removal.New(n.host("removal"), removal.Deps{PrepareMailbox: n.mailboxes.Prepare, History: n.history})
 	n.lists = newMailingLists(n)

@@ -84,7 +84,8 @@ office gains access to the whole domain. It is branch-only unless you add --cand
   posthouse office approve Q3BF-2JKR-7YDK
   posthouse office approve 3f2a --candidate`)
 	addRoleFlags(approve, &candidate, new(bool))
-	c.AddCommand(a.drain(), a.resume(), a.expect(), a.setupFiles(), a.verifyOffice(), a.officeInternet())
+	c.AddCommand(a.drain(), a.resume(), a.expect(), a.setupFiles(), a.verifyOffice(), a.officeInternet(), a.officeSenders())
+	c.AddCommand(a.showDiskKey(), a.confirmDiskKey(), a.approveUnlock())
 	c.AddCommand(withHelp(nodes.list(a),
 		`Lists the offices as seen from this office:
 

@@ -10,9 +10,11 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// KeySheet is what a page shows about a new backup key, for printing or saving.
+// KeySheet is what a page shows about a backup key or a recovery key, for printing or saving.
 type KeySheet struct {
 	Company, Key, Fingerprint string
+	// Office is set for the recovery key of an encrypted office.
+	Office string
 	// Notes say where the backups are and how to restore them.
 	Notes   []string
 	Created time.Time
@@ -31,7 +33,6 @@ func NewKeySheet(l *i18n.Language, company string, b apitypes.Backup, now time.T
 	if b.Fingerprint != "" {
 		lines = append(lines, l.T("Fingerprint")+": "+b.Fingerprint)
 	}
-	file := strings.Join(append(lines, notes...), "\r\n\r\n") + "\r\n"
 
 	return &KeySheet{
 		Company:     company,
@@ -39,6 +40,23 @@ func NewKeySheet(l *i18n.Language, company string, b apitypes.Backup, now time.T
 		Fingerprint: b.Fingerprint,
 		Notes:       notes,
 		Created:     now,
-		File:        template.URL("data:text/plain;charset=utf-8," + url.PathEscape(file)),
+		File:        textFile(append(lines, notes...)...),
 	}
+}
+
+// NewDiskKeySheet returns the sheet for the recovery key of an encrypted office.
+func NewDiskKeySheet(l *i18n.Language, company string, k apitypes.DiskKey, now time.Time) *KeySheet {
+	note := l.T("This key unlocks the office %s when the master cannot. Keep it with the backup key, away from that office.", k.Office)
+	return &KeySheet{
+		Company: company,
+		Key:     k.Key,
+		Office:  k.Office,
+		Notes:   []string{note},
+		Created: now,
+		File:    textFile(company+", "+now.Format(time.DateOnly), k.Key, note),
+	}
+}
+
+func textFile(paragraphs ...string) template.URL {
+	return template.URL("data:text/plain;charset=utf-8," + url.PathEscape(strings.Join(paragraphs, "\r\n\r\n")+"\r\n"))
 }

@@ -35,6 +35,7 @@ var results = map[string]string{
 	"hold":               i18n.Text("The message is on hold until you release it."),
 	"release":            i18n.Text("The message was released for delivery."),
 	"quarantine-release": i18n.Text("The message was released for delivery."),
+	"office-sender":      i18n.Text("The office's allowed senders were changed."),
 	"route-add":          i18n.Text("The route was added. Next, test it."),
 	"collect-add":        i18n.Text("Mail is now collected from this mailbox."),
 	"archive-on":         i18n.Text("Mail is archived from now on."),
@@ -89,6 +90,8 @@ var results = map[string]string{
 
 	// Security
 	"backup-confirm-key":         i18n.Text("The key is confirmed: it opens new backups."),
+	"disk-key-confirm":           i18n.Text("The key is confirmed: it unlocks the office."),
+	"disk-unlock":                i18n.Text("The request was approved. The office now starts by itself."),
 	"certificate-order":          i18n.Text("No certificate needs to be ordered."),
 	"certificate-new-ca":         i18n.Text("The new CA was created. Next, install its certificate on all devices."),
 	"access-add":                 i18n.Text("The rule was added."),

@@ -20,6 +20,7 @@ func (s *Server) routeOffices(mux router) {
 	s.routeInternet(mux)
 	mux.HandleFunc("GET "+addOfficePath, s.page(s.addOfficePage))
 	s.routeExpected(mux)
+	s.routeActions(mux, map[string]action{"disk-key": s.showDiskKey, "disk-key-confirm": s.confirmDiskKey, "disk-unlock": s.approveUnlock})
 	mux.HandleFunc("POST /act/support-report", s.downloadSupportReport)
 	mux.HandleFunc("GET "+branchStatusPath, s.branchStatusPage)
 	s.routeActions(mux, map[string]action{"office-add": s.addOffice,

@@ -49,6 +49,8 @@ var seenByAll = map[string]bool{
 	alerts.CompanyRulesBroken:   true,
 	alerts.BackupKeyUnconfirmed: true,
 	alerts.BackupKeyUnstored:    true,
+	alerts.DiskKeyUnstored:      true,
+	alerts.UnlockRequested:      true,
 	alerts.BackupsUndecided:     true,
 	alerts.ReplicasUndecided:    true,
 	alerts.AccessRulesDangling:  true,
