@@ -36,7 +36,7 @@ var reportingActions = []string{
 	"relay-test", "replicas", "replicas-place", "replicas-verify", "reputation-check", "reputation-set", "restarts-night",
 	"old-mail-aliases",
 	"old-mail-passwords",
-	"secure-reopen", "support-report", "old-mail-rights",
+	"secure-reopen", "support-report", "old-mail-rights", "disk-key",
 	"mail-sources", "route-test", "senders", "sso-set", "sso-test", "step-aside", "stolen-letters", "update", "updates-all",
 	"updates-look", "updates-night", "user-add", "user-leave", "user-return", "webhook-test",
 	"accept-answer", "auto-failover", "node-leave", "office-candidate", "protect", "sso-confirm", "updates-upload", "updates-withdraw",

@@ -70,24 +70,10 @@ func (s *Service) confirm(ctx context.Context, r apitypes.DiskKey) error {
 	return s.h.Company.RecordAudit(ctx, fmt.Sprintf("Confirmed the recovery key of %s", office.Name))
 }
 
-// checkWaiting returns an error for users unless the record has a request from the address in r.
-func checkWaiting(record diskstate.Record, r apitypes.UnlockApproval) error {
-	if from, err := netip.ParseAddr(r.Address); err == nil && from == record.Request.From {
-		return nil
-	}
-	return apitypes.Errorf(apitypes.Conflict, "disk.not-waiting", "%s is not waiting for an approval at %s.", r.Office, r.Address).
-		WithNext("Take the address from the alert: posthouse status")
-}
-
-func (s *Service) confirmApproval(_ context.Context, r apitypes.UnlockApproval) (apitypes.Confirmation, error) {
-	office, _, err := s.officeKeys(r.Office)
-	if err != nil {
-		return apitypes.Confirmation{}, err
-	}
-
-	return apitypes.Confirmf("The machine at %s will get the key to all mail on the disk of %s.", r.Address, office.Name).
+func confirmApproval(_ context.Context, r apitypes.UnlockApproval) (apitypes.Confirmation, error) {
+	return apitypes.Confirmf("The machine at %s will get the key to all mail on the disk of %s.", r.Address, r.Office).
 		WithLine("A stolen machine makes the same request. Approve it only if someone at the office confirms that the machine is there.").
-		WithAction("Unlock %s", office.Name), checkWaiting(diskstate.Of(s.state, office.ID), r)
+		WithAction("Unlock %s", r.Office), nil
 }
 
 // approve implements api.ApproveUnlock.
@@ -98,9 +84,13 @@ func (s *Service) approve(ctx context.Context, r apitypes.UnlockApproval) error 
 	}
 
 	err = s.update(ctx, office.ID, func(record *diskstate.Record, _ *domain.SetSettings) error {
+		if from, err := netip.ParseAddr(r.Address); err != nil || from != record.Request.From {
+			return apitypes.Errorf(apitypes.Conflict, "disk.not-waiting", "%s is not waiting for an approval at %s.", office.Name, r.Address).
+				WithNext("Take the address from the alert: posthouse status")
+		}
 		record.Request.IsApproved = true
 		record.Request.At = s.h.Now() // for requestHold
-		return checkWaiting(*record, r)
+		return nil
 	})
 	if err != nil {
 		return err

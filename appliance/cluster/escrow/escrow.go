@@ -73,7 +73,7 @@ func (s *Service) Part() part.Part {
 		Ops: []api.Route{
 			api.ShowDiskKey.Handle(s.show),
 			api.ConfirmDiskKey.Handle(api.NoResult(s.confirm)),
-			api.ApproveUnlock.HandleWithConfirmation(s.confirmApproval, api.NoResult(s.approve)),
+			api.ApproveUnlock.HandleWithConfirmation(confirmApproval, api.NoResult(s.approve)),
 		},
 		Calls:    []peer.Endpoint{enrollCall.Handle(s.h.Offices, s.serveEnroll)},
 		Tasks:    []task.Task{{Name: "escrow of disk keys", Wake: &changed, Step: step}},
