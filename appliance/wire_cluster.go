@@ -72,7 +72,8 @@ func (n *Node) retryPeer(id mesh.NodeID) {
 func (n *Node) restartToJoin(in join.Intent) {
 	restart := &RestartError{intent: in}
 	rec := n.record.Get()
-	if rec.IsKeyTaken || !rec.Rejoining && n.cluster.Members.HasNewNames() { // the setup page may be following the join
+	isFirstJoin := !rec.Member && (in.Target != "" || n.cfg.IsEncrypted())
+	if rec.IsKeyTaken || !rec.Rejoining && (isFirstJoin || n.cluster.Members.HasNewNames()) { // the setup page may be following the join
 		restart.access = n.setup.Access
 	}
 	n.life.Running.Fail(restart)

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/certs/companyca"
 	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/certs/sharedcert"
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/cluster/expected"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/membership"
@@ -48,6 +49,7 @@ import (
 	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/footers"
+	"posthouse/appliance/mailflow/heldmail"
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/mailflow/mailsources"
@@ -122,7 +124,7 @@ var Declared = slices.Concat(
 	timeline.Declared, policy.Declared, signins.Declared, passwords.Declared, references.Declared, calendarserver.Declared,
 	onboarding.Declared, outbox.Declared, rulejob.Declared, signatures.Declared, snooze.Declared, webmail.Declared, websignin.Declared,
 	whatif.Declared, securing.Declared,
-	removal.Declared, mailsources.Declared,
+	removal.Declared, mailsources.Declared, heldmail.Declared,
 	siterouter.Declared, autoconfig.Declared, localstore.Declared, upgrade.Declared,
 )
 
@@ -167,6 +169,7 @@ func makeParts(n *Node) (parts, error) {
 		manual.Part(n.logger("web")),
 		newSettings(n).Part(),
 		meshPart(n, announced),
+		diskrules.Part(n.host("mesh"), announced.ExpectsEncrypted),
 		announced.Part(),
 		n.cluster.Members.TwinsPart(),
 		n.theft.Part(),
@@ -187,6 +190,7 @@ func makeParts(n *Node) (parts, error) {
 		n.domains.Part(n.confirmations.ChangeDomain, n.confirmations.DeleteDomain),
 		footers.New(n.host("footers")).Part(),
 		n.returnedMail.Part(),
+		n.heldMail.Part(),
 		n.queueCopies.Part(), // its removal blocker is asked after those of the queue and the quarantine
 		n.queueAdmin.QueuePart(n.confirmations.QueueDelete),
 		n.offices.Part(n.apiHandler),

@@ -279,6 +279,7 @@ func TestTopicFoldersFormLayers(t *testing.T) {
 var shared = []string{
 	"admin/protect",
 	"certs/acme", "certs/ca", "certs/companyca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
+	"cluster/diskrules",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/replacement",
 	"cluster/rollback", "cluster/stateorder", "cluster/twins", "cluster/unattended",
 	"data/backup", "data/copyrate", "data/replicas", "data/replicas/arrival",

@@ -275,6 +275,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 	c.Flags().StringVar(&r.From, "from", "", "local folder or S3 bucket to restore from (on an empty machine, the entire office is restored)")
 	c.Flags().StringVar(&r.Fingerprint, "fingerprint", "", "on an empty machine, check the backup against this `CODE` from the key sheet")
 	c.Flags().BoolVar(&r.AcceptsUnverified, "accept-unverified", false, "on an empty machine, restore a backup without a matching fingerprint")
+	c.Flags().BoolVar(&r.AcceptsUnencrypted, "accept-unencrypted", false, "on an empty machine, restore an encrypted office unencrypted")
 	c.Flags().StringVar((*string)(&r.Cause), "cause", "", "on an empty machine, what happened to the old one: dead (default) or stolen")
 	c.Flags().BoolVar(&isFromOffice, "from-office", false,
 		"on an empty machine, wait for another office to send the backup or, with a bucket, the newest changes")

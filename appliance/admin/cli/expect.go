@@ -92,6 +92,7 @@ An office whose address is not known (--from "") can join with posthouse office 
 	flags.StringVar(&office.DisplayName, "display-name", "", "display name in web pages and messages, such as Plzeň")
 	flags.StringVar(&file, "file", "", `CSV file or workbook with one office per line, or "-" for standard input`)
 	flags.BoolVar(&r.SkipCodeCheck, "skip-code-check", false, "trust the address: admit the office without confirming its code")
+	flags.BoolVar(&r.Encrypt, "encrypt", false, "make the office encrypt its disk. "+apitypes.EncryptionPrice)
 	r.Hours = 14 * 24
 	flags.Var(validity{&r.Hours, 1}, "valid-for", "time until the announcement expires, such as 2h or 7d; at most 30d")
 	flags.BoolVar(&isList, "list", false, "list the announcements and their states")
@@ -119,6 +120,9 @@ func (a *app) announce(ctx context.Context, n *api.Client, r apitypes.ExpectRequ
 		return err
 	}
 	fmt.Fprintf(a.Out, "\nAt the new office, enter %s in the installer, or run: posthouse join %s\n", status.Host, status.Host)
+	if r.Encrypt {
+		a.line(apitypes.EncryptionPrice)
+	}
 	if r.SkipCodeCheck {
 		a.line(apitypes.CodeCheckWarning)
 	} else {

@@ -112,8 +112,9 @@ an alert remains until you turn on or decline backups with posthouse protect.`,
 
 func (a *app) join() *cobra.Command {
 	var (
-		r     apitypes.JoinRequest
-		bring bringOptions
+		r       apitypes.JoinRequest
+		bring   bringOptions
+		encrypt bool
 	)
 	c := &cobra.Command{Use: "join NAME|TOKEN", Short: "Join this office to an existing company",
 		Long: `Joins this office to an existing company and reports the progress. The office keeps trying
@@ -162,6 +163,10 @@ leaves it as it was.`,
 				return missingJoinTarget(c.Context(), n)
 			}
 			r.Target = strings.Join(args, " ") // the whole line, perhaps
+			r.Encrypt = ifSet(c, "encrypt", encrypt)
+			if encrypt {
+				a.line(apitypes.EncryptionPrice)
+			}
 			if r.Admin != "" && r.Code == "" {
 				var err error
 				if r.Code, err = a.askForCode(c.Context(), n, r.Target); err != nil {
@@ -190,6 +195,8 @@ leaves it as it was.`,
 			}
 		})}
 	bring.addFlags(c)
+	c.Flags().BoolVar(&encrypt, "encrypt", false,
+		"encrypt the disk of a new branch-only office (default: as announced, or as the machine that it replaces). "+apitypes.EncryptionPrice)
 	c.Flags().BoolVar(&r.BranchOnly, "branch-only", false,
 		"join as a branch-only office, which never becomes master or stores other offices' secrets")
 	c.Flags().StringVar(&r.DisplayName, "display-name", "", shownAs)

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/cluster/replacement"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -104,6 +106,9 @@ func (b *Builder) confirmRemoval(ctx context.Context, name string, givesUpBackup
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
+	if err := diskrules.CheckRole(b.h.Company.State(), x, false); err != nil {
+		return apitypes.Confirmation{}, err
+	}
 	q := apitypes.Confirmf("No mailboxes are hosted at %s. "+
 		"The office will be permanently decommissioned, and its machine can then be shut down.", x.Name).WithAction("Close %s", x.Name).
 		WithSuccess("%s was decommissioned, and its machine can be shut down. Remove the office's DNS records.", x.Name)
@@ -167,6 +172,9 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 			add(phrase.For(text), change, saved)
 		}
 	}
+	if r.Candidate != nil && *r.Candidate && diskstate.CanLock(b.h.Company.State(), x.ID) {
+		add(describeKeyOnDisk(x.Name), change, saved)
+	}
 	if r.Outbound != nil && mesh.Outbound(*r.Outbound) == mesh.OutboundNone && b.d.Outbound(x.ID) != mesh.OutboundNone {
 		text := phrase.New("Users at the office %s will no longer be able to send external mail. This affects %s.", x.Name,
 			b.describeHosted(x.ID))
@@ -197,6 +205,11 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 	return q, err
 }
 
+// describeKeyOnDisk warns before an encrypted office becomes a candidate.
+func describeKeyOnDisk(office string) *phrase.Message {
+	return phrase.New("%s is encrypted. As a master candidate, it keeps its whole key on its disk, so a thief can read that disk.", office)
+}
+
 // describeReplacement says which mailboxes the users of a revoked office get at the office that replaces it, and what happens
 // to their groups and rules. It returns the main sentences and further lines.
 func (b *Builder) describeReplacement(ctx context.Context, r replacement.Step, by *domain.Node) (sentences, lines []string, err error) {
@@ -218,12 +231,15 @@ func (b *Builder) describeReplacement(ctx context.Context, r replacement.Step, b
 			"To recover the old mail, restore a backup or let the old machine rejoin.", by.Name, empty, old.Name)
 		sentences = append(sentences, text)
 	}
+	if diskrules.WasEncrypted(state, old.ID) && !diskstate.IsEncrypted(state, by.ID) {
+		lines = append(lines, phrase.New("The disk of %s was encrypted, but that of %s is not.", old.Name, by.Name).String())
+	}
 	switch {
 	case r.Inherits:
 		text := fmt.Sprintf("%s will inherit the users, automatic groups, access rules, administrators and settings of %s.", by.Name, old.Name)
 		sentences = append(sentences, text)
 	case replicated < len(users) && state.CurrentOffice(old.ID) != by.ID:
-		lines = slices.Concat(b.groupEffects(old), b.d.DescribeAccessRules(old.ID))
+		lines = slices.Concat(lines, b.groupEffects(old), b.d.DescribeAccessRules(old.ID))
 		for _, g := range accounts.OfficeGroups(state, by.ID) {
 			text := fmt.Sprintf("Users who get a new mailbox at the office %s will join the group %s.", by.Name, g.Address)
 			lines = append(lines, text)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 )
 
 // Promote returns the confirmation for api.Promote. It warns that the unreachable voting offices may
@@ -32,6 +33,9 @@ func (b *Builder) Promote(ctx context.Context, r apitypes.PromoteRequest) (apity
 	} else if len(away) > 1 {
 		q = q.WithText("Are %s permanently lost? If only the connection is down, users there are still working. "+
 			"In that case, cancel and have the connection repaired.", apitypes.FormatList(names))
+	}
+	if diskstate.CanLock(b.h.Company.State(), b.h.Offices.Self()) {
+		q = q.WithLine("%v", describeKeyOnDisk(self))
 	}
 	for _, advice := range b.d.PromotionAdvice() {
 		q = q.WithLine("%v", advice)

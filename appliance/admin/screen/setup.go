@@ -18,7 +18,7 @@ const setupSteps = 5
 // joinAnswers are kept while the user goes back and forth in the setup.
 type joinAnswers struct {
 	master, name, token string
-	usesToken           bool
+	usesToken, encrypts bool
 }
 
 func (s *screen) setUpLanguage() {
@@ -113,7 +113,14 @@ func (s *screen) showJoin() {
 			{Label: s.T("Head office's server"), Input: &s.join.master, Text: s.T("for example, %s", "hq.company.com")},
 			{Label: s.T("This office's name"), Input: &s.join.name, Text: s.T("for example, %s", "plzen")},
 		}
-		buttons := []form.Button{button(s.T("Enter a token"), func() { s.join.usesToken = true }), button(s.T("Continue"), s.startJoin)}
+		encrypt := button(s.T("Encrypt"), func() { s.join.encrypts = !s.join.encrypts })
+		if s.join.encrypts {
+			encrypt.Label = s.T("Do not encrypt")
+			rows[0].Text = s.T("After a restart without a reachable master, or at a new public address, " +
+				"somebody must unlock an encrypted office.")
+		}
+		token := button(s.T("Enter a token"), func() { s.join.usesToken = true })
+		buttons := []form.Button{token, encrypt, button(s.T("Continue"), s.startJoin)}
 		if s.join.usesToken {
 			rows = append(rows, form.Row{Label: s.T("Token"), Input: &s.join.token, Text: "PH1-..."})
 			buttons = buttons[1:]
@@ -133,6 +140,9 @@ func (a joinAnswers) request() apitypes.JoinRequest {
 		}
 		r.Target = token
 		r.At = at
+	}
+	if a.encrypts || join.HasEncryptFlag(a.master+" "+a.token) {
+		r.Encrypt = new(true)
 	}
 	r.Host = strings.TrimSpace(a.name)
 	r.Name, _, _ = strings.Cut(r.Host, ".")

@@ -22,6 +22,7 @@ func (s *Server) routeExpected(mux router) {
 func (s *Server) expectOffices(ctx context.Context, r *http.Request) (done, error) {
 	days, _ := strconv.Atoi(r.PostFormValue("days")) // 0 means the default
 	request := apitypes.ExpectRequest{List: []byte(r.PostFormValue("list")), Hours: days * 24, SkipCodeCheck: r.PostFormValue("waive") != ""}
+	request.Encrypt = r.PostFormValue("encrypt") != ""
 	office := apitypes.Announcement{Name: r.PostFormValue("name"), From: r.PostFormValue("from"), Host: r.PostFormValue("host"),
 		DisplayName: r.PostFormValue("shown")}
 	if office != (apitypes.Announcement{}) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -31,6 +32,9 @@ func (s *Service) expect(ctx context.Context, r apitypes.ExpectRequest) ([]apity
 	if err != nil {
 		return nil, err
 	}
+	if err := diskrules.CheckCompany(s.state); err != nil && r.Encrypt {
+		return nil, err
+	}
 	before := announcements.Get(s.state)
 	if _, err := s.merge(before, added); err != nil {
 		return nil, err
@@ -43,6 +47,7 @@ func (s *Service) expect(ctx context.Context, r apitypes.ExpectRequest) ([]apity
 			return nil, err
 		}
 		added[i].Token = token.ID
+		added[i].IsEncrypted = r.Encrypt
 	}
 	if err := s.store(ctx, before, added); err != nil {
 		return nil, err

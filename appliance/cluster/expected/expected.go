@@ -21,7 +21,7 @@ const maxEntries = 100
 
 var (
 	// announcements holds the announced offices, as a JSON array of objects with name, from, host, shown, token (the ID of the
-	// join token), waived and code.
+	// join token), waived, code, encrypt and cannot_encrypt.
 	announcements = setting.Key[[]entry]{Name: "office.expected.", Codec: setting.JSON[[]entry](), Pieces: setting.Numbered(8),
 		Label: setting.Label{Name: "announced offices", IsSecondary: true}}
 	// codes holds the comparison code of each unverified office, as NODE-ID:CODE, separated by spaces. Release 1.6 wrote them.
@@ -45,6 +45,9 @@ type entry struct {
 	IsWaived    bool   `json:"waived,omitempty"`
 	// Code is the code that an administrator has entered, while the verification waits for the machine that shows it.
 	Code string `json:"code,omitempty"`
+	// IsEncrypted demands an encrypted disk. CannotEncrypt is set once the office's machine has been refused for that.
+	IsEncrypted   bool `json:"encrypt,omitempty"`
+	CannotEncrypt bool `json:"cannot_encrypt,omitempty"`
 }
 
 func (e entry) tokenID() mesh.ID {
@@ -108,7 +111,7 @@ func (s *Service) officeNamed(name string) (found *domain.Node) {
 
 // describe returns an announcement's state. That is "" if its token was revoked, or if its office has joined and left again.
 func (s *Service) describe(e entry) apitypes.ExpectedOffice {
-	out := apitypes.ExpectedOffice{SkipCodeCheck: e.IsWaived, TokenID: e.Token,
+	out := apitypes.ExpectedOffice{SkipCodeCheck: e.IsWaived, Encrypt: e.IsEncrypted, TokenID: e.Token,
 		Announcement: apitypes.Announcement{Name: e.Name, From: e.From, Host: e.Host, DisplayName: e.DisplayName}}
 	token, hasToken := s.state.Token(e.tokenID())
 	if hasToken {

@@ -31,6 +31,10 @@ func (s *Service) CheckJoin(c join.Caller, bringsUsers bool) *join.Verdict {
 		return nil
 	}
 	e, ok := s.find(c.Request.Name)
+	if bringsUsers && s.needsEncryption(e) {
+		return &join.Verdict{Code: "join.refused",
+			Text: "This office was announced with an encrypted disk, so it must be a new machine without users."}
+	}
 	if !ok || c.Token.IsZero() || c.Token != e.tokenID() {
 		return nil
 	}

@@ -50,6 +50,12 @@ func (s *Service) verify(ctx context.Context, r apitypes.OfficeVerification) err
 		return err
 	}
 
+	request, hasRequest := s.findRequest(r.Name, r.Code)
+	isBranchOnly := s.NeedsEncryption(r.Name) || hasRequest && request.Plain
+	if r.Candidate && isBranchOnly {
+		return apitypes.ErrJoinsBranchOnly(r.Name)
+	}
+
 	var err error
 	if x, isMember := s.state.NodeByName(r.Name); isMember {
 		err = s.liftRestrictions(ctx, x, r.Code)
@@ -170,6 +176,7 @@ func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 	if !s.h.Offices.IsCandidate(self) {
 		return
 	}
+	s.encryptionConditions(add)
 	waiting := s.unverified()
 	if len(waiting) > 3 {
 		add(alerts.Warningf(alerts.OfficeUnverified, "", "%d offices get no mailboxes until their codes have been compared.", len(waiting)).

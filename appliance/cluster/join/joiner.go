@@ -54,15 +54,17 @@ var failures = map[string]struct {
 	next  string
 	final bool
 }{
-	"join.token":     {"Ask an administrator to create a new token: posthouse token add.", true},
-	"join.clock":     {"Synchronize this server's clock with a time server.", false},
-	"join.version":   {"Install the same version of Posthouse as the other offices.", true},
-	"join.pending":   {"Read the code to an administrator, who approves the request with it: posthouse office approve CODE.", false},
-	"join.no-master": {"No action is needed. This office keeps retrying automatically.", false},
-	"join.refused":   {"Ask the company administrator for the reason, or for a join token.", true},
-	"join.password":  {"Check the administrator name and password.", true},
-	"join.not-here":  {"Run the join command again with one of those host names.", true},
-	CodeInvalidHost:  {"Choose another host name: posthouse join --host HOST.", true},
+	"join.token":          {"Ask an administrator to create a new token: posthouse token add.", true},
+	"join.clock":          {"Synchronize this server's clock with a time server.", false},
+	"join.version":        {"Install the same version of Posthouse as the other offices.", true},
+	"join.pending":        {"Read the code to an administrator, who approves the request with it: posthouse office approve CODE.", false},
+	"join.no-master":      {"No action is needed. This office keeps retrying automatically.", false},
+	"join.refused":        {"Ask the company administrator for the reason, or for a join token.", true},
+	"join.password":       {"Check the administrator name and password.", true},
+	"join.not-here":       {"Run the join command again with one of those host names.", true},
+	CodeCannotEncrypt:     {"", true},
+	CodeEncryptionRefused: {"", true},
+	CodeInvalidHost:       {"Choose another host name: posthouse join --host HOST.", true},
 	CodeNameTaken: {"Choose another name: posthouse join --name NAME. " +
 		"To replace the existing office instead, an administrator must first revoke it.", true},
 }
@@ -82,6 +84,8 @@ type Intent struct {
 	// BranchOnly asks to join as an office that cannot become the master.
 	BranchOnly  bool   `json:"member,omitempty"`
 	DisplayName string `json:"shown,omitempty"` // the office name that users see
+	// Encryption says whether to encrypt the data directory.
+	Encryption Encryption `json:"encryption,omitempty"`
 }
 
 // Session is a stream between a joining node and a Server.
@@ -382,6 +386,9 @@ func (j *Joiner) requestAdmission(ctx context.Context, addr string, in Intent, t
 	j.OnProgress("key accepted")
 	q := j.NewRequest()
 	q.Version, q.Clock = ProtocolVersion, j.Now()
+	if q.WantsEncryption() {
+		q.Version = encryptedVersion
+	}
 	switch {
 	case token != nil:
 		q.Token, q.Proof = token.PublicKey(), token.Prove(s.Exporter, own)

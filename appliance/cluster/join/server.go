@@ -104,7 +104,7 @@ func refuse(code, format string, args ...any) *Response {
 
 func (d *Server) decide(ctx context.Context, s *Session, q *Request, from netip.AddrPort) *Response {
 	isMerge := q.Version == mergeVersion && d.Merge != nil
-	if q.Version != ProtocolVersion && !isMerge {
+	if q.Version != ProtocolVersion && q.Version != encryptedVersion && !isMerge {
 		return refuse("join.version", "The other offices use version %d of the join protocol, but this office uses version %d.",
 			ProtocolVersion, q.Version)
 	}

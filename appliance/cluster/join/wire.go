@@ -62,6 +62,12 @@ type Request struct {
 	DisplayName string `cbor:"14,keyasint,omitempty"`
 	// HasHandedOver is true if a twin that was not chosen has handed over all of its mail.
 	HasHandedOver bool `cbor:"15,keyasint,omitempty"`
+	// Encryption is Intent.Encryption.
+	Encryption Encryption `cbor:"20,keyasint,omitempty"`
+	// CanEncrypt is true if the sender would obey CodeEncrypt.
+	CanEncrypt bool `cbor:"21,keyasint,omitempty"`
+	// Enrollment has the secret keys of the sender's encrypted disk, in the format of package escrow.
+	Enrollment []byte `cbor:"22,keyasint,omitempty"`
 }
 
 // Response is a Server's reply to a Request or to a password proof.

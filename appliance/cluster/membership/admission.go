@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/certs/companyca"
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
@@ -88,6 +89,11 @@ func (ms *Members) newJoinServer() *join.Server {
 			if refusal := checkKeyOwner(cl.state, key, q.Name); refusal != nil { // a copy of the node was admitted meanwhile
 				return *refusal
 			}
+			if v.Node != 0 && q.IsEncrypted() { // the machine stores nothing until it has this response
+				if err := cl.d.Escrow.Enroll(ctx, v.Node, q.Enrollment); err != nil {
+					return join.Verdict{Code: "join.no-master", Text: apitypes.FormatSentence(err.Error())}
+				}
+			}
 			if x, ok := cl.state.Node(v.Node); ok && q.DisplayName != "" && cl.state.OfficeDisplayName(x.Name) == x.Name {
 				if err := ms.setDisplayName(ctx, x.Name, q.DisplayName); err != nil {
 					cl.logger("join").Info("could not set the display name requested by a new office", "name", x.Name, "err", err)
@@ -142,6 +148,9 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 	case merging != nil:
 		admission, actor = merging, approver
 	case !token.IsZero():
+		if refusal := ms.checkCandidateJoin(key, q, token); refusal != nil {
+			return *refusal
+		}
 		admission.Voter = !q.BranchOnly // the domain state keeps the node branch-only if the token is
 		actor = "join token of " + ms.cl.Config.Name
 	case actor == "", needsApproval:
@@ -208,5 +217,17 @@ func (ms *Members) checkSignInPolicy(c join.Caller) (needsApproval bool, _ *join
 // CheckMergeJoin returns a refusal if the caller may not offer to join with its users.
 func (ms *Members) CheckMergeJoin(c join.Caller) *join.Verdict {
 	_, refusal := ms.checkSignInPolicy(c)
-	return cmp.Or(refusal, ms.cl.d.Announcements.CheckJoin(c, true), ms.checkRelayJoin(c, true))
+	return cmp.Or(refusal, ms.cl.d.Announcements.CheckJoin(c, true), ms.checkRelayJoin(c, true),
+		ms.checkCandidateJoin(c.Key, c.Request, c.Token))
+}
+
+// checkCandidateJoin returns a refusal if a new machine could become a candidate, but must not. The token may be zero.
+func (ms *Members) checkCandidateJoin(key mesh.KeyHash, q *join.Request, token mesh.ID) *join.Verdict {
+	_, isRetry := ms.cl.state.NodeByKey(key)
+	stored, hasToken := ms.cl.state.Token(token)
+	isBranchOnly := q.BranchOnly || hasToken && stored.Plain
+	if err := diskrules.CheckCandidate(ms.cl.state, q.CommandLevel); err != nil && !isRetry && !isBranchOnly {
+		return &join.Verdict{Code: "join.version", Text: err.Error()}
+	}
+	return nil
 }

@@ -21,6 +21,8 @@ type Announcements interface {
 	Explain(*domain.Pending) string
 	Finish(ctx context.Context, name string)
 	Code(mesh.NodeID) string
+	NeedsEncryption(name string) bool
+	NoteCannotEncrypt(context.Context, join.Caller)
 }
 
 // admitCaller is admit with the effects of announcements. It puts the announced names into the request.
@@ -28,6 +30,9 @@ func (ms *Members) admitCaller(ctx context.Context, c join.Caller) join.Verdict 
 	cl, q := ms.cl, c.Request
 	if merging, _ := cl.d.Merges.Admission(c.Key, q, nil); merging == nil {
 		if refusal := cl.d.Announcements.CheckJoin(c, false); refusal != nil {
+			return *refusal
+		}
+		if refusal := ms.checkEncryption(ctx, c); refusal != nil {
 			return *refusal
 		}
 		q.Host, q.DisplayName = cl.d.Announcements.Names(c)

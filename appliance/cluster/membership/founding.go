@@ -29,6 +29,9 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"This office cannot set up a company because it already belongs to one or is joining one (state: %s).", phase)
 	}
+	if err := ms.checkNotPending(); err != nil {
+		return apitypes.InitResult{}, err
+	}
 	r.AdminName = cmp.Or(r.AdminName, "admin")
 	address := r.AdminName + "@" + r.Domain
 	if _, err := mesh.ParseAddress(address); err != nil || !strings.Contains(r.Domain, ".") {

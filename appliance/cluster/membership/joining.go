@@ -39,9 +39,15 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 		in = ms.lastIntent()
 		in.BranchOnly = in.BranchOnly || r.BranchOnly
 		in.DisplayName = cmp.Or(r.DisplayName, in.DisplayName)
+		in.Encryption = cmp.Or(IntentOf(r).Encryption, in.Encryption)
 	}
 	if in.Target == "" {
 		return ErrNoJoinTarget
+	}
+	if in.Encryption == join.EncryptionOn {
+		if err := ms.checkCanEncrypt(); err != nil {
+			return err
+		}
 	}
 	if ms.unchosen.Load() != nil { // its ID is taken, and only its present key can hand over its mail
 		c := ms.RejectedCondition()
@@ -70,6 +76,15 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	}
 	if revoked {
 		return ms.rejoin(in)
+	}
+	isChanged := in != ms.lastIntent() || ms.HasNewNames()
+	if isChanged && cl.cryptDir().IsPending() { // the new join may not be an encrypted one
+		ms.stopJoin()
+		if cl.Record.Get().Member {
+			return apitypes.Errorf(apitypes.Conflict, "mesh.member", "This office already belongs to a company.")
+		}
+		cl.Peers.SetPhase(mesh.Joining)
+		return ms.discardEncryption(in)
 	}
 	ms.ClearProgress()
 	if err := cl.Record.Update(func(rec *record.Record) { rec.Intent = storable(in) }); err != nil {
@@ -123,8 +138,15 @@ var (
 // IntentOf returns the join parameters of a request.
 func IntentOf(r apitypes.JoinRequest) join.Intent {
 	target, at := join.ParseCommand(r.Target)
-	return join.Intent{Target: target, JoinAddresses: cmp.Or(r.At, at), Admin: r.Admin, Password: r.Password, VerificationCode: r.Code,
+	in := join.Intent{Target: target, JoinAddresses: cmp.Or(r.At, at), Admin: r.Admin, Password: r.Password, VerificationCode: r.Code,
 		BranchOnly: r.BranchOnly, DisplayName: r.DisplayName}
+	switch {
+	case r.Encrypt != nil && !*r.Encrypt:
+		in.Encryption = join.EncryptionOff
+	case r.Encrypt != nil, join.HasEncryptFlag(r.Target):
+		in.Encryption = join.EncryptionOn
+	}
+	return in
 }
 
 // ClearProgress discards the steps of an earlier join.
@@ -231,12 +253,36 @@ func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
 
 func (ms *Members) join(ctx context.Context, in join.Intent) {
 	cl := ms.cl
+	enrollment, err := cl.d.Escrow.Enrollment()
+	if err != nil {
+		ms.ReportProgress(apitypes.FormatSentence(err.Error()))
+		return
+	}
+
 	j := ms.NewJoiner(in)
+	describe := j.NewRequest
+	obstacle := ms.checkCanEncrypt()
+	j.NewRequest = func() join.Request {
+		request := describe()
+		request.Encryption = in.Encryption
+		request.CanEncrypt = obstacle == nil
+		request.Enrollment = enrollment
+		return request
+	}
 	j.OnProgress = ms.ReportProgress
 	j.OnAnswer = func(a join.Answer) { ms.answer.Store(&a) }
 	j.OnFailure = func(f *join.Failure) {
 		if f.Code == join.CodeKeyTaken && ms.replaceTakenKey(in) {
 			return
+		}
+		if f.Code == join.CodeEncrypt {
+			obstacle = ms.encrypt(in)
+			if obstacle == nil {
+				return
+			}
+		}
+		if obstacle != nil && (f.Code == join.CodeEncrypt || f.Code == join.CodeCannotEncrypt) {
+			f.NextStep = apitypes.FormatSentence(obstacle.Error())
 		}
 		ms.adviseOnNames(f)
 		cl.Alerts.Set(alerts.Criticalf(f.Code, "join", "This office has not joined yet: %s", f.Text).WithNext("%s", f.NextStep))
@@ -248,6 +294,10 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 		cl.Peers.SetPhase(mesh.Fresh) // an administrator must start the join again
 	}
 	if err != nil {
+		return
+	}
+	if err := ms.commitEncryption(a); err != nil {
+		cl.Lifecycle.Running.Fail(err) // the next start repeats the request
 		return
 	}
 	err = cl.Record.Update(func(r *record.Record) {
@@ -350,5 +400,8 @@ func (ms *Members) CancelJoin() error {
 		return err
 	}
 	cl.Peers.SetPhase(mesh.Fresh)
+	if cl.cryptDir().IsPending() {
+		return ms.discardEncryption(join.Intent{})
+	}
 	return nil
 }

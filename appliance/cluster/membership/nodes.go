@@ -6,6 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clientnames"
@@ -45,6 +46,11 @@ func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 	}
 	if r.Candidate != nil && !*r.Candidate && ms.cl.state.IsRelay(x.ID) {
 		return errBranchOnlyRelay().WithNext("To stop using it, run: posthouse office remove %s.", x.Name)
+	}
+	if r.Candidate != nil {
+		if err := diskrules.CheckRole(ms.cl.state, x, *r.Candidate); err != nil {
+			return err
+		}
 	}
 	if err := ms.checkMetered(x, r); err != nil {
 		return err

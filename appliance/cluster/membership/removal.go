@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/placement"
@@ -40,6 +41,9 @@ func (ms *Members) remove(ctx context.Context, name string, givesUpBackups bool)
 	}
 	x, err := cl.Company.NodeByName(name)
 	if err != nil {
+		return err
+	}
+	if err := diskrules.CheckRole(cl.state, x, false); err != nil {
 		return err
 	}
 	if x.ID == cl.id() {

@@ -82,6 +82,9 @@ func (ms *Members) replaceTakenKey(in join.Intent) (isRestarting bool) {
 		return false
 	}
 	ms.ReportProgress("another office has the same key; this office restarts with a new one")
+	if cl.cryptDir().IsPending() { // the other office may have the disk's key too
+		return ms.discardEncryption(in) == nil
+	}
 	cl.d.Restart(in)
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/core/alerts"
@@ -137,6 +138,12 @@ func (ms *Members) Approve(ctx context.Context, r apitypes.JoinApproval) error {
 	level := cmp.Or(p.Level, domain.MinLevel) // the node reports its level once it is a member
 	if err := domain.CheckJoinLevel(p.Name, level); err != nil {
 		return apitypes.Errorf(apitypes.Conflict, "pending.version", "%v", apitypes.FormatSentence(err.Error()))
+	}
+	if r.Candidate && p.Plain {
+		return apitypes.ErrJoinsBranchOnly(p.Name)
+	}
+	if err := diskrules.CheckCandidate(ms.cl.state, level); err != nil && r.Candidate {
+		return err
 	}
 	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: p.Host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate,
 		Level: level, Pending: p.ID, Seal: p.Seal}

@@ -75,7 +75,7 @@ func (r *Recovery) checkFresh() error {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"An office can be restored only on a server that does not belong to a company (current state: %s).", phase)
 	}
-	return nil
+	return r.cl.Members.checkNotPending()
 }
 
 // matchesHost reports whether a configured host name is the company's, or the single label that it was completed from.

@@ -132,6 +132,8 @@ const (
 	// OfficeUnverified reports that an office has joined by its announced address, and gets no mailboxes until an
 	// administrator has compared its code.
 	OfficeUnverified = "node.unverified"
+	// CannotEncrypt reports that an announced office was refused, because its machine cannot encrypt its disk.
+	CannotEncrypt = "node.cannot-encrypt"
 	// MergeRequested reports that a server is waiting for an administrator's approval to join with
 	// its existing users.
 	MergeRequested = "merge.asks"
@@ -322,6 +324,10 @@ const (
 	BranchSendsMore = "branch.unusual-volume"
 	// BranchLimitReached reports that a gateway defers the external mail of a branch-only office, which has reached its hourly limit.
 	BranchLimitReached = "branch.limit"
+	// SenderHeld reports that a gateway holds external mail, because a branch-only office may not use its sender.
+	SenderHeld = "branch.sender-held"
+	// SenderMarked reports that mail was delivered with a warning, because a branch-only office may not use its sender.
+	SenderMarked = "branch.sender-marked"
 )
 
 // The operating system. Package monitor/machine raises these alerts.

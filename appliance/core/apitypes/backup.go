@@ -256,6 +256,8 @@ type RestoreRequest struct {
 	Fingerprint string `json:"fingerprint,omitempty"`
 	// AcceptsUnverified restores a backup without a matching Fingerprint.
 	AcceptsUnverified bool `json:"accept_unverified,omitempty"`
+	// AcceptsUnencrypted restores an encrypted branch-only office onto an empty machine, whose disk is then not encrypted.
+	AcceptsUnencrypted bool `json:"accept_unencrypted,omitempty"`
 	// Cause is what happened to the office's machine: "dead" (the default) or "stolen". It is accepted only by a node that has
 	// not been set up. After a theft, the office gets a new key, and the theft is reported.
 	Cause LossCause `json:"cause,omitempty"`

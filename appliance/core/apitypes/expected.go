@@ -31,6 +31,8 @@ type ExpectRequest struct {
 	Hours int `json:"hours,omitempty"`
 	// SkipCodeCheck admits the offices by their addresses, without a confirmation of their codes.
 	SkipCodeCheck bool `json:"skip_code_check,omitempty"`
+	// Encrypt admits the offices only with encrypted data directories, which their machines create when they join.
+	Encrypt bool `json:"encrypt,omitempty"`
 }
 
 // The values of ExpectedOffice.State.
@@ -50,6 +52,8 @@ type ExpectedOffice struct {
 	Code string `json:"code,omitempty"`
 	// SkipCodeCheck is true if the comparison was waived.
 	SkipCodeCheck bool `json:"skip_code_check,omitempty"`
+	// Encrypt is true if the office's disk must be encrypted.
+	Encrypt bool `json:"encrypt,omitempty"`
 	// Expires is when the announcement ends.
 	Expires time.Time `json:"expires,omitzero"`
 	// TokenID identifies the join token that admits the office.

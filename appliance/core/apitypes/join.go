@@ -85,6 +85,18 @@ type JoinRequest struct {
 	// domain. Without Name, a name that was the first label of the host name follows it. The office restarts
 	// if either changes.
 	Host string `json:"host,omitempty"`
+	// Encrypt encrypts the data directory of a new branch-only office. By default, that happens if the office was announced so,
+	// which false does not override, or if it takes the name of an encrypted office.
+	Encrypt *bool `json:"encrypt,omitempty"`
+}
+
+// EncryptionPrice is what an administrator sees before choosing an encrypted disk.
+const EncryptionPrice = "After a restart without a reachable master, or at a new public address, somebody must unlock an encrypted office."
+
+// ErrJoinsBranchOnly returns the error for an approval as a master candidate of an office that must be branch-only.
+func ErrJoinsBranchOnly(name string) error {
+	return Errorf(Conflict, "pending.branch-only", "%s joins as a branch-only or encrypted office.", name).
+		WithNext("Admit it as a branch-only office. You can change its role afterward.")
 }
 
 // JoinAnswer is what a joining office has learned from the company before it is admitted.

@@ -98,7 +98,7 @@ func New(h part.Host, d Deps) *Backups {
 	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}}
 	b.is.IsUnknown = true
 	b.kept = &Store{
-		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
+		FS: h.Env.Disk, Dir: filepath.Join(h.Config.ContainerDir(), "backups"),
 		ExtraDir:  func() string { return settingFolder.Get(state) },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
 		knownPoints: b.knownPoints, pinned: map[string]map[string]*pointFile{}, known: new(sync.Map), tails: new(sync.Map),

@@ -134,11 +134,12 @@ func (s *Service) measure(ctx context.Context) (u apitypes.DiskUsage, err error)
 	}
 
 	disk := j.Disk()
+	dataDir := s.h.Config.DataDir
 	u.RecoverableBytes = recoverable.Bytes
 	u.ReclaimableBytes = disk.Bytes - disk.Live
-	u.IndexBytes = s.folderBytes(ctx, "view")
-	u.ArchiveBytes = s.folderBytes(ctx, "archive") + s.folderBytes(ctx, "archive-copies")
-	u.BackupBytes = s.folderBytes(ctx, "backups")
+	u.IndexBytes = folderBytes(ctx, dataDir, "view")
+	u.ArchiveBytes = folderBytes(ctx, dataDir, "archive") + folderBytes(ctx, dataDir, "archive-copies")
+	u.BackupBytes = folderBytes(ctx, s.h.Config.ContainerDir(), "backups")
 	u.OtherBytes = max(total-free-u.LogBytes-u.IndexBytes-u.ArchiveBytes-u.BackupBytes, 0)
 	u.MeasuredAt = s.h.Now()
 	return u, nil
@@ -184,9 +185,9 @@ func largest(all []apitypes.StoredMailbox, count int) []apitypes.StoredMailbox {
 	return append([]apitypes.StoredMailbox{}, all[:min(count, len(all))]...)
 }
 
-// folderBytes returns the size of a folder in the data directory. It skips what disappears meanwhile, and the view's reserve.
-func (s *Service) folderBytes(ctx context.Context, name string) (bytes int64) {
-	filepath.WalkDir(filepath.Join(s.h.Config.DataDir, name), func(_ string, entry fs.DirEntry, err error) error {
+// folderBytes returns the size of a folder in dir. It skips what disappears meanwhile, and the view's reserve.
+func folderBytes(ctx context.Context, dir, name string) (bytes int64) {
+	filepath.WalkDir(filepath.Join(dir, name), func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || entry.Name() == "ballast" {
 			return ctx.Err()
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/cluster/replacement"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -136,6 +137,10 @@ func (p *plan) joinCommand() string {
 	needsNames := strings.EqualFold(name, p.lost.Name) && !strings.HasPrefix(host, name+".")
 	if needsNames && hostname.IsLabel(name) && hostname.IsValid(host) {
 		return fmt.Sprintf("posthouse join %s --at %s --name %s --host %s", p.token.Secret, p.token.At, name, host)
+	}
+	staysEncrypted := !p.wasCandidate() && diskrules.WasEncrypted(p.Company.State(), p.lost.ID)
+	if staysEncrypted && !strings.EqualFold(name, p.lost.Name) {
+		return fmt.Sprintf("posthouse join %s --at %s --encrypt", p.token.Secret, p.token.At) // under the same name, it is the default
 	}
 	return fmt.Sprintf("posthouse join %s --at %s", p.token.Secret, p.token.At)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
@@ -102,6 +103,11 @@ func (rs *Restorer) startBecoming(r apitypes.RestoreRequest, src keptBackup, o *
 	if r.Cause == apitypes.MachineStolen && !o.self.Candidate() {
 		return apitypes.RestoreState{}, apitypes.Errorf(apitypes.Conflict, "restore.stolen",
 			"%s was a branch-only office, so a master candidate must revoke its stolen machine.", o.self.Name).WithNext("%v", adviseRecovery(o))
+	}
+	if diskstate.CanLock(o.company, o.self.ID) && !r.AcceptsUnencrypted { // only a join gives the master the new key before any mail
+		return apitypes.RestoreState{}, apitypes.Errorf(apitypes.Conflict, "restore.encrypted",
+			"%s was encrypted, and would not be after this restore. To accept that, add --accept-unencrypted.", o.self.Name).
+			WithNext("%v", adviseRecovery(o))
 	}
 	doubt := CheckFingerprint(o.Office, src.of, r.Fingerprint)
 	isAccepted := apitypes.IsUnverifiedBackup(doubt) && r.AcceptsUnverified

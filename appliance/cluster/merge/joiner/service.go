@@ -91,6 +91,10 @@ func (o *Service) plan(ctx context.Context, r apitypes.BringUsersRequest) (p Pla
 	case notAlone != nil:
 		return p, joinError(notAlone)
 	}
+	if p.Intent.Encryption == join.EncryptionOn || o.h.Config.IsEncrypted() {
+		return p, apitypes.Errorf(apitypes.Conflict, "encryption.users", "A server that brings its users cannot be encrypted.").
+			WithNext("Join with an unencrypted machine, and then replace it with an encrypted one.")
+	}
 	p.Company = other.Domain
 	p.BackupFolder, err = o.backupFolder(r.BackupTo)
 	return p, err

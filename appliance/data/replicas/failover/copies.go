@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/core/task"
@@ -26,7 +27,7 @@ var acceptedRisks = setting.Key[[]string]{Name: "accepted-risks", Codec: setting
 var Declared = setting.Declare(acceptedRisks, automaticDelays, lastAutomatic, publishedReport)
 
 func isRiskAccepted(state *domain.Machine, office mesh.NodeID) bool {
-	return slices.Contains(acceptedRisks.Get(state), office.String())
+	return slices.Contains(acceptedRisks.Get(state), office.String()) && !diskstate.CanLock(state, office)
 }
 
 // copyState says whether an office's mail has a copy on another machine. It follows from the configuration: replicas and
@@ -75,6 +76,9 @@ func (s *Service) copyConditions(now time.Time, add func(alerts.Condition)) {
 	for _, x := range state.Members() {
 		switch copies := s.copiesOf(x); {
 		case copies == hasCopy || isRiskAccepted(state, x.ID):
+		case diskstate.CanLock(state, x.ID):
+			add(alerts.Warningf(alerts.CopyLost, x.Name, "The mail at the encrypted office %s has no copy, so a lost key would lose it.", x.Name).
+				WithNext("Turn on replicas, and add a master candidate that can store them.").WithSince(now))
 		case copies == hasLostCopy:
 			add(alerts.Warningf(alerts.CopyLost, x.Name,
 				"The mail at the office %s no longer has a copy, because no other office is left to store its replicas or backups.", x.Name).
@@ -119,6 +123,10 @@ func (s *Service) acceptRisk(ctx context.Context, r apitypes.RiskAcceptance) err
 	x, err := placement.ByName(s.Company, r.Office)
 	if err != nil {
 		return err
+	}
+	if !r.Undo && diskstate.CanLock(s.Company.State(), x.ID) {
+		return apitypes.Errorf(apitypes.Conflict, "encryption.replicas", "%s is encrypted, so its mail must have a copy.", x.Name).
+			WithNext("Turn on replicas, and add a master candidate that can store them.")
 	}
 	if !r.Undo && s.configuredCopies(x) == hasCopy {
 		return apitypes.Errorf(apitypes.Conflict, "risk.none", "The mail at the office %s has a copy, so there is no risk to accept.", x.Name)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"posthouse/appliance/cluster/diskrules"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -30,6 +31,9 @@ func (s *Service) confirmChange(_ context.Context, r apitypes.ReplicasChange) (q
 	if err := s.Company.CheckCanAdminister(); err != nil || r.On || !replicas.IsEnabled(state) {
 		return q, err
 	}
+	if err := diskrules.CheckWithoutReplicas(state); err != nil {
+		return q, err
+	}
 	q = apitypes.Confirmation{Text: "All replicas will be deleted. If an office is then lost, its mail can be recovered only from a backup.",
 		ActionLabel: "Turn off replicas", SuccessMessage: "Replicas are off."}
 	for _, x := range homes(state) {
@@ -47,6 +51,9 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 		return list, err
 	}
 	state := s.Company.State()
+	if err := diskrules.CheckWithoutReplicas(state); err != nil && !r.On {
+		return list, err
+	}
 	declined := part.DeclineMark(apitypes.ProtectReplicas)
 	if r.On == replicas.IsEnabled(state) && (r.On || declined.IsStored(state)) {
 		return s.list(ctx)
