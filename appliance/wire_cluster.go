@@ -55,6 +55,7 @@ func meshPart(n *Node, announcements membership.Announcements) Part {
 		Disk: n.diskWatch, Internet: &n.sending.Line, Queue: n.queueAdmin, Repairs: n.mailboxes.Repairs, Switchover: n.switchover,
 		Parts:         &n.parts, // a pointer, because the list is still being built
 		Announcements: announcements,
+		Escrow:        n.escrow,
 		FirstSettings: firstSettings, Fingerprint: restore.Fingerprint,
 		OnIndirectRoute: n.retryPeer, Restart: n.restartToJoin, AnnounceRestart: restartPlans(n).Announce,
 	})

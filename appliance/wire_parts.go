@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/certs/sharedcert"
 	"posthouse/appliance/cluster/diskrules"
+	"posthouse/appliance/cluster/escrow"
 	"posthouse/appliance/cluster/expected"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/membership"
@@ -123,7 +124,7 @@ var Declared = slices.Concat(
 	replicator.Declared, restore.Declared, compose.Declared, reports.Declared, resend.Declared, tracking.Declared, status.Declared,
 	timeline.Declared, policy.Declared, signins.Declared, passwords.Declared, references.Declared, calendarserver.Declared,
 	onboarding.Declared, outbox.Declared, rulejob.Declared, signatures.Declared, snooze.Declared, webmail.Declared, websignin.Declared,
-	whatif.Declared, securing.Declared,
+	whatif.Declared, securing.Declared, escrow.Declared,
 	removal.Declared, mailsources.Declared, heldmail.Declared,
 	siterouter.Declared, autoconfig.Declared, localstore.Declared, upgrade.Declared,
 )
@@ -172,6 +173,7 @@ func makeParts(n *Node) (parts, error) {
 		diskrules.Part(n.host("mesh"), announced.ExpectsEncrypted),
 		announced.Part(),
 		n.cluster.Members.TwinsPart(),
+		n.escrow.Part(),
 		n.theft.Part(),
 		n.accounts.Part(),
 		n.logins.Part(),

@@ -96,6 +96,8 @@ func officeRemedies() []remedy {
 		newRemedy(i18n.Text("An office has two machines"), officeRemedy, alerts.Twins, alerts.TwinNotChosen, alerts.TwinMail),
 		newRemedy(i18n.Text("A host name needs correcting"), officeRemedy, alerts.HostNameDiffers, alerts.HostNameInvalid, alerts.HostNameShared),
 		newRemedy(i18n.Text("A new office's code has not been compared"), officeRemedy, alerts.OfficeUnverified),
+		newRemedy(i18n.Text("An office is waiting to be unlocked"), officeRemedy, alerts.UnlockRequested),
+		newRemedy(i18n.Text("Confirm the recovery key"), officeRemedy, alerts.DiskKeyUnstored),
 		newRemedy(i18n.Text("A new office cannot encrypt its disk"), addOfficePath, alerts.CannotEncrypt),
 		newRemedy(i18n.Text("A server has not finished joining"), mergesPath, alerts.MergeStalled),
 		newRemedy(i18n.Text("Users have lost their addresses"), "/people", alerts.MergeAddressTaken, alerts.AddressTaken),

@@ -76,6 +76,8 @@ type Server struct {
 	Merge func(ctx context.Context, caller Caller, message []byte) (answer []byte, refusal *Verdict)
 	// Twin answers a machine whose key is refused. If takeMail is not nil, it is called with the rest of the session.
 	Twin func(ctx context.Context, key mesh.KeyHash, q *Request) (answer TwinAnswer, takeMail func(*Session) error, err error)
+	// Unlock answers a locked office. It may be nil.
+	Unlock func(ctx context.Context, office mesh.NodeID, key mesh.KeyHash, from netip.Addr) (UnlockAnswer, error)
 }
 
 // Serve handles one join attempt and closes the session.
@@ -88,6 +90,10 @@ func (d *Server) Serve(ctx context.Context, s *Session, from netip.AddrPort) err
 	}
 	if q.Version == twinVersion && d.Twin != nil {
 		return d.serveTwin(ctx, s, &q)
+	}
+	if q.Version == unlockVersion && d.Unlock != nil {
+		answer, err := d.Unlock(ctx, q.Node, s.PeerKey, from.Addr())
+		return errors.Join(err, writeFrame(s.Conn, &Response{Version: ProtocolVersion, Unlock: answer}))
 	}
 	a := d.decide(ctx, s, &q, from)
 	a.Version, a.Name, a.SoftwareVersion, a.Clock = ProtocolVersion, d.Name, d.SoftwareVersion, d.Now()

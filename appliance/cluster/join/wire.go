@@ -107,6 +107,8 @@ type Response struct {
 	IsNameTaken bool `cbor:"16,keyasint,omitempty"`
 	// IsAnnounced is Verdict.IsAnnounced.
 	IsAnnounced bool `cbor:"17,keyasint,omitempty"`
+	// Unlock is the reply to AskToUnlock.
+	Unlock UnlockAnswer `cbor:"18,keyasint,omitzero"`
 }
 
 // Peer is an office in the mesh that the node has joined.

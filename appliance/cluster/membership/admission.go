@@ -102,7 +102,7 @@ func (ms *Members) newJoinServer() *join.Server {
 			return v
 		},
 		FillResponse: ms.fillResponse,
-		Company:      cl.identifyCompany, Merge: cl.d.Merges.HandleOffer, Twin: ms.answerTwin,
+		Company:      cl.identifyCompany, Merge: cl.d.Merges.HandleOffer, Twin: ms.answerTwin, Unlock: cl.d.Escrow.Answer,
 	}
 }
 

@@ -83,6 +83,7 @@ type Deps struct {
 	// AdminFailures delays the response to an administrator's wrong password.
 	AdminFailures *passwords.FailureTracker
 	Announcements Announcements
+	Escrow        Escrow
 
 	Certificates interface {
 		Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error)

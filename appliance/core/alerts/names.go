@@ -436,6 +436,10 @@ const (
 	BackupKeyUnconfirmed = "backup.key-unconfirmed"
 	// BackupKeyUnstored reports that no administrator has typed the current backup key back, so it may be lost.
 	BackupKeyUnstored = "backup.key-unstored"
+	// DiskKeyUnstored reports that no administrator has typed an encrypted office's recovery key back.
+	DiskKeyUnstored = "disk.key-unstored"
+	// UnlockRequested reports that the master has refused to unlock an encrypted office.
+	UnlockRequested = "disk.unlock-requested"
 	// BackupKeyReplaced reports that the backup key was replaced.
 	BackupKeyReplaced = "backup.key-replaced"
 	// BucketBehind reports that backups cannot be copied to the S3 bucket, or that it lacks a recent one.
