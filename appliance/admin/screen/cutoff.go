@@ -39,7 +39,7 @@ func isDown(m apitypes.Member) bool {
 
 // isCutOff reports whether all other offices are down, and no alert about this machine explains that.
 func (f facts) isCutOff() bool {
-	isOtherUp := func(m apitypes.Member) bool { return m.Path != "self" && !isDown(m) }
+	isOtherUp := func(m apitypes.Member) bool { return m.Path != "self" && (!isDown(m) || m.IsLocked) }
 	isAlone := len(f.status.Members) > 1 && !slices.ContainsFunc(f.status.Members, isOtherUp)
 	isExplained := f.self().IsInMaintenance || f.hasAlert(alerts.OfficeRevoked, alerts.Twins, alerts.TwinNotChosen)
 	return isAlone && !isExplained

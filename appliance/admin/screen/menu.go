@@ -38,6 +38,9 @@ func (s *screen) confirm(name, effect string, back, action func()) {
 func (s *screen) confirmOutage(name string, action func(context.Context) error) {
 	effect := s.T("This office's users cannot use mail or calendars until the machine is running again. " +
 		"Mail for them waits at the other offices or at the senders.")
+	if s.facts.self().IsEncrypted {
+		effect += " " + s.T("The disk is encrypted. If the master is unreachable at the next start, you need the recovery key.")
+	}
 	s.confirm(name, effect, s.showMenu, func() { s.work(name, action, s.showHome) })
 }
 

@@ -271,6 +271,8 @@ func (s *screen) officeRows() []form.Row {
 		}
 		switch {
 		case m.Path == "self":
+		case m.IsLocked:
+			down = append(down, problem(s.T("%s: locked", name)))
 		case isDown(m) && !s.facts.isConnecting():
 			down = append(down, problem(s.T("%s: unreachable since %s", name, s.formatTime(m.Since))))
 		case isDown(m), m.Path == "none":

@@ -63,7 +63,7 @@ func statusDigest(s apitypes.Status) string {
 		facts = append(facts, fmt.Sprint(c.Name, c.Subject, c.Office, c.SeverityName))
 	}
 	for _, m := range s.Members {
-		facts = append(facts, fmt.Sprint(m.Name, m.State, m.Path, m.IsInMaintenance, m.IsReverted))
+		facts = append(facts, fmt.Sprint(m.Name, m.State, m.Path, m.IsInMaintenance, m.IsReverted, m.IsLocked))
 	}
 	slices.Sort(facts)
 	h := fnv.New32a()

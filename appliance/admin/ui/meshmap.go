@@ -166,6 +166,8 @@ func (x speaker) describeNode(n *mapNode, o diagramOffice, hidesUsers, isBrief b
 	switch {
 	case o.IsReverted:
 		n.Class, state = "down", "▲ "+x.T("reverted")
+	case o.IsLocked:
+		n.Class, state = "down", "▲ "+x.T("locked§office")
 	case o.IsInMaintenance:
 		n.Class, state = "planned", "◆ "+x.T("maintenance")
 	case o.Restart != nil:
@@ -184,6 +186,10 @@ func (x speaker) describeNode(n *mapNode, o diagramOffice, hidesUsers, isBrief b
 		state = "★ " + x.Translate(o.Role)
 	case o.Role == "master":
 		state = "★ " + x.Translate(o.Role) + " · " + users
+	case o.IsEncrypted && (hidesUsers || isBrief):
+		state = x.T("encrypted§office")
+	case o.IsEncrypted:
+		state = x.T("encrypted§office") + " · " + users
 	case hidesUsers:
 		state = x.T("online")
 	}

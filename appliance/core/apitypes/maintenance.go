@@ -1,5 +1,7 @@
 package apitypes
 
+import "posthouse/appliance/core/i18n/phrase"
+
 // Maintenance reports whether an office is in maintenance and can be switched off.
 type Maintenance struct {
 	// Office is the name of the office.
@@ -52,11 +54,19 @@ type OfficeHandover struct {
 	ReplicasStuck int `json:"replicas_stuck"`
 }
 
+// UnlockAdvice says what an encrypted office needs while it is unreachable.
+func UnlockAdvice(office string) *phrase.Message {
+	return phrase.New("If its server has restarted, it stays locked until it reaches the master or its recovery key is entered there. "+
+		"To show that key: posthouse office recovery-key %s.", office)
+}
+
 // StateLabel returns the office's state as lists show it, such as "serving" or "maintenance (stopped)".
 func (m Member) StateLabel() string {
 	switch {
 	case m.IsReverted:
 		return "reverted"
+	case m.IsLocked:
+		return "locked"
 	case !m.IsInMaintenance && m.Restart != nil:
 		return "restarting"
 	case !m.IsInMaintenance:

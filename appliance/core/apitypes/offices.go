@@ -25,6 +25,10 @@ type Member struct {
 	// IsReverted is true while the office runs on an older copy of its disk and has not been readmitted. State is "serving",
 	// but the responding office exchanges no mail with it.
 	IsReverted bool `json:"reverted,omitempty"`
+	// IsEncrypted is true if the office's disk is encrypted, and opens only with the master's help or the recovery key.
+	IsEncrypted bool `json:"encrypted,omitempty"`
+	// IsLocked is true while an encrypted office is known to wait for unlocking. State is "unreachable" or "left".
+	IsLocked bool `json:"locked,omitempty"`
 	// Restart is set while the office is out of service for a restart that Posthouse has started, until that is overdue.
 	Restart *PlannedRestart `json:"restart,omitempty"`
 	// Candidate is true if the office is a master candidate: it can become master and stores all password
@@ -99,8 +103,8 @@ type Reachability struct {
 	Mail string `json:"mail"` // Mail reports whether other mail servers can reach TCP port 25: "yes", "no" or "" (unknown).
 }
 
-// RoleLabel returns the office's role as users see it: "master", "master candidate", "relay server", "master, relay server" or
-// "branch-only". A branch-only office never becomes master and stores only its own users' secrets.
+// RoleLabel returns the office's role as users see it: "master", "master candidate", "relay server", "master, relay server",
+// "branch-only" or "branch-only, encrypted". A branch-only office never becomes master and stores only its own users' secrets.
 func (m Member) RoleLabel() string {
 	switch {
 	case m.Relay && m.Role == "master":
@@ -111,6 +115,8 @@ func (m Member) RoleLabel() string {
 		return m.Role
 	case m.Candidate:
 		return "master candidate"
+	case m.IsEncrypted:
+		return "branch-only, encrypted"
 	}
 	return "branch-only"
 }

@@ -35,7 +35,7 @@ func (w WhatIf) SummaryPhrase() *phrase.Message { return phrase.For(w.Summary, w
 // OfficeWhatIf holds the answers for one office.
 type OfficeWhatIf struct {
 	Office string `json:"office"` // name of the office
-	// Role is "master", "master candidate", "relay server", "master, relay server" or "branch-only".
+	// Role is "master", "master candidate", "relay server", "master, relay server", "branch-only" or "branch-only, encrypted".
 	Role      string   `json:"role"`
 	Cut       []Answer `json:"cut"`       // what happens while its line to the Internet and to the other offices is cut
 	Destroyed []Answer `json:"destroyed"` // what happens if its machine and disks are destroyed

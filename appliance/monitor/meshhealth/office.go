@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mesh"
 	"posthouse/transport/link"
@@ -67,6 +68,10 @@ func (m *Monitor) describeOffice(ctx context.Context, name string) (h apitypes.O
 		}
 	}
 	diagnosis, nextStep := m.diagnose(view, office, h)
+	mayBeLocked := !isOnline(office) && diskstate.CanLock(state, office.ID) && !diskstate.IsLocked(m.h, office.ID)
+	if mayBeLocked && nextStep != nil {
+		nextStep = phrase.New("%v %v", nextStep, apitypes.UnlockAdvice(office.Name))
+	}
 	if h.Diagnosis = diagnosis.String(); nextStep != nil {
 		h.NextStep = nextStep.String()
 	}
@@ -124,6 +129,9 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 		return q.Reason != apitypes.QueueHeld && m.h.Now().Sub(q.Since) > lateAfter
 	}
 	switch restart := m.d.RestartOf(x.ID); {
+	case diskstate.IsLocked(m.h, x.ID):
+		return phrase.New("%s is locked: its server is on, but its encrypted disk is closed and its mail waits.", x.Name),
+			phrase.New("Ask someone on site whether the server is still there. If it is, approve the unlocking or enter its recovery key.")
 	case x.Maintenance:
 		return phrase.New("%s is in maintenance.", x.Name), nil
 	case slices.ContainsFunc(m.d.Links(), func(p link.PeerInfo) bool { return p.ID == x.ID && len(p.Twins) > 0 }):

@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
@@ -84,7 +85,8 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, add func(a
 	}
 	alone, expected := true, 0
 	for _, x := range s.Members {
-		alone = alone && (x.Path == "self" || x.State == string(mesh.Unreachable))
+		isSilent := x.State == string(mesh.Unreachable) && !x.IsLocked // a locked office's requests prove that the line works
+		alone = alone && (x.Path == "self" || isSilent)
 		if x.Path != "self" && !x.IsInMaintenance {
 			expected++
 		}
@@ -98,10 +100,15 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, add func(a
 				since = x.Since
 			}
 		}
-		add(alerts.Warningf(alerts.OfficeIsolated, "", "%s has been isolated from all other offices since %s. Local mail still works for its %s.",
+		c := alerts.Warningf(alerts.OfficeIsolated, "",
+			"%s has been isolated from all other offices since %s. Local mail still works for its %s.",
 			name, apitypes.FormatTime(since, s.AsOf), people(self)).WithSince(since).
 			WithNext("Mail for the other offices is queued here. Check this office's Internet connection and UDP port %s.",
-				o.d.Cluster.Peers.MeshPort(self)))
+				o.d.Cluster.Peers.MeshPort(self))
+		if diskstate.CanLock(o.h.Company.State(), self) {
+			c = c.WithNext("%v Do not restart this server without its recovery key.", c.NextPhrase())
+		}
+		add(c)
 	}
 	cut := map[mesh.NodeID]bool{}
 	for _, p := range m.Links {
@@ -113,10 +120,11 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, add func(a
 	}
 	for _, x := range s.Members {
 		id, _ := mesh.ParseNodeID(x.ID)
-		addOutage := func(c alerts.Condition) { add(withQueued(c, x).WithSince(x.Since)) }
+		addOutage := func(c alerts.Condition) { add(withUnlockAdvice(withQueued(c, x), x).WithSince(x.Since)) }
 		since := apitypes.FormatTime(x.Since, s.AsOf)
 		switch {
 		case slices.ContainsFunc(m.Links, func(p link.PeerInfo) bool { return p.ID == id && len(p.Twins) > 0 }): // it has its own alert
+		case x.IsLocked: // likewise
 		case x.State == string(mesh.Unreachable) && !alone:
 			c := alerts.Warningf(alerts.OfficeUnreachable, x.Name, "%s has been unreachable since %s.", x.Name, since).
 				WithNext("Mail between that office's %s and the other offices is queued. "+
@@ -150,6 +158,14 @@ func withQueued(c alerts.Condition, office apitypes.Member) alerts.Condition {
 	}
 	return c.WithText("%v %v", c.TextPhrase(),
 		phrase.Plural("%d message is queued for that office.|%d messages are queued for that office.", count))
+}
+
+// withUnlockAdvice adds to the alert about an encrypted office's outage that it may be locked, which it cannot report without a line.
+func withUnlockAdvice(c alerts.Condition, office apitypes.Member) alerts.Condition {
+	if !office.IsEncrypted {
+		return c
+	}
+	return c.WithNext("%v %v", c.NextPhrase(), apitypes.UnlockAdvice(office.Name))
 }
 
 // tunnelConditions reports the offices that are connected over HTTPS, in one alert for each reason.

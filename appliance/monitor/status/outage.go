@@ -82,7 +82,13 @@ func (o *Monitor) describeOutage(s *apitypes.Status) *alerts.Condition {
 			queued[m.Name] = m.QueuedMessages()
 		}
 	}
-	return outage(s.Conditions, users, queued, s.AsOf)
+
+	c := outage(s.Conditions, users, queued, s.AsOf)
+	mayBeLocked := func(m apitypes.Member) bool { return m.IsEncrypted && m.IsAbsent() && !m.IsLocked }
+	if c != nil && c.Subject == "" && slices.ContainsFunc(s.Members, mayBeLocked) { // a single outage has withUnlockAdvice
+		*c = c.WithNext("%v An encrypted office that restarts without reaching the master needs its recovery key.", c.NextPhrase())
+	}
+	return c
 }
 
 // summarize returns the value of Health.Summary: the first problems, with several outages as one, and a count of the rest.

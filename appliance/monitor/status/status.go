@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/clientnames"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/knownhosts"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/placement"
@@ -250,7 +251,9 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		}
 		x.Twins = paths[m.ID].Twins
 		x.IsReverted = m.State == mesh.Serving && o.d.Cluster.Recovery.IsRolledBack(m.ID)
-		if m.State != mesh.Serving && len(x.Twins) == 0 {
+		x.IsEncrypted = diskstate.CanLock(state, m.ID)
+		x.IsLocked = x.IsAbsent() && diskstate.IsLocked(o.h, m.ID)
+		if m.State != mesh.Serving && len(x.Twins) == 0 && !x.IsLocked {
 			x.Restart = o.d.RestartOf(m.ID)
 		}
 		if port := o.d.Cluster.Peers.MeshPort(m.ID); port != join.DefaultPort {

@@ -62,7 +62,7 @@ func (f fault) answers() []apitypes.Answer {
 	if f.isDestroyed {
 		all = slices.Concat([]apitypes.Answer{f.stored()}, f.queued(), f.backup())
 	}
-	all = slices.Concat(all, f.users(), f.otherOffices(), []apitypes.Answer{f.incoming(), f.outgoing(), f.administration()})
+	all = slices.Concat(all, f.users(), f.encryption(), f.otherOffices(), []apitypes.Answer{f.incoming(), f.outgoing(), f.administration()})
 
 	for i, a := range all {
 		all[i].IsAccepted = a.IsRisk() && f.isAccepted(a.Code)

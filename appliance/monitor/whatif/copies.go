@@ -188,6 +188,8 @@ func (f fault) queued() (all []apitypes.Answer) {
 	switch {
 	case !f.HasQueues:
 		return nil
+	case f.lost.IsLocked:
+		return append(all, answer("queued.locked", unknown, phrase.New("Its queue is unknown, because it is locked.")))
 	case waiting == nil && f.lost.isDown():
 		return append(all, f.unreachable("queued.unreachable", func(since string) *phrase.Message {
 			return phrase.New("Its queue is unknown: it has been unreachable since %s.", since)

@@ -42,6 +42,8 @@ type Office struct {
 	// DownSince is zero unless the office is unreachable or stopped.
 	DownSince time.Time
 	IsStopped bool
+	// IsEncrypted is true if the office must be unlocked after a restart, and IsLocked while it waits for that, which is being down.
+	IsEncrypted, IsLocked bool
 	// Indirect lists the candidates that the office reaches only through a third office.
 	Indirect []string
 	// IsMeshPortOpen is true if a test has shown that other offices can connect to it without help.

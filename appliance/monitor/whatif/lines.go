@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/listener"
 	"posthouse/mesh"
 )
@@ -119,7 +120,10 @@ func (s *Service) observeLine(o *Office, id mesh.NodeID, conditions []alerts.Con
 	o.ReceivedAt = received
 	signs := lineSigns{sendingFailedAt: o.applyAlerts(conditions, id == view.Self), isOnlyOffice: len(view.Members) == 1}
 
-	isOtherUp := func(m mesh.Member) bool { return m.ID != id && m.State != mesh.Unreachable && m.State != mesh.Left }
+	isOtherUp := func(m mesh.Member) bool {
+		isRunning := m.State != mesh.Unreachable && m.State != mesh.Left
+		return m.ID != id && (isRunning || diskstate.IsLocked(s.h, m.ID)) // its requests prove the line too
+	}
 	if id == view.Self && !slices.ContainsFunc(view.Members, isOtherUp) {
 		last := slices.MaxFunc(view.Members, func(a, b mesh.Member) int { return a.Since.Compare(b.Since) })
 		signs.aloneSince = now.Add(-time.Since(last.Since)) // the view has another clock than the mail

@@ -47,6 +47,9 @@ func (f fault) usersWhileCut() apitypes.Answer {
 	local := f.lost.Local
 	localDNS := at(apitypes.RemedyLocalDNS, f.lost)
 	switch {
+	case f.lost.IsLocked:
+		text := phrase.New("It is locked now, and its users wait until it is unlocked.")
+		return advise("users.locked", unknown, text, at(apitypes.RemedyInspectOffice, f.lost))
 	case f.lost.isDown():
 		return f.unreachable("users.unreachable", func(since string) *phrase.Message {
 			return phrase.New("How its users connect is unknown: it has been unreachable since %s.", since)
@@ -99,4 +102,25 @@ func (f fault) administration() apitypes.Answer {
 		return advise("administration.no-candidate", problem, text, f.addCandidate())
 	}
 	return advise("administration.no-candidate", warning, readOnly, f.addCandidate())
+}
+
+// encryption describes the effect on encrypted offices. The answers are notes, because the administrator has chosen that price.
+func (f fault) encryption() (all []apitypes.Answer) {
+	switch {
+	case f.lost.IsEncrypted && f.isDestroyed:
+		text := phrase.New("If it is stolen instead, the thief can read its mail only if the machine is still running or is unlocked again.")
+		all = append(all, answer("stored.encrypted", note, text))
+	case f.lost.IsEncrypted:
+		text := phrase.New("If it restarts meanwhile, as after a power failure, it stays locked until its recovery key is entered " +
+			"or the line returns. At a new public address, an administrator must approve its unlocking.")
+		all = append(all, answer("users.restart-locks", note, text))
+	}
+
+	isWithoutMaster := func(o *Office) bool { return !f.keepsMajority() || !o.isDown() && !slices.Contains(f.main, o) }
+	dependent := f.others.where(func(o *Office) bool { return o.IsEncrypted && isWithoutMaster(o) })
+	if f.lost.IsCandidate && len(dependent) > 0 {
+		text := phrase.New("Without a master, these encrypted offices need their recovery keys after a restart: %s.", dependent.names())
+		all = append(all, answer("others.restart-locks", note, text))
+	}
+	return all
 }

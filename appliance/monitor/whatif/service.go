@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/placement"
@@ -219,6 +220,8 @@ func (s *Service) describe(m mesh.Member, x *domain.Node, conditions []alerts.Co
 		IsUnverified:    state.IsUnverified(x.ID),
 		IsInMaintenance: m.Maintenance,
 		IsStopped:       m.State == mesh.Left,
+		IsEncrypted:     diskstate.CanLock(state, x.ID),
+		IsLocked:        diskstate.IsLocked(s.h, x.ID),
 		IsMeshPortOpen:  tested.IsMeshPortOpen,
 		IsMetered:       placement.IsMetered(state, x),
 		HasClientName:   x.ClientName != "",
@@ -231,7 +234,7 @@ func (s *Service) describe(m mesh.Member, x *domain.Node, conditions []alerts.Co
 		IsOffline:       m.Offline,
 		Accepted:        acceptedCodes(state, x.ID),
 	}
-	o.Role = apitypes.Member{Role: string(m.Role), Candidate: o.IsCandidate, Relay: o.IsRelay}.RoleLabel()
+	o.Role = apitypes.Member{Role: string(m.Role), Candidate: o.IsCandidate, Relay: o.IsRelay, IsEncrypted: o.IsEncrypted}.RoleLabel()
 	_, o.Mailboxes = state.UserCount(x.ID)
 
 	if o.SMTPPort == PortUntested && wasReached {

@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/metrics"
 	"posthouse/appliance/core/placement"
 	"posthouse/appliance/data/copyrate"
@@ -141,6 +142,7 @@ func (s *Service) failoverConditions(add func(alerts.Condition)) {
 			add(alerts.Noticef(alerts.OfficeReturned, x.Name,
 				"%s is running again. Still hosted at other offices since the failover: %s.", x.Name, countMailboxes(away[x.ID])).
 				WithNext("To move the users back, run: posthouse recover %s.", x.Name))
+		case diskstate.IsLocked(s.Host, x.ID): // its own alert says how to unlock it, which loses no mail
 		case waiting[x.ID] > 0 && place != 0 && !replicas.IsLost(state, x.ID) && s.isDown(x) && s.Offices.IsReachable(place):
 			add(offerFailover(x, state.NodeName(place)))
 		}
