@@ -82,6 +82,23 @@ type DiskContents struct {
 	Backups []string `json:"backups,omitempty"`
 	// IsIncomplete is true if the machine may have more replicas, archives and backups than are listed.
 	IsIncomplete bool `json:"incomplete,omitempty"`
+	// IsEncrypted is true if Posthouse encrypted the disk. That does not show that the thief cannot read it.
+	IsEncrypted bool `json:"encrypted,omitempty"`
+	// IsKeyOnDisk is true if the encrypted disk holds its whole key, as at a master candidate.
+	IsKeyOnDisk bool `json:"key_on_disk,omitempty"`
+}
+
+// describeAccess states whether the thief can read the disk.
+func (d DiskContents) describeAccess() string {
+	switch {
+	case d.IsKeyOnDisk:
+		return "The disk is encrypted, but holds its own key, so the thief can read everything except backups."
+	case d.IsEncrypted:
+		return "The disk is encrypted, and the master never unlocks a revoked machine. The thief can still read everything except backups " +
+			"if the machine was taken while running, was unlocked after the theft, or its recovery key was taken too. " +
+			"Posthouse cannot rule that out, so all steps apply."
+	}
+	return "Unless the disk itself is encrypted, the thief can read everything except backups."
 }
 
 // OfficeMailboxes is a number of mailboxes of one office.
@@ -115,7 +132,7 @@ func (d DiskContents) Describe() (lines []string) {
 	return append(lines, "The disk may contain relayed, queued, quarantined and deleted mail, also of users at other offices.",
 		"The disk contains the company's address book, password hashes, second-factor secrets and the keys of the machine's certificates.",
 		"The disk contains the audit log: the office's own entries or, at a master candidate, those of the whole company.",
-		"Unless the disk itself is encrypted, the thief can read everything except backups.")
+		d.describeAccess())
 }
 
 // Describe returns sentences that state which data was on the stolen machine and what must be done.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -17,6 +18,9 @@ func (s *Service) diskOf(x *domain.Node) (d apitypes.DiskContents) {
 		}
 	}
 	d.Mailboxes = hosted[x.ID]
+	d.IsEncrypted = diskstate.IsEncrypted(s.state, x.ID)
+	d.IsKeyOnDisk = diskstate.IsKeyOnDisk(s.state, x.ID)
+
 	// After a removal or a failover, the copies that the office stored are placed elsewhere.
 	if d.IsIncomplete = !x.Member() || x.Candidate() && s.d.IsLost(s.state, x.ID); !x.Member() {
 		return d

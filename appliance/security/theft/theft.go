@@ -78,7 +78,10 @@ func (t record) hadPasswordOf(a *domain.Admin) bool {
 func (t *record) encode() ([]byte, error) {
 	b, err := json.Marshal(t)
 	if len(b) > maxTheftBytes && t.Disk != nil {
-		t.Disk = &apitypes.DiskContents{Mailboxes: t.Disk.Mailboxes, FormerMailboxes: t.Disk.FormerMailboxes, IsIncomplete: true}
+		brief := *t.Disk
+		brief.Replicas, brief.Archives, brief.Backups = nil, nil, nil
+		brief.IsIncomplete = true
+		t.Disk = &brief
 		b, err = json.Marshal(t)
 	}
 	if len(b) <= maxTheftBytes {
