@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -23,7 +24,21 @@ func (s *Service) confirmDrain(_ context.Context, name string) (apitypes.Confirm
 		"silenced until you end the maintenance. The office's users can keep working until its server is switched off.", x.Name)
 	c.ActionLabel = "Start maintenance"
 	c.Lines = append(warnings(v, state.Members(), x, x.MX && !s.hasOtherMX(v, x.ID)), replicaWarnings(state, x)...)
+	canLock := func(office *domain.Node) bool { return diskstate.CanLock(state, office.ID) }
+	c.Lines = append(c.Lines, lockWarnings(v, state.Members(), x, canLock)...)
 	return c, nil
+}
+
+// lockWarnings says how switching x off can lock an encrypted office.
+func lockWarnings(v *mesh.View, members []*domain.Node, x *domain.Node, canLock func(*domain.Node) bool) []string {
+	office, _ := v.Member(x.ID)
+	switch {
+	case canLock(x):
+		return []string{fmt.Sprintf("%s is encrypted, and stays locked if it starts without the master or at a new public address.", x.Name)}
+	case slices.ContainsFunc(members, canLock) && !electionWithout(v, members, office).canKeepMajority:
+		return []string{fmt.Sprintf("While %s is off, an encrypted office that restarts needs its recovery key.", x.Name)}
+	}
+	return nil
 }
 
 // replicaWarnings names the offices whose replicas are stored at x.

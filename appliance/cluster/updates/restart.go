@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/setting"
 )
 
@@ -58,8 +59,24 @@ func (u *Manager) officeRestart(ctx context.Context) (apitypes.OfficeRestart, er
 		is.NextStep = "Run as root at that office: touch /etc/posthouse/allow-restart"
 	case u.h.Now().Sub(m.LastRestart).Abs() < restartSpacing:
 		is.Obstacle = "The server was restarted less than an hour ago."
+	case u.wouldStayLocked(ctx):
+		is.Obstacle = "The server is encrypted, and the master could not unlock it at its present address."
+		is.NextStep = "Have its recovery key ready, and restart it on site."
 	}
 	return is, nil
+}
+
+// wouldStayLocked reports whether this office would need an administrator after a restart. No other office relays a locked one's requests.
+func (u *Manager) wouldStayLocked(ctx context.Context) bool {
+	state, self := u.h.Company.State(), u.h.Offices.Self()
+	if !diskstate.CanLock(state, self) {
+		return false
+	}
+
+	status, err := u.d.Status(ctx)
+	isDirect := slices.ContainsFunc(status.Members, func(m apitypes.Member) bool { return m.Name == status.Master && m.Path == "direct" })
+	isAddressKnown := diskstate.Of(state, self).Seen[u.h.Offices.Master()].IsValid()
+	return err != nil || !isDirect || !isAddressKnown
 }
 
 // isRestartRequested reports whether the restart service may still act on a request of this process. The caller holds u.mu.
