@@ -118,6 +118,8 @@ type LegRow struct {
 	Recipients  []RcptRow           `json:"recipients"`
 	// Original is transport.Envelope.Original.
 	Original transport.MessageID `json:"-"`
+	// Unverified is set while the leg is quarantined because of this sender.
+	Unverified transport.UnverifiedSender `json:"-"`
 }
 
 // Quarantined reports whether any recipient of the leg is in quarantine.
@@ -135,6 +137,9 @@ func (q *Queue) legRow(n legID, r *row) LegRow {
 		x := &r.Rcpts[i]
 		rr := RcptRow{Address: x.R.Address, State: x.State, Attempts: x.Attempts, Mailbox: x.R.Mailbox, IsHidden: x.R.IsHidden}
 		rr.ThrottledUser = x.ThrottledUser
+		if x.isHeldAsUnverified() {
+			l.Unverified = r.Unverified
+		}
 		if x.Last.Text != "" {
 			rr.Error = lastReply(&x.Last)
 		}

@@ -162,7 +162,8 @@ func (e *edit) accept(rec log.Record, m *acceptMeta) error {
 	msg.V, msg.Ref = version, rec.Ref
 	fresh := func() *row {
 		return &row{Ref: rec.Ref, ID: m.Envelope.ID, From: m.Envelope.From, Origin: m.Envelope.Origin, Size: rec.BodySize,
-			Accepted: m.Stamp.Q, Wall: m.Stamp.W, OfferedBy: m.OfferedBy, Proven: m.Envelope.Proven, Original: m.Envelope.Original}
+			Accepted: m.Stamp.Q, Wall: m.Stamp.W, OfferedBy: m.OfferedBy, Proven: m.Envelope.Proven, Original: m.Envelope.Original,
+			Unverified: m.Envelope.Unverified}
 	}
 	n := 0
 	if m.Once && m.OfferedBy == 0 { // a report, or a message from the webmail
@@ -188,6 +189,7 @@ func (e *edit) accept(rec log.Record, m *acceptMeta) error {
 			if m.Quarantine != "" && !slices.Contains(m.Released, rc.Key()) {
 				x.State, x.Last.Text = Quarantined, m.Quarantine
 			}
+			r.holdIfUnverified(l.Dest, &x)
 			n++
 			if m.OfferedBy != 0 {
 				k := offeredKey(m.OfferedBy, m.Envelope.ID, rc.Key())
@@ -283,6 +285,7 @@ func (e *edit) leg(m *legMeta, live bool) error {
 		if c.To != nil {
 			to = *c.To
 		}
+		r.holdIfUnverified(to, x)
 		if r.OfferedBy != 0 && !isReturned(m.Dest) { // the seenRow of a returned recipient belongs to a later offer
 			if err := e.updateSeen(r, x, to); err != nil {
 				return err

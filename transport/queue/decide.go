@@ -100,6 +100,8 @@ type rcpt struct {
 	Resumed    time.Duration       `cbor:"12,keyasint,omitempty"` // the same for Queue.Resume, which is no administrator's decision
 	// ThrottledUser is Message.ThrottledUser. It is set only in the state Held, and any change of state clears it.
 	ThrottledUser string `cbor:"13,keyasint,omitempty"`
+	// WasHeldAsUnverified is set once the recipient has been quarantined with ReasonUnverified.
+	WasHeldAsUnverified bool `cbor:"14,keyasint,omitempty"`
 }
 
 // since returns the queue time from which a recipient's age is measured.
@@ -427,13 +429,14 @@ func inMesh(d transport.Destination) bool {
 }
 
 // StatusWithheld is the enhanced status (RFC 3463 section 3.4: system not capable) with which a carrier keeps a message from a home
-// that must not get it yet. The message does not expire, and its sender gets no delay report.
+// that must not get it yet. The message does not expire, and its sender gets no delay report. A gateway defers external mail
+// with it too, for which that report is sent.
 const StatusWithheld = "4.3.3"
 
 // mustNotExpire reports whether a recipient was withheld, or deferred until its mailbox is restored. The recipient then waits
 // until Policy.UndeliverableAfter, when an administrator decides.
 func mustNotExpire(d transport.Destination, last *transport.Result) bool {
-	return inMesh(d) && (last.Enhanced == transport.StatusAwaitsRestore || last.Enhanced == StatusWithheld)
+	return d.Scope != transport.ScopeOutside && (last.Enhanced == transport.StatusAwaitsRestore || last.Enhanced == StatusWithheld)
 }
 
 // takenByGateway reports whether the destination is a gateway that has accepted the message. The gateway, not the

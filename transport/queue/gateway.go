@@ -54,7 +54,17 @@ func (q *Queue) Take(ctx context.Context, by mesh.NodeID, env transport.Envelope
 		body.Discard()
 		return results, nil
 	}
-	t, err := q.accept(ctx, &Message{Envelope: env, Body: body, Structure: structure}, legs, acceptMeta{Once: true, OfferedBy: by})
+
+	m := &Message{Envelope: env, Body: body, Structure: structure}
+	if !env.Unverified.IsZero() {
+		if q.d.HoldsTooMuch != nil && q.d.HoldsTooMuch(env.Unverified.Office) {
+			body.Discard()
+			return nil, transport.Faultf(450, StatusWithheld, "Too much mail from this office is waiting for review by an administrator")
+		}
+		m.Quarantine = ReasonUnverified // in the record, so that it holds whichever release replays the log
+	}
+
+	t, err := q.accept(ctx, m, legs, acceptMeta{Once: true, OfferedBy: by})
 	if err != nil {
 		body.Discard()
 		return nil, err
@@ -78,6 +88,8 @@ func (q *Queue) Outcomes(by mesh.NodeID, id transport.MessageID, keys []string) 
 			out[i] = transport.Result{Outcome: transport.Moved, Text: "not known here"}
 		case s.State == Done:
 			out[i] = s.Last
+		case s.State == Quarantined:
+			out[i] = transport.Result{Outcome: transport.Taken, Text: TextAwaitsRelease}
 		default:
 			out[i] = s.Last
 			out[i].Outcome = transport.Taken

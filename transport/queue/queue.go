@@ -66,6 +66,8 @@ type Deps struct {
 	GiveBack func(origin mesh.NodeID) bool
 	// OnReturn is called when a message has been given back or has failed; see Queue.Returned. It must not block. Optional.
 	OnReturn func()
+	// HoldsTooMuch reports whether Take defers an office's mail with transport.Envelope.Unverified. Optional.
+	HoldsTooMuch func(office mesh.NodeID) bool
 	// Decode reads a KindDeliver record (mailstore.ReadDelivered).
 	Decode func(log.Record) (Delivered, error)
 	// Host returns this node's host name, and Postmaster the sender address, for reports.

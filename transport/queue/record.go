@@ -85,6 +85,8 @@ type row struct {
 	Original transport.MessageID `cbor:"11,keyasint,omitzero"`
 	// TakenOverFrom is the former OfferedBy of a returned message that this gateway has made its own, or 0.
 	TakenOverFrom mesh.NodeID `cbor:"12,keyasint,omitempty"`
+	// Unverified is transport.Envelope.Unverified.
+	Unverified transport.UnverifiedSender `cbor:"13,keyasint,omitzero"`
 
 	more      int  // continuation rows in the view
 	isOnlyLeg bool // the message is known to have no other leg; false in a row that was read from the view

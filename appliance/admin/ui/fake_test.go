@@ -356,6 +356,9 @@ func (f *fakeOps) served() []api.Route {
 		api.TheftReport.Handle(func(context.Context, string) (apitypes.TheftReport, error) {
 			return apitypes.TheftReport{Office: evil, Since: time.Now(), Users: []string{evil}, Smarthost: evil, Directories: []string{evil}}, nil
 		}),
+		api.OfficeSenders.Handle(func(context.Context) ([]apitypes.OfficeSender, error) {
+			return []apitypes.OfficeSender{{Office: "plzen", Sender: evil}}, nil
+		}),
 		api.CompanyQuarantine.Handle(f.CompanyQuarantine), api.ReleaseQuarantined.Handle(f.ReleaseQuarantined),
 		api.MailRules.Handle(func(context.Context, string) (apitypes.MailRules, error) {
 			if f.rules == nil {

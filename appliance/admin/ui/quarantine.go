@@ -27,6 +27,7 @@ type quarantineBody struct {
 	Preview   *shown // nil if no message is open
 	Period    period
 	Chart     *chart // nil beside a search or a preview, and if the statistics cannot be read
+	Allowed   []apitypes.OfficeSender
 }
 
 // shown is a text preview of a message. Nothing in it is executed or fetched.
@@ -73,6 +74,9 @@ func (s *Server) quarantinePage(ctx context.Context, x *frame, r *http.Request) 
 		b.Preview.QuarantinedMessage = q
 	}
 	if b.Query == "" && b.Preview == nil {
+		if b.Allowed, err = api.OfficeSenders.Call(ctx, s.node); err != nil {
+			return err
+		}
 		b.Period = s.periodOf(ctx, r)
 		// The quarantine stays usable without the history.
 		if stats, err := api.Statistics.Call(ctx, s.node, apitypes.HistoryRequest{Since: b.Period.Since}); err == nil {
@@ -117,6 +121,11 @@ func (s *Server) actOnQuarantined(ctx context.Context, r *http.Request) (done, e
 		d.Lines = append(d.Lines, f.Office+" "+f.ID+": "+l.Translate(f.Reason))
 	}
 	return d, nil
+}
+
+func (s *Server) changeOfficeSender(ctx context.Context, r *http.Request) (done, error) {
+	change := apitypes.OfficeSender{Office: r.PostFormValue("office"), Sender: s.address(ctx, r, "sender"), Remove: r.PostForm.Has("remove")}
+	return done{Back: "/mail/quarantine"}, api.ChangeOfficeSender.Do(ctx, s.node, change)
 }
 
 // readable extracts a message's first text part and the names of its attachments.

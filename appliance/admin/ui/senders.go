@@ -27,6 +27,7 @@ func (s *Server) routeFiltering(mux router) {
 	mux.HandleFunc("POST /act/senders", s.act(s.changeSenders, mux))
 	mux.HandleFunc("POST /act/mail-sources", s.act(s.changeMailSources, mux))
 	mux.HandleFunc("POST /act/quarantine-selected", s.act(s.actOnQuarantined, mux))
+	mux.HandleFunc("POST /act/office-sender", s.act(s.changeOfficeSender, mux))
 }
 
 type sendersBody struct {

@@ -7,7 +7,7 @@ const OldMailboxSubject = "old "
 // alerts about past events, which no change of state ends.
 func (c Condition) CanAcknowledge() bool {
 	switch c.Name {
-	case OfficeRestored, RolledBack, KeyRestored, MeshDamaged, ArchiveUnreadable, JoinFailed, FailedOver:
+	case OfficeRestored, RolledBack, KeyRestored, MeshDamaged, ArchiveUnreadable, JoinFailed, FailedOver, SenderMarked:
 		return true
 	case StoreDamaged, MailLost, MailRepaired, BackupKeyReplaced, BucketEmptied, DeletedMailGivenUp, BranchSendsMore, PhishingReported:
 		return true

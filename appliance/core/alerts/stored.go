@@ -27,7 +27,7 @@ func isLasting(name string) bool {
 	switch name {
 	case KeyRestored, ArchiveUnreadable, JoinFailed, HeartbeatFailing, BackupKeyReplaced, BucketEmptied:
 		return true
-	case DeletedMailGivenUp, BranchSendsMore, PhishingReported:
+	case DeletedMailGivenUp, BranchSendsMore, PhishingReported, SenderMarked:
 		return true
 	}
 	return false

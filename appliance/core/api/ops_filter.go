@@ -20,6 +20,10 @@ var (
 	MailSources = newRead[apitypes.MailSources]("filter/sources", domainAdmin)
 	// ChangeMailSources decides on sources, or starts or ends the learning period. Only ending it needs confirmation.
 	ChangeMailSources = newOp[apitypes.MailSourceChange, None]("filter/sources", domainAdmin, disruptive)
+	// OfficeSenders lists the additional senders that branch-only offices may use.
+	OfficeSenders = newRead[[]apitypes.OfficeSender]("quarantine/senders", domainAdmin|officeAdmin)
+	// ChangeOfficeSender allows a sender for an office, which releases its held mail within seconds, or removes it.
+	ChangeOfficeSender = newOp[apitypes.OfficeSender, None]("quarantine/senders", companyAdmin, destructive)
 	// Quarantine lists the messages quarantined at this office. Internal: used between offices.
 	Quarantine = newRead[[]apitypes.QuarantinedMessage]("quarantine", companyAdmin)
 	// CompanyQuarantine lists the messages quarantined at all offices.

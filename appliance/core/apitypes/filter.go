@@ -174,6 +174,16 @@ type QuarantinedMessage struct {
 	// MayBeHarmful is true if the message contains a virus or could not be checked completely.
 	// Only an administrator can release such a message; recipients can release other ones themselves.
 	MayBeHarmful bool `json:"may_be_harmful,omitempty"`
+	// UnverifiedSender is set if the message is held because the office SentBy may not use this sender.
+	UnverifiedSender string `json:"unverified_sender,omitempty"`
+	SentBy           string `json:"sent_by,omitempty"` // name of that office
+}
+
+// OfficeSender is an address that a branch-only office may use besides those of its users.
+type OfficeSender struct {
+	Office string `json:"office"`           // name of the office
+	Sender string `json:"sender"`           // email address
+	Remove bool   `json:"remove,omitempty"` // in a request, stops allowing the sender
 }
 
 // SharedQuarantineSeparator joins a quarantine entry's ID and a shared mailbox's ID. A user's own

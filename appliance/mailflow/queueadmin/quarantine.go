@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/textfit"
 	"posthouse/transport"
 	"posthouse/transport/filter"
 	"posthouse/transport/queue"
@@ -133,6 +135,7 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 			out[i].MayBeHarmful = filter.MayBeHarmful(reason)
 			out[i].OriginalID = originalID(l)
 			out[i].Subject, out[i].Author = qs.readHeader(l.Queue)
+			qs.describeSender(&out[i], l.Unverified)
 		}
 		for _, r := range l.Recipients {
 			out[i].Recipients = append(out[i].Recipients, r.Address)
@@ -140,6 +143,16 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 	})
 	slices.SortStableFunc(out, func(a, b apitypes.QuarantinedMessage) int { return a.Accepted.Compare(b.Accepted) })
 	return out, err
+}
+
+// describeSender explains why a message with an unverified sender is held.
+func (m *Manager) describeSender(message *apitypes.QuarantinedMessage, sender transport.UnverifiedSender) {
+	if sender.IsZero() {
+		return
+	}
+	message.UnverifiedSender = textfit.PrintableLine(sender.Address)
+	message.SentBy = m.h.Company.State().NodeName(sender.Office)
+	message.Reason = fmt.Sprintf("%s may not send as %s", message.SentBy, message.UnverifiedSender)
 }
 
 // readHeader returns a message's subject and the first address in From. They are empty if the message cannot be read.
@@ -228,9 +241,9 @@ func (qs quarantine) expire(ctx context.Context) error {
 	return errors.Join(err, deleteErr)
 }
 
-// awaitsDecision reports whether a rule holds mail from one of the company's addresses. Unlike spam, that does not expire.
+// awaitsDecision reports whether a rule or the check of a branch's senders holds the company's mail. Unlike spam, that does not expire.
 func (qs quarantine) awaitsDecision(l queue.LegRow) bool {
 	senderDomain := l.From[strings.LastIndexByte(l.From, '@')+1:]
-	return qs.h.Company.State().IsLocalDomain(senderDomain) &&
-		slices.ContainsFunc(l.Recipients, func(r queue.RcptRow) bool { return filter.IsHeldByRule(r.Error) })
+	isOurs := qs.h.Company.State().IsLocalDomain(senderDomain) || !l.Unverified.IsZero()
+	return isOurs && slices.ContainsFunc(l.Recipients, func(r queue.RcptRow) bool { return filter.IsHeldByRule(r.Error) })
 }

@@ -270,8 +270,8 @@ func waits(f apitypes.RecipientDelivery, to domain.Recipient, v *mesh.View) apit
 	return f
 }
 
-// held reports whether a message is quarantined or on hold here. Such messages are older than the other queued ones, so they
-// are listed first.
+// held reports whether a message is quarantined or on hold, here or at its gateway. Such messages are older than the other
+// queued ones, so they are listed first.
 func (tr tracing) held(ctx context.Context, steps []Step) bool {
 	const most = 1000
 	dests, err := tr.Store.Queue().List()
@@ -281,8 +281,9 @@ func (tr tracing) held(ctx context.Context, steps []Step) bool {
 	for _, d := range dests {
 		legs, err := tr.Store.Queue().Legs(ctx, d.Key, 0, most)
 		if err == nil && slices.ContainsFunc(legs, func(l queue.LegRow) bool {
-			return l.Message.String() == steps[0].MessageID &&
-				slices.ContainsFunc(l.Recipients, func(r queue.RcptRow) bool { return r.State == queue.Quarantined || r.State == queue.Held })
+			return l.Message.String() == steps[0].MessageID && slices.ContainsFunc(l.Recipients, func(r queue.RcptRow) bool {
+				return r.State == queue.Quarantined || r.State == queue.Held || r.Error == queue.TextAwaitsRelease
+			})
 		}) {
 			return true
 		}
