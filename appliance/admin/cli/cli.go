@@ -158,7 +158,7 @@ on one machine, and together the offices serve one mail domain.`,
 	root.AddCommand(a.audit(), a.signIns(), a.domain(), a.merge(), a.certificate(), a.dkim(), a.access(), a.sso(), a.retention())
 	root.AddCommand(a.legalHold())
 	root.AddCommand(a.events(), a.searchLog(), a.connection(), a.disk(), a.logo(), a.readManual(), a.alert(), a.reputation(), a.route())
-	root.AddCommand(a.restart(), reportMachine(), a.mailRule(), a.collect(), a.localDNS())
+	root.AddCommand(a.restart(), reportMachine(), a.mailRule(), a.collect(), a.localDNS(), a.unlock())
 	setHelp(root)
 	walk(root, rejectUnknownCommands)
 	return root

@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance"
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/mailflow/reputation/dnsbl"
@@ -57,6 +58,7 @@ warnings and errors. The file must not exist yet.`,
 			if err != nil {
 				return err
 			}
+			cfg, _ = cryptdir.OnMachine(cfg).Resolve()
 			cfg = appliance.ApplySavedNames(cfg, environment.System(cfg.Resolver, nil))
 			names := resolver.Client{Servers: []string{cfg.Resolver}}
 			if cfg.Resolver == "" {

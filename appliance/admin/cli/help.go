@@ -20,7 +20,7 @@ type commandGroup struct {
 // commandGroups returns the top-level commands in the order of the admin console's sidebar.
 func commandGroups(root *cobra.Command) (groups []commandGroup) {
 	for _, g := range []struct{ title, names string }{
-		{"Overview, offices and history", "status doctor whatif office token mesh merge connection disk recover events log"},
+		{"Overview, offices and history", "status doctor whatif office token mesh merge connection disk unlock recover events log"},
 		{"Directory", "user move directory group alias mailing-list shared folder calendar freebusy room device"},
 		{"Mail", "trace message queue quarantine filter mail-rule collect domain local-dns route dkim reputation logo sendmail"},
 		{"Data", "protect replica backup restore store archive hold retention import export"},

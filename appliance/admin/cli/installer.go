@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/listener"
@@ -98,7 +99,7 @@ func (a *app) checkNew(*cobra.Command, []string) error {
 
 func checkNotSetUp(cfg *config.Config) error {
 	isSetUp, err := appliance.IsSetUp(dataEnvironment(cfg), cfg.DataDir)
-	if isSetUp {
+	if isSetUp || cryptdir.New(dataEnvironment(cfg).WithDefaults(), cfg).IsPermanent() {
 		return &ExitError{exConflict, errors.New("this office already belongs to a company, so the installer's answers no longer apply")}
 	}
 	return err

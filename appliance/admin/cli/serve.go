@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/appliance/core/dataowner"
 	"posthouse/appliance/core/doctext"
 	"posthouse/appliance/core/environment"
@@ -77,9 +78,6 @@ runs as the owner of the data directory.`,
 				return err
 			}
 			defer unlock()
-			if err := logs.CaptureCrashes(cfg.DataDir); err != nil {
-				logger.Warn("a crash would be reported only in the system journal", "err", err)
-			}
 			ctx, cancel := context.WithCancel(c.Context())
 			var wg sync.WaitGroup
 			wg.Go(func() { tidy(ctx) })
@@ -88,10 +86,23 @@ runs as the owner of the data directory.`,
 			defer cancel()
 			var again *appliance.RestartError
 			for {
+				env := machine(cfg.Resolver, logger)
+				cfg, err := appliance.AwaitUnlock(ctx, cfg, env)
+				if errors.Is(err, context.Canceled) {
+					return nil
+				} else if err != nil {
+					return startError(err)
+				}
+				if cfg.IsEncrypted() {
+					os.Setenv("TMPDIR", cfg.DataDir) // it fails only for a path with a null byte
+				}
+				if err := logs.CaptureCrashes(cfg.DataDir); err != nil {
+					logger.Warn("a crash would be reported only in the system journal", "err", err)
+				}
+
 				if err := backup.Install(cfg.DataDir); err != nil {
 					return fmt.Errorf("install restored data: %w", dataowner.AddRemedy(err, cfg.DataDir))
 				}
-				env := machine(cfg.Resolver, logger)
 				n, err := appliance.New(appliance.ApplySavedNames(cfg, env), env, a.version)
 				if err != nil {
 					return err
@@ -168,6 +179,11 @@ Before you use these commands, stop Posthouse with systemctl stop posthouse.`,
 			}
 			dir = cfg.DataDir
 		}
+		resolved, isLocked := cryptdir.OnMachine(&config.Config{DataDir: dir}).Resolve()
+		if isLocked {
+			return "", cryptdir.ErrLocked
+		}
+		dir = resolved.DataDir
 		if _, err := os.Stat(filepath.Join(dir, "log")); errors.Is(err, os.ErrNotExist) {
 			return "", &ExitError{exNoInput, fmt.Errorf("no message store found in %s; specify the data directory with --data", dir)}
 		}

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/cluster/updates/updatefile"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/appliance/core/environment"
 	"posthouse/mesh"
 )
@@ -95,6 +96,7 @@ func (a *app) unpackUpdate(_ *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	cfg, _ = cryptdir.OnMachine(cfg).Resolve() // a locked directory shows no file, so the repository is used
 	err = updatefile.Unpack(cfg.DataDir, updates.TrustedKey(environment.DiskFiles()), args[0], args[1])
 	if refusal, ok := errors.AsType[*apitypes.Error](err); ok {
 		_, err = fmt.Fprintf(a.Out, "%s\n%s\n", refusal.Text, refusal.NextStep)

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/mesh"
 )
 
@@ -27,6 +28,9 @@ type facts struct {
 	zone     *time.Location
 	cards    []system.Card
 	cardsErr error
+
+	// diskLock is the reason why the office is locked, or nil.
+	diskLock error
 
 	isRunning bool
 	status    apitypes.Status
@@ -46,6 +50,7 @@ func readFacts(ctx context.Context, m Machine) facts {
 	node := m.Node()
 	status, err := api.Status.Call(ctx, node)
 	if err != nil {
+		f.diskLock = cryptdir.AsLocked(err)
 		return f
 	}
 	f.isRunning = true

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/appliance/core/i18n"
 )
 
@@ -39,6 +40,7 @@ type fakeMachine struct {
 	isInternetDown             bool
 	blockedName                string
 	actions                    []string
+	recoveryKey                string // set while the office is locked
 }
 
 func (m *fakeMachine) record(action string) error {
@@ -131,7 +133,19 @@ func (m *fakeMachine) join(_ context.Context, r apitypes.JoinRequest) error {
 	return nil
 }
 
+func (m *fakeMachine) UnlockDisk(key string) error {
+	if key != m.recoveryKey {
+		_, err := cryptdir.ParseKey(key)
+		return err
+	}
+	m.recoveryKey = ""
+	return nil
+}
+
 func (m *fakeMachine) Node() *api.Client {
+	if m.recoveryKey != "" {
+		return api.NewInProcessClient(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { api.WriteError(w, cryptdir.ErrLocked) }))
+	}
 	if m.status == nil {
 		return api.NewDialClient("", func(context.Context) (net.Conn, error) { return nil, net.ErrClosed })
 	}

@@ -34,6 +34,7 @@ type Machine interface {
 	IsConfigured() bool
 	SettingsDisk() system.SettingsDisk
 	ResetSetup(context.Context) error
+	UnlockDisk(key string) error
 
 	Cards(context.Context) ([]system.Card, error)
 	TryNetwork(ctx context.Context, card string, n unattended.Network) error
@@ -95,6 +96,8 @@ type screen struct {
 	// step is the number of the setup's step, or 0 outside the setup.
 	step int
 	join joinAnswers
+	// recoveryKey is what has been typed at a locked office.
+	recoveryKey string
 }
 
 // Run shows the screen in the process's terminal until ctx is done.
@@ -147,7 +150,7 @@ func (s *screen) Tick(idle time.Duration) {
 		return
 	}
 	s.poll()
-	if s.facts.isRunning {
+	if s.facts.isRunning || s.facts.diskLock != nil {
 		s.lastResponse = time.Now()
 	}
 	isSetUpElsewhere := s.step > 0 && !s.isUnlocked && !s.facts.isUntouched()

@@ -27,6 +27,7 @@ func (s *screen) showHome() {
 	s.isUnlocked = false
 	s.step = 0
 	s.join.token = ""
+	s.recoveryKey = ""
 	s.useStoredLanguage()
 	if s.facts.isUntouched() {
 		s.setUpLanguage()
@@ -43,6 +44,10 @@ func (s *screen) showHome() {
 }
 
 func (s *screen) describeStatus() form.Page {
+	if s.facts.diskLock != nil {
+		return s.describeDiskLock()
+	}
+
 	title := s.T("Status")
 	if status := s.facts.status; status.Domain != "" {
 		title = s.facts.displayName(status.Node) + ", " + status.Domain

@@ -114,13 +114,21 @@ func New(h part.Host, d Deps) (*Wizard, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := layout.NewTemplates(pages, func(l *i18n.Language) (*template.Template, error) {
-		return template.New("").Funcs(l.WithOfficeNames(h.Company.State().OfficeDisplayName).Funcs()).ParseFS(pages, "pages/*.html")
-	})
+	t, err := parsePages(func(office string) string { return h.Company.State().OfficeDisplayName(office) })
 	if err != nil {
 		return nil, err
 	}
 	return &Wizard{Access: access, h: h, d: d, t: t}, nil
+}
+
+func parsePages(displayName func(office string) string) (layout.Templates, error) {
+	return layout.NewTemplates(pages, func(l *i18n.Language) (*template.Template, error) {
+		return template.New("").Funcs(l.WithOfficeNames(displayName).Funcs()).ParseFS(pages, "pages/*.html")
+	})
+}
+
+func serveStyles(w http.ResponseWriter, r *http.Request) {
+	http.ServeFileFS(w, r, pages, "pages/setup.css")
 }
 
 // RedirectToSetup wraps h so that requests for / and /login are redirected to the wizard while the
@@ -158,7 +166,7 @@ type page struct {
 // Handler returns the handler for Path and the paths below it.
 func (s *Wizard) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+Path+"/setup.css", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, pages, "pages/setup.css") })
+	mux.HandleFunc("GET "+Path+"/setup.css", serveStyles)
 	mux.HandleFunc("POST "+Path+"/code", s.code)
 	mux.HandleFunc("GET "+Path, s.inside(s.start))
 	mux.HandleFunc("POST "+Path+"/host", s.inside(s.host))

@@ -1,6 +1,6 @@
 // Package cryptdir manages an office's encrypted data directory and its key files. The configured data directory stays
 // plain and becomes a container, whose subdirectory "encrypted" holds everything except other offices' backups. The
-// package does not obtain the key: see package admin/unlock.
+// package does not obtain the key: see appliance.AwaitUnlock.
 package cryptdir
 
 import (
@@ -30,13 +30,14 @@ const (
 // blockingRecord is the container's node.json. Its format is unknown to every release, so none starts a new office there.
 const blockingRecord = "{\"version\": 2}\n667bf2cbcfd57752\n"
 
-// ErrWrongKey is returned by Unlock for the key of another directory.
-var ErrWrongKey = fscrypt.ErrWrongKey
+// ErrLocked is returned by Open until Unlock has succeeded. A locked office refuses all operations with its code.
+var ErrLocked = apitypes.Errorf(apitypes.Unavailable, "disk.locked", "This office is locked, so its mail waits.").
+	WithNext("To enter its recovery key, run: posthouse unlock.")
 
 // File is what a locked office knows. A thief can read it.
 type File struct {
 	DiskHalf   Half                   `json:"disk_half"`
-	UnlockSeed [ed25519.SeedSize]byte `json:"unlock_seed"` // see UnlockKey
+	UnlockSeed [ed25519.SeedSize]byte `json:"unlock_seed"` // of the key with which the locked office requests the other half
 	// StoredHalf is the master's half. Only a candidate stores it, so that it starts without another office.
 	StoredHalf *Half       `json:"stored_half,omitempty"`
 	Name       string      `json:"name"` // the office's name
@@ -44,6 +45,8 @@ type File struct {
 	Candidates []Candidate `json:"candidates,omitempty"`
 	// IsPending is set from Create until Commit. The directory then holds nothing of the company, and may be discarded.
 	IsPending bool `json:"pending,omitempty"`
+	// IsAbandoned is set if the join that needed a pending directory has been canceled or changed.
+	IsAbandoned bool `json:"abandoned,omitempty"`
 }
 
 // Candidate is an office that may have the other half of the key.
@@ -53,9 +56,6 @@ type Candidate struct {
 	HTTPSPort uint16   `json:"https_port,omitempty"` // where it accepts tunnels, or 0
 }
 
-// UnlockKey returns the identity of the locked office, which can only request the master's half.
-func (f File) UnlockKey() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(f.UnlockSeed[:]) }
-
 // Dir is the place of an office's encrypted directory, which need not exist.
 type Dir struct {
 	env *environment.Environment
@@ -64,6 +64,11 @@ type Dir struct {
 
 // New returns the Dir of an office. It does not access the disk.
 func New(env *environment.Environment, cfg *config.Config) Dir { return Dir{env, cfg} }
+
+// OnMachine returns the Dir of an office on the real machine, for commands.
+func OnMachine(cfg *config.Config) Dir {
+	return Dir{&environment.Environment{Files: environment.DiskFiles(), Encryption: fscrypt.Kernel{}}, cfg}
+}
 
 func (d Dir) path() string               { return d.cfg.WithEncryption().DataDir }
 func (d Dir) inside(name string) string  { return filepath.Join(d.path(), name) }
@@ -119,6 +124,12 @@ func (d Dir) populate(file File, key Key, record []byte) error {
 		return err
 	}
 	return d.env.Files.Write(d.inside(recordName), record, 0o600)
+}
+
+// IsPermanent reports whether the office is encrypted and has been admitted, even if it is locked.
+func (d Dir) IsPermanent() bool {
+	file, err := d.Read()
+	return err == nil && !file.IsPending || d.isCommitted()
 }
 
 func (d Dir) discard() error {
@@ -204,6 +215,24 @@ func (d Dir) Key() (Key, error) {
 
 // Unlock opens the directory until its file system is unmounted.
 func (d Dir) Unlock(key Key) error { return d.env.Encryption.Unlock(d.path(), key.kernelKey()) }
+
+// UnlockWithText is Unlock for a key that a user has typed, with errors for that user.
+func (d Dir) UnlockWithText(text string) error {
+	key, err := ParseKey(text)
+	if err != nil {
+		return err
+	}
+
+	err = d.Unlock(key)
+	switch {
+	case errors.Is(err, fscrypt.ErrWrongKey):
+		return apitypes.Errorf(apitypes.Denied, "unlock.wrong-key", "This recovery key belongs to another machine.").
+			WithNext("Enter the key from this office's latest key sheet.")
+	case errors.Is(err, fs.ErrNotExist):
+		return apitypes.Errorf(apitypes.Conflict, "unlock.plain", "This office is not encrypted, so it needs no key.")
+	}
+	return err
+}
 
 // Resolve returns the configuration whose DataDir holds the office's data. It reads no file and changes nothing, so root
 // may call it. A directory that the caller cannot open counts as plain; only Open is strict enough to start a node.

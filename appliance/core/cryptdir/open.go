@@ -1,25 +1,22 @@
 package cryptdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
-	"posthouse/appliance/core/fscrypt"
 )
-
-// ErrLocked is returned by Open until Unlock has succeeded.
-var ErrLocked = errors.New("this office's encrypted disk is locked")
 
 // Open returns the configuration with which a node may start. It discards a pending directory that cannot be used, and
 // unlocks one whose whole key is on the disk. It fails if an encrypted office's data is missing. No node may be running.
 func (d Dir) Open() (*config.Config, error) {
 	file, fileErr := d.Read()
 	isLocked, dirErr := d.isLocked()
-	hasNoDirectory := errors.Is(dirErr, fs.ErrNotExist) || errors.Is(dirErr, fscrypt.ErrNotEncrypted)
-	if hasNoDirectory && errors.Is(fileErr, fs.ErrNotExist) && !d.isCommitted() {
+	if dirErr != nil && errors.Is(fileErr, fs.ErrNotExist) && !d.isCommitted() {
 		return d.cfg, nil
 	}
 
@@ -28,17 +25,15 @@ func (d Dir) Open() (*config.Config, error) {
 	}
 
 	_, recordErr := d.env.Files.Read(d.inside(recordName))
-	isEmpty := errors.Is(recordErr, fs.ErrNotExist)
+	isMissing := dirErr != nil || errors.Is(recordErr, fs.ErrNotExist)
 	switch {
-	case dirErr != nil && !hasNoDirectory:
-		return nil, dirErr
-	case file.IsPending && (hasNoDirectory || isLocked || isEmpty):
+	case file.IsPending && (file.IsAbandoned || isLocked || isMissing):
 		return d.cfg, d.discard()
 	case isLocked:
 		return nil, ErrLocked
-	case hasNoDirectory || isEmpty:
-		return nil, fmt.Errorf("this office is encrypted, but %s is missing, empty or a plain copy: "+
-			"mount the original disk, or replace this office's machine", d.path())
+	case isMissing:
+		return nil, fmt.Errorf("this office is encrypted, but its data is missing or is a plain copy (%w); "+
+			"mount the original disk, or replace this office's machine", cmp.Or(dirErr, recordErr))
 	case fileErr != nil:
 		return d.cfg.WithEncryption(), d.replaceFile()
 	}
@@ -59,4 +54,12 @@ func (d Dir) newFile() (File, error) {
 	_, halfErr := io.ReadFull(d.env.Random, file.DiskHalf[:])
 	_, seedErr := io.ReadFull(d.env.Random, file.UnlockSeed[:])
 	return file, errors.Join(halfErr, seedErr)
+}
+
+// AsLocked returns the error of an operation if it is the refusal of a locked office, and otherwise nil.
+func AsLocked(err error) error {
+	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == ErrLocked.Code {
+		return e
+	}
+	return nil
 }

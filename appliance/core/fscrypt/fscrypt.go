@@ -17,19 +17,15 @@ import (
 // Key is a master key of the size that AES-256-XTS needs.
 type Key [unix.FSCRYPT_MAX_KEY_SIZE]byte
 
-var (
-	// ErrWrongKey means that the directory is encrypted with another key.
-	ErrWrongKey = errors.New("the key does not belong to this directory")
-	// ErrNotEncrypted means that the directory has no encryption policy.
-	ErrNotEncrypted = errors.New("the directory is not encrypted")
-)
+// ErrWrongKey means that the directory is encrypted with another key.
+var ErrWrongKey = errors.New("the key does not belong to this directory")
 
 // Kernel is the encryption of the running kernel, which keeps an added key until the file system is unmounted.
 type Kernel struct{}
 
 // CheckSupport returns an error unless a directory can be encrypted below parent. It changes nothing.
 func (Kernel) CheckSupport(parent string) error {
-	_, err := readPolicy(parent)
+	_, err := readPolicy(parent + "/.") // the administrator may have made it a link
 	switch {
 	case errors.Is(err, unix.ENODATA):
 		return nil
@@ -58,7 +54,7 @@ func (Kernel) Create(dir string, key Key) error {
 	return ioctl(dir, "set the encryption policy of", unix.FS_IOC_SET_ENCRYPTION_POLICY, &policy)
 }
 
-// IsLocked reports whether the kernel lacks the key of dir. The error wraps fs.ErrNotExist or ErrNotEncrypted where they apply.
+// IsLocked reports whether the kernel lacks the key of dir. It fails for a plain directory, and with fs.ErrNotExist for a missing one.
 func (Kernel) IsLocked(dir string) (bool, error) {
 	policy, err := readPolicy(dir)
 	if err != nil {
@@ -112,14 +108,11 @@ func readPolicy(dir string) (unix.FscryptPolicyV2, error) {
 	arg.sizeBytes = uint64(unsafe.Sizeof(arg.policy))
 
 	err := ioctl(dir, "read the encryption policy of", unix.FS_IOC_GET_ENCRYPTION_POLICY_EX, &arg)
-	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOTTY) {
-		err = fmt.Errorf("%w: %w", ErrNotEncrypted, err)
-	}
 	return arg.policy, err
 }
 
 func ioctl[T any](dir, action string, request uintptr, arg *T) error {
-	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0) // root must not follow a link that the node has made
 	if err != nil {
 		return err
 	}

@@ -132,6 +132,10 @@ func CheckInternet(ctx context.Context, deps Deps) (out apitypes.InternetCheck) 
 }
 
 func (d *doctor) checkAll(ctx context.Context) []Finding {
+	if d.diskLock != nil { // the other checks need the node, or would report it as stopped
+		return append([]Finding{failedError("encryption", d.diskLock), d.clock(), d.disk()}, d.offices(ctx)...)
+	}
+
 	d.resolveHost(ctx)
 	out := []Finding{d.ports(ctx), d.name()}
 	out = append(out, d.reverseNames(ctx)...)

@@ -8,10 +8,20 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"posthouse/appliance/core/cryptdir"
 )
 
-// encryption reports whether the data directory is on dm-crypt. It reports nothing if it cannot tell, as on Btrfs, ZFS or NFS.
+// encryption reports whether the data directory is encrypted by Posthouse or with dm-crypt. It reports nothing if it cannot
+// tell, as on Btrfs, ZFS or NFS.
 func (d *doctor) encryption() []Finding {
+	if d.Config.IsEncrypted() {
+		file, _ := cryptdir.New(&d.Env, d.Config).Read()
+		if file.StoredHalf == nil { // with the whole key on the disk, only dm-crypt protects the mail
+			return []Finding{passed("encryption").WithText("%s is encrypted, and this disk alone cannot open it.", d.Config.DataDir)}
+		}
+	}
+
 	var s unix.Stat_t
 	if unix.Stat(d.Config.DataDir, &s) != nil {
 		return nil

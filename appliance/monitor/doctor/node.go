@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/cryptdir"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -24,6 +25,7 @@ type nodeState struct {
 	isRunning bool
 	isMember  bool
 	self      string // the name of this office
+	diskLock  error  // why the office is locked, or nil
 	// isBranch reports whether this office is branch-only.
 	isBranch bool
 	// internet is empty unless the node belongs to a company.
@@ -61,6 +63,7 @@ func readNode(ctx context.Context, node *api.Client, cfg *config.Config) nodeSta
 	s := nodeState{isGateway: true}
 	status, err := api.Status.Call(ctx, node)
 	if err != nil {
+		s.diskLock = cryptdir.AsLocked(err)
 		return s
 	}
 	s.isRunning = true

@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/cryptdir"
 )
 
 const configFile = "/etc/posthouse/posthouse.toml"
@@ -41,12 +42,19 @@ func (s *System) SettingsDisk() SettingsDisk {
 func (s *System) IsConfigured() bool { return s.exists(configFile) }
 
 // Node returns a client for this machine's node.
-func (s *System) Node() *api.Client {
+func (s *System) Node() *api.Client { return api.NewSocketClient(s.config().ControlSocket) }
+
+// UnlockDisk unlocks the node's encrypted directory with a typed recovery key.
+func (s *System) UnlockDisk(key string) error {
+	return cryptdir.OnMachine(s.config()).UnlockWithText(key)
+}
+
+func (s *System) config() *config.Config {
 	cfg, _ := config.Parse(s.read(configFile))
 	if cfg == nil { // the node may have started before the file was damaged
 		cfg, _ = config.Parse("")
 	}
-	return api.NewSocketClient(cfg.ControlSocket)
+	return cfg
 }
 
 // ResetSetup discards an unfinished join, as dpkg-reconfigure does, and starts the node. If the node belongs to a company,

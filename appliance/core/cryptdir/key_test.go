@@ -1,0 +1,64 @@
+package cryptdir
+
+import (
+	"encoding/hex"
+	"strings"
+	"testing"
+)
+
+// The expected values were computed independently, with Python's hashlib and hmac.
+const (
+	exampleText      = "000G-40R4-0M30-E209-185G-R38E-1YZ4-BJS6"
+	exampleKernelKey = "4399afd718b5aeee66f404110cac16dcd4cf19bae0c597dd72277c5db37e513b" +
+		"5d0f2ac04fc7e96239241dee86785a19642c0b60d3f44075d7ec291e7ea3834d"
+)
+
+var exampleKey = Key{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
+
+func TestPrintedKeysKeepTheirMeaning(t *testing.T) {
+	kernelKey := exampleKey.kernelKey()
+	if got := hex.EncodeToString(kernelKey[:]); got != exampleKernelKey {
+		t.Errorf("the kernel's key is %s", got)
+	}
+	if got := exampleKey.Format(); got != exampleText {
+		t.Errorf("the key is printed as %s", got)
+	}
+}
+
+func TestParseKeyAcceptsWhatUsersType(t *testing.T) {
+	for _, text := range []string{
+		exampleText,
+		strings.ToLower(exampleText),
+		"\ufeff" + exampleText + "\r\n",
+		strings.ReplaceAll(exampleText, "-", ""),
+		strings.ReplaceAll(exampleText, "-", "\u00a0\u2013 "),
+		strings.NewReplacer("0", "o", "1", "l").Replace(exampleText),
+	} {
+		if key, err := ParseKey(text); err != nil || key != exampleKey {
+			t.Errorf("ParseKey(%q) = %v, %v", text, key, err)
+		}
+	}
+}
+
+func TestParseKeyRejectsEveryWrongCharacter(t *testing.T) {
+	for i := range exampleText {
+		for _, c := range alphabet + "U=" {
+			text := exampleText[:i] + string(c) + exampleText[i+1:]
+			if _, err := ParseKey(text); err == nil && text != exampleText {
+				t.Errorf("ParseKey accepts %s", text)
+			}
+		}
+	}
+}
+
+func FuzzParseKey(f *testing.F) {
+	for _, seed := range []string{"", exampleText, exampleText[:20], exampleText + "====", "\xff"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		key, err := ParseKey(text)
+		if err == nil && strings.Map(normalize, key.Format()) != strings.Map(normalize, text) {
+			t.Errorf("%q is read as %s", text, key.Format())
+		}
+	})
+}
