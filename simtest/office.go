@@ -22,6 +22,8 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/cryptdir"
+	"posthouse/appliance/core/cryptdir/cryptdirtest"
 	"posthouse/appliance/core/environment"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log/simfs"
@@ -95,6 +97,9 @@ type Office struct {
 	again   *appliance.RestartError // passed to the next process, or nil
 	run     *process                // nil if the node is down
 	exiting []*process              // killed but possibly still running
+
+	// kernel lets the office encrypt its data directory. A locked office is not simulated.
+	kernel *cryptdirtest.Kernel
 }
 
 // process is one run of a node.
@@ -222,7 +227,17 @@ func (o *Office) start() {
 		},
 		Logger: slog.New(panics.Watch(&recorder{to: o.logs}, o.reportPanic)),
 	}
-	node, err := appliance.New(appliance.ApplySavedNames(o.cfg, env), env, "sim")
+	cfg := o.cfg
+	if o.kernel != nil {
+		env.Encryption = o.kernel
+		opened, err := cryptdir.New(&env, cfg).Open()
+		if err != nil {
+			o.mu.Unlock()
+			o.w.tb.Fatal(err)
+		}
+		cfg = opened
+	}
+	node, err := appliance.New(appliance.ApplySavedNames(cfg, env), env, "sim")
 	p.node = node
 	if err == nil {
 		p.api = node.API()

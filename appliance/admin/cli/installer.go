@@ -124,7 +124,12 @@ func (a *app) forgetSetup(c *cobra.Command, _ []string) error {
 	if err := checkNotSetUp(cfg); err != nil {
 		return err
 	}
-	return appliance.ForgetSetup(dataEnvironment(cfg), cfg.DataDir)
+	if dir := cryptdir.New(dataEnvironment(cfg).WithDefaults(), cfg); dir.IsPending() { // it has the former intent
+		if err := dir.Update(func(f *cryptdir.File) { f.IsAbandoned = true }); err != nil {
+			return err
+		}
+	}
+	return appliance.ForgetSetup(dataEnvironment(cfg), cfg.ContainerDir())
 }
 
 // loadForInstaller tolerates a missing configuration file and a wrong host name, which the installer is about to correct.

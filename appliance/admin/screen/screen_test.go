@@ -332,3 +332,12 @@ func TestJoinCommandIsAcceptedInEitherField(t *testing.T) {
 		}
 	}
 }
+
+func TestEncryptionIsChosenByTheButtonOrThePastedCommand(t *testing.T) {
+	command := "posthouse join PH1-" + strings.Repeat("A", 80) + " --at hq.company.test --encrypt"
+	for _, answers := range []joinAnswers{{master: command}, {token: command}, {master: "hq.company.test", encrypts: true}} {
+		if got := answers.request(); got.Encrypt == nil || !*got.Encrypt {
+			t.Errorf("%+v: got %+v", answers, got)
+		}
+	}
+}

@@ -327,7 +327,7 @@ func (s *Wizard) checkSharedName(r *http.Request, name, domain string) error {
 }
 
 func (s *Wizard) joinForm(w http.ResponseWriter, r *http.Request, err error) {
-	f := form(r, "at", "shown")
+	f := form(r, "at", "shown", "encrypt")
 	var suggestion apitypes.JoinSuggestion
 	if r.Method == http.MethodGet {
 		suggestion, err = s.d.Node.SuggestJoin(r.Context())
@@ -340,7 +340,7 @@ func (s *Wizard) joinForm(w http.ResponseWriter, r *http.Request, err error) {
 // look probes the node at an address and offers the ways to join it. A pasted join command has both the address and the token,
 // so it skips that step.
 func (s *Wizard) look(w http.ResponseWriter, r *http.Request) {
-	f := form(r, "at", "shown")
+	f := form(r, "at", "shown", "encrypt")
 	if token, at := join.ParseCommand(f["at"]); join.IsToken(token) {
 		s.enter(w, r, apitypes.JoinRequest{Target: token, At: at, DisplayName: f["shown"]}, s.joinForm)
 		return
@@ -349,7 +349,7 @@ func (s *Wizard) look(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Wizard) doors(w http.ResponseWriter, r *http.Request, wrong error) {
-	f := form(r, "at", "admin", "code", "shown")
+	f := form(r, "at", "admin", "code", "shown", "encrypt")
 	if f["at"] == "" {
 		s.joinForm(w, r, said(i18n.Text("Enter the host name of an existing office.")))
 		return
@@ -384,6 +384,9 @@ func (s *Wizard) join(w http.ResponseWriter, r *http.Request) {
 
 func (s *Wizard) enter(w http.ResponseWriter, r *http.Request, q apitypes.JoinRequest,
 	back func(http.ResponseWriter, *http.Request, error)) {
+	if r.PostFormValue("encrypt") != "" || join.HasEncryptFlag(r.PostFormValue("at")+" "+r.PostFormValue("token")) {
+		q.Encrypt = new(true)
+	}
 	if err := s.d.Node.Join(r.Context(), q); err != nil {
 		back(w, r, err)
 		return

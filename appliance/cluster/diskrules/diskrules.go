@@ -35,7 +35,12 @@ func hasReplicaOffice(state *domain.Machine, except mesh.NodeID) bool {
 
 // CheckWithoutReplicas returns an error if an office needs replicas because it is encrypted.
 func CheckWithoutReplicas(state *domain.Machine) error {
-	names := diskstate.Lockable(state)
+	var names []string
+	for _, x := range state.Members() {
+		if diskstate.CanLock(state, x.ID) {
+			names = append(names, x.Name)
+		}
+	}
 	if len(names) == 0 {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/diskstate"
 	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -46,6 +47,10 @@ func (s *Service) accept(ctx context.Context, r apitypes.AnswerAcceptance) error
 	x, err := s.h.Company.NodeByName(r.Office)
 	if err != nil {
 		return err
+	}
+	if r.Topic == apitypes.TopicStored && !r.Undo && diskstate.CanLock(s.h.Company.State(), x.ID) {
+		return apitypes.Errorf(apitypes.Conflict, "encryption.replicas", "%s is encrypted, so its mail must have a copy.", x.Name).
+			WithNext("See what its replicas need: posthouse replica status.")
 	}
 	facts, err := s.gather(ctx, false)
 	if err != nil {
