@@ -26,11 +26,11 @@ func seenBy(office *server) map[mesh.NodeID]netip.Prefix {
 }
 
 func TestServerThatWouldStayLockedIsNotRestarted(t *testing.T) {
-	withServers(t, func(t *testing.T, ctx context.Context, hq, praha, zlin *server, wantRequests func(...string)) {
+	withServers(t, func(t *testing.T, ctx context.Context, hq, _, zlin *server, wantRequests func(...string)) {
 		zlin.encrypt(diskstate.Record{Seen: seenBy(hq)}, "via praha")
 		wantRefusal(t, hq.restart(ctx, "zlin"), "could not unlock it")
 
-		zlin.encrypt(diskstate.Record{Seen: seenBy(praha)}, "direct")
+		zlin.encrypt(diskstate.Record{}, "direct") // as behind a router that hides its address
 		wantRefusal(t, hq.restart(ctx, "zlin"), "could not unlock it")
 
 		must(t, hq.restartAll(ctx, api.None{}))

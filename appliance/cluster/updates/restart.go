@@ -75,8 +75,7 @@ func (u *Manager) wouldStayLocked(ctx context.Context) bool {
 
 	status, err := u.d.Status(ctx)
 	isDirect := slices.ContainsFunc(status.Members, func(m apitypes.Member) bool { return m.Name == status.Master && m.Path == "direct" })
-	isAddressKnown := diskstate.Of(state, self).Seen[u.h.Offices.Master()].IsValid()
-	return err != nil || !isDirect || !isAddressKnown
+	return err != nil || !isDirect || !diskstate.HasAddress(state, self)
 }
 
 // isRestartRequested reports whether the restart service may still act on a request of this process. The caller holds u.mu.
