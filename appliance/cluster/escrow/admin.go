@@ -25,7 +25,7 @@ func (s *Service) officeKeys(name string) (*domain.Node, enrollment, error) {
 
 	stored, ok := s.openKeys(office.ID)
 	if !ok {
-		return nil, enrollment{}, apitypes.Errorf(apitypes.NotFound, "disk.no-key", "The master candidates have no disk key for %s.", office.Name).
+		return nil, enrollment{}, apitypes.Errorf(apitypes.NotFound, "disk.no-key", "The candidates have no disk key for %s.", office.Name).
 			WithNext("If the office is encrypted and locked, enter the recovery key from its key sheet there.")
 	}
 	return office, stored, nil

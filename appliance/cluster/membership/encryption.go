@@ -117,7 +117,11 @@ func (ms *Members) commitEncryption(a *join.Admission) error {
 			candidates = append(candidates, cryptdir.Candidate{Name: p.Name, Addresses: p.Addresses})
 		}
 	}
-	if err := dir.Update(func(f *cryptdir.File) { f.Candidates = candidates }); err != nil {
+	err := dir.Update(func(f *cryptdir.File) {
+		f.Node = a.Node
+		f.Candidates = candidates
+	})
+	if err != nil {
 		return err
 	}
 	return dir.Commit()
