@@ -35,4 +35,6 @@ func (q *Request) IsEncrypted() bool { return len(q.Enrollment) > 0 }
 func (q *Request) WantsEncryption() bool { return q.IsEncrypted() || q.Encryption == EncryptionOn }
 
 // HasEncryptFlag reports whether a pasted join command has the flag --encrypt.
-func HasEncryptFlag(command string) bool { return slices.Contains(strings.Fields(command), "--encrypt") }
+func HasEncryptFlag(command string) bool {
+	return slices.Contains(strings.Fields(command), "--encrypt")
+}
