@@ -2,8 +2,12 @@ package cryptdir
 
 import (
 	"encoding/hex"
+	"os"
+	"reflect"
 	"strings"
 	"testing"
+
+	"posthouse/appliance/core/config"
 )
 
 // The expected values were computed independently, with Python's hashlib and hmac.
@@ -61,4 +65,27 @@ func FuzzParseKey(f *testing.F) {
 			t.Errorf("%q is read as %s", text, key.Format())
 		}
 	})
+}
+
+// The format is frozen; see docs/stored.md.
+func TestOriginalFileIsRead(t *testing.T) {
+	const original = `{"disk_half":[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],` +
+		`"unlock_seed":[2,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],` +
+		`"stored_half":[3,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"name":"plzen",` +
+		`"candidates":[{"name":"hq","addresses":["hq.company.test:44337"],"https_port":443}]}`
+	want := File{
+		DiskHalf:   Half{1},
+		UnlockSeed: [32]byte{2},
+		StoredHalf: &Half{3},
+		Name:       "plzen",
+		Candidates: []Candidate{{Name: "hq", Addresses: []string{"hq.company.test:44337"}, HTTPSPort: 443}},
+	}
+
+	dir := OnMachine(&config.Config{DataDir: t.TempDir()})
+	if err := os.WriteFile(dir.outside(fileName), []byte(original), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := dir.Read(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("Read = %+v, %v", got, err)
+	}
 }
