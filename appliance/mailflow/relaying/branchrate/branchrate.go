@@ -1,5 +1,5 @@
-// Package branchrate counts, at a gateway, the external recipients that each branch-only office offers. A gateway signs whatever a
-// stolen branch forges, and the limit per user is enforced by that branch. The package raises an alert for an unusual day, and defers
+// Package branchrate counts, at a gateway, the external recipients that each branch-only office offers. A stolen branch can send as its
+// own users, and the limit per user is enforced by that branch. The package raises an alert for an unusual day, and defers
 // mail above the company's limit.
 package branchrate
 
