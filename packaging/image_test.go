@@ -39,6 +39,7 @@ func TestImageFormsAMesh(t *testing.T) {
 		t.Run("keyboard", n.testKeyboard)
 		t.Run("disk", n.testSettingsDisk)
 		t.Run("credentials", n.testCredentials)
+		t.Run("encryption", n.testEncryption)
 		return
 	}
 	if dist == "" {

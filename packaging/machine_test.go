@@ -25,6 +25,7 @@ type machine struct {
 	init string // the PID of its init process in the host's namespace
 
 	shared string // the directory at /srv/dist
+	disk   string // an image that each boot mounts at /var/lib/posthouse, or ""
 	boots  int
 	ended  chan struct{} // closed when the current boot has ended
 
@@ -83,9 +84,10 @@ func (m *machine) start() {
 		for top in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
 			[ ! -e $top/cgroup.procs ] || { mkdir -p $top/$2; echo $$ >$top/$2/cgroup.procs; }
 		done
+		[ -z "$5" ] || mount --mkdir -o loop "$5" "$1/var/lib/posthouse"
 		exec systemd-nspawn --quiet --register=no --keep-unit --private-network --directory="$1" --bind-ro="$3:/srv/dist" --setenv="$4" \
 			--boot SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1`, // Debian 13 needs this on a host with cgroup v1
-		"sh", m.root, group, shared, mark)
+		"sh", m.root, group, shared, mark, m.disk)
 	var console bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &console, &console
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -140,13 +141,22 @@ func (c *plainCompany) setUp() {
 	c.office("hq")
 	c.branch("plzen", "masquerade")
 	c.branch("brno", "masquerade random")
-	offices := []string{"hq", "plzen", "brno"}
-	for i, office := range offices {
-		c.network.Connect(office, fmt.Sprintf("203.0.113.%d", 1+i))
+	c.formCompany()
+
+	for _, office := range []string{"hq", "plzen", "brno"} {
+		c.staff[office] = &officeStaff{clerk: c.addUser("clerk-"+office, office), traveler: c.addUser("traveler-"+office, office)}
+	}
+	c.collector = c.addUser("collector", "hq")
+}
+
+// formCompany starts all offices, creates the company at the first, hq, and announces the others with the given flags.
+func (c *plainCompany) formCompany(flags ...string) {
+	for i, n := range c.state.Nodes {
+		c.network.Connect(n.Name, fmt.Sprintf("203.0.113.%d", 1+i))
 	}
 	c.publish("hq")
-	for _, office := range offices {
-		c.start(office)
+	for _, n := range c.state.Nodes {
+		c.start(n.Name)
 	}
 
 	sheet := c.enter("hq", "posthouse init %s --admin anna", c.state.Domain)
@@ -156,17 +166,13 @@ func (c *plainCompany) setUp() {
 		c.t.Fatal(err)
 	}
 
-	for i, branch := range offices[1:] {
-		c.enter("hq", "posthouse office expect %s --from %s", branch, c.network.PublicAddress(branch))
+	for i, n := range c.state.Nodes[1:] {
+		branch := n.Name
+		c.enter("hq", "posthouse office expect %s --from %s %s", branch, c.network.PublicAddress(branch), strings.Join(flags, " "))
 		code := c.enter(branch, "posthouse join hq.%s", c.state.Domain).await(`\b([0-9A-Z]{4}-[0-9A-Z]{4}-[0-9A-Z]{4})\b`)
 		c.enter("hq", "posthouse office verify %s %s --branch-only", branch, code)
 		c.serves(branch, i+2, 30*time.Second)
 	}
-
-	for _, office := range offices {
-		c.staff[office] = &officeStaff{clerk: c.addUser("clerk-"+office, office), traveler: c.addUser("traveler-"+office, office)}
-	}
-	c.collector = c.addUser("collector", "hq")
 }
 
 func (c *plainCompany) addUser(name, office string) *demo.User {
@@ -220,7 +226,7 @@ func (c *plainCompany) awaitCopies() (keeper string) {
 	c.t.Helper()
 	c.until("hq reports current copies", 2*time.Minute, func() error {
 		backups := JSON[apitypes.Backup](c.t, c.typed("hq", "", "backup", "status", "--json"))
-		if !backups.On || len(backups.Offices) != len(c.staff) {
+		if !backups.On || len(backups.Offices) != len(c.state.Nodes) {
 			return fmt.Errorf("the backups are %+v", backups)
 		}
 		for _, b := range backups.Offices {
@@ -319,12 +325,12 @@ func (c *plainCompany) awaitAbsence(at, lost string) {
 	})
 }
 
-// recoverBranch follows "Recover an office".
-func (c *plainCompany) recoverBranch(office string) {
+// recoverBranch follows "Recover an office", and adds the flags to the join command.
+func (c *plainCompany) recoverBranch(office string, flags ...string) {
 	c.t.Helper()
 	c.awaitAbsence("hq", office)
 	recovery := c.begin("hq", "posthouse recover %s", office)
-	c.enter(office, "%s", recovery.await(`(?m)^ +(posthouse join .+)\n`))
+	c.enter(office, "%s %s", recovery.await(`(?m)^ +(posthouse join .+)\n`), strings.Join(flags, " "))
 	recovery.succeed()
 }
 

@@ -34,8 +34,12 @@ func compareDeliveryRates(b *testing.B, before, now *Mesh, rounds int, measure f
 
 // measureDeliveryRate returns the messages per second that eight sessions at hq deliver to plzen, if each sends that many.
 func (m *Mesh) measureDeliveryRate(each int) float64 {
+	return m.measureDeliveryRateTo(m.User("plzen", 0).Address, each)
+}
+
+// measureDeliveryRateTo is measureDeliveryRate for any recipient at another office than hq.
+func (m *Mesh) measureDeliveryRateTo(to string, each int) float64 {
 	const sessions = 8
-	to := m.User("plzen", 0).Address
 	began := time.Now()
 	var wg sync.WaitGroup
 	for range sessions {
