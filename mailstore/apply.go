@@ -178,6 +178,9 @@ func (mb *Mailbox) applyFlags(r *flagsRecord, res *result, b *batch) error {
 }
 
 func (mb *Mailbox) applyExpunge(r *expungeRecord, res *result, b *batch) error {
+	if len(r.Keep) > 0 {
+		return mb.applyKeep(r, b)
+	}
 	for _, key := range r.Forget {
 		b.Delete(append(deletedPrefix(mb.id), key...))
 	}

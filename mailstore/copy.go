@@ -162,7 +162,7 @@ func (st *State) check() error {
 		rowBytes += len(name) + 3
 	}
 	if !ids[inboxID] || len(st.Folders) > MaxFolders || len(st.Delivered)%deliveredSize != 0 || rowBytes > kv.MaxValue ||
-		len(st.Subscribed) > maxRecordElements {
+		len(st.Subscribed) > maxRecordElements || st.Counter>>24 >= safeguardMark {
 		return errState
 	}
 	return nil
@@ -191,18 +191,20 @@ type Incoming struct {
 	st  *State
 	all map[uint32][]msg // the source's messages, by folder
 	// last is the highest local UID in each folder for which Missing was called.
-	last map[uint32]UID
+	last      map[uint32]UID
+	untrusted mesh.NodeID // see Receive
 }
 
 // ErrOtherCopy means that the local mailbox is not a copy of the source.
 var ErrOtherCopy = errors.New("a different mailbox already exists at the destination")
 
-// Receive creates the local mailbox if necessary, and gives it the folders of st.
-func (s *Store) Receive(ctx context.Context, id mesh.MailboxID, st *State) (*Incoming, error) {
+// Receive creates the local mailbox if necessary, and gives it the folders of st. What the copy removes is safeguarded for the
+// office untrusted, unless that is 0.
+func (s *Store) Receive(ctx context.Context, id mesh.MailboxID, st *State, untrusted mesh.NodeID) (*Incoming, error) {
 	if err := st.check(); err != nil {
 		return nil, err
 	}
-	in := &Incoming{st: st, all: map[uint32][]msg{}, last: map[uint32]UID{}}
+	in := &Incoming{st: st, all: map[uint32][]msg{}, last: map[uint32]UID{}, untrusted: untrusted}
 	for _, f := range st.Folders {
 		ms, err := unpackMessages(f.Messages, f.Excess, f.UIDNext)
 		if err != nil {
@@ -246,8 +248,9 @@ func (s *Store) Receive(ctx context.Context, id mesh.MailboxID, st *State) (*Inc
 		var entries []log.Entry
 		var acts []*recordEffect
 		for _, f := range gone { // in records of bounded size
+			kept := s.keepRows(id, safeguardMark, untrusted, mb.messageKeys(f.id, f.uids())...)
 			es, as := f.expunge(f.uids(), true, 0, nil)
-			entries, acts = append(entries, es...), append(acts, as...)
+			entries, acts = slices.Concat(entries, kept, es), slices.Concat(acts, noEffects(len(kept)), as)
 		}
 		r := folderRecord{Op: opShape, Counter: st.Counter, Subscribed: st.Subscribed}
 		for _, f := range st.Folders {
@@ -430,7 +433,7 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 			gone = append(gone, f.msgs[i].uid)
 		}
 	}
-	var entries []log.Entry
+	entries := in.mb.s.keepRows(in.mb.id, safeguardMark, in.untrusted, in.mb.messageKeys(x.ID, gone)...)
 	for part := range slices.Chunk(gone, perRecord) {
 		entries = append(entries, log.Entry{Kind: log.KindExpunge, Meta: encode(&expungeRecord{
 			Version: recordVersion, Mailbox: in.mb.id, Folder: x.ID, ModSeq: x.ModSeq, UIDs: packUIDs(part), Force: true})})

@@ -22,7 +22,7 @@ func (w *world) copyTo(to *world, n byte, whole bool) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	in, err := to.s.Receive(ctx, boxID(n), st)
+	in, err := to.s.Receive(ctx, boxID(n), st, 0)
 	if err != nil {
 		w.t.Fatal(err)
 	}

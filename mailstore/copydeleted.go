@@ -33,12 +33,12 @@ func (in *Incoming) SyncDeleted(ctx context.Context, keys [][]byte) (missing []i
 		if len(prefix)+len(key) != deletedKeySize {
 			return nil, errState
 		}
-		wanted[string(key)] = true
+		wanted[string(key)] = markOf(key) != safeguardMark
 	}
 	var stale [][]byte
 	err = mb.s.j.View().Scan(prefix, nil, func(k, _ []byte) bool {
 		key := k[len(prefix):]
-		if !wanted[string(key)] {
+		if !wanted[string(key)] && markOf(key) != safeguardMark {
 			stale = append(stale, slices.Clone(key))
 		}
 		delete(wanted, string(key))
@@ -84,6 +84,7 @@ func (in *Incoming) AddDeleted(ctx context.Context, messages []CopiedDeleted) er
 			Version: recordVersion, Mailbox: mb.id, Deleted: m.Key, System: system, Size: m.Draft.Size(), Time: m.Received.Unix(),
 			Structure: structure,
 		})})
+		entries = append(entries, mb.s.keepRows(mb.id, safeguardMark, in.untrusted, append(deletedPrefix(mb.id), m.Key...))...)
 	}
 	if err := mb.s.j.Admit(ctx, size); err != nil {
 		return err
@@ -94,7 +95,7 @@ func (in *Incoming) AddDeleted(ctx context.Context, messages []CopiedDeleted) er
 // applyDeletedCopy applies a record that AddDeleted wrote.
 func (mb *Mailbox) applyDeletedCopy(ref log.Ref, r *appendRecord, b *batch) {
 	key := append(deletedPrefix(mb.id), r.Deleted...)
-	if !mb.exists || len(key) != deletedKeySize {
+	if !mb.exists || len(key) != deletedKeySize || markOf(key) == safeguardMark {
 		return
 	}
 	m := msg{flags: r.System & systemMask, size: r.Size, received: r.Time}

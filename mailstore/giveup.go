@@ -77,7 +77,7 @@ func (s *Store) Recoverable() (all Recoverable, err error) {
 }
 
 // GiveUpOldest ends the recovery of the messages that were deleted first, until compaction can free wantedBytes. It gives up
-// nothing if that would free less than leastBytes. announce is called before, and stops it by an error.
+// no safeguarded message, and nothing if that would free less than leastBytes. announce is called before, and stops it by an error.
 func (s *Store) GiveUpOldest(ctx context.Context, leastBytes, wantedBytes int64, announce func(Recoverable) error) error {
 	bodies, err := s.deletedBodies()
 	if err != nil {
@@ -86,9 +86,10 @@ func (s *Store) GiveUpOldest(ctx context.Context, leastBytes, wantedBytes int64,
 
 	var chosen Recoverable
 	var keys [][]byte
+	isSafeguarded := func(key []byte) bool { return markOf(key) == safeguardMark || markOf(key) == offeredMark }
 	compactable := s.j.Disk().Compactable
 	for _, b := range bodies {
-		if chosen.Bytes < wantedBytes && b.seq <= compactable {
+		if chosen.Bytes < wantedBytes && b.seq <= compactable && !slices.ContainsFunc(b.keys, isSafeguarded) {
 			chosen.add(b)
 			keys = append(keys, b.keys...)
 		}

@@ -55,19 +55,11 @@ func (mb *Mailbox) Retained() ([]DeletedMessage, error) {
 
 	first := mb.s.oldestDeleted()
 	err = mb.s.scanHeld(mb.id, since, func(key []byte, m *msg) {
-		if deletedDay(key) >= first {
-			return
+		if deletedDay(key) < first && markOf(key) != safeguardMark {
+			d := mb.deletedMessage(key, m)
+			d.Folder = names[binary.BigEndian.Uint32(key[22:])]
+			all = append(all, d)
 		}
-		suffix := key[len(key)-deletedSuffixSize:]
-		all = append(all, DeletedMessage{
-			Key:    string(suffix),
-			Day:    time.Unix(int64(deletedDay(key))*secondsPerDay, 0).UTC(),
-			Folder: names[binary.BigEndian.Uint32(suffix[4:])],
-			Info:   Info{UID: UID(binary.BigEndian.Uint32(suffix[8:])), Size: m.size, Received: time.Unix(m.received, 0).UTC()},
-			flags:  m.flags,
-			ref:    m.ref(),
-			mb:     mb,
-		})
 	})
 	return all, err
 }

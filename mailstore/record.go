@@ -109,6 +109,9 @@ type expungeRecord struct {
 	Forget [][]byte `cbor:"8,keyasint,omitempty"`
 	// IsHeld keeps the rows of expired messages. It is recorded because a replay cannot ask Options.Held.
 	IsHeld bool `cbor:"9,keyasint,omitempty"`
+	// Keep holds the keys of rows that are copied to deleted messages whose DeletedMessage.Key starts with KeepAs. Folder is 0.
+	Keep   [][]byte `cbor:"10,keyasint,omitempty"`
+	KeepAs []byte   `cbor:"11,keyasint,omitempty"`
 }
 
 // copyRecord is KindCopy. The nth of UIDs gets the UID First + n in To, even if earlier ones no longer exist.

@@ -151,7 +151,8 @@ func (mb *Mailbox) receivedSince(since int64) (recent []foundCopy, err error) {
 	var invalid error
 	err = mb.s.j.View().Scan(prefix, deletedKey(mb.id, firstDay, 0, 0), func(k, v []byte) bool {
 		var m msg
-		if invalid = m.parse(UID(binary.BigEndian.Uint32(k[deletedKeySize-4:])), v); invalid == nil && m.received >= since {
+		invalid = m.parse(UID(binary.BigEndian.Uint32(k[deletedKeySize-4:])), v)
+		if invalid == nil && m.received >= since && markOf(k) != safeguardMark {
 			recent = append(recent, foundCopy{msg: m, isInTrash: true, deletedKey: slices.Clone(k[len(prefix):])})
 		}
 		return invalid == nil

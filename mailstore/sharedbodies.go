@@ -244,6 +244,7 @@ func (u *Update) addShared(ctx context.Context, m *DeltaMessage, body *sharedBod
 		u.setFlags(m.Folder, []UID{m.UID}, mod, bits(m.System), m.allKeywords())
 	}
 	if m.DeletedOn != 0 {
+		u.entries = append(u.entries, u.mb.s.keepRows(u.mb.id, safeguardMark, u.Untrusted, messageKey(u.mb.id, m.Folder, m.UID))...)
 		u.expunge(m.Folder, []UID{m.UID}, mod, m.DeletedOn)
 	}
 	return nil

@@ -126,21 +126,39 @@ func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 		mb.mu.Unlock()
 	}
 	var bad error
+	var offered []DeletedMessage
 	first := mb.s.oldestDeleted()
 	err = mb.s.j.View().Scan(deletedPrefix(mb.id), deletedKey(mb.id, first, 0, 0), func(k, v []byte) bool {
 		var m msg
-		bad = m.parse(UID(binary.BigEndian.Uint32(k[26:])), v)
-		out = append(out, DeletedMessage{Key: string(k[18:]), Day: time.Unix(int64(deletedDay(k))*24*3600, 0).UTC(),
-			Folder: names[binary.BigEndian.Uint32(k[22:])],
-			Info:   Info{UID: m.uid, Size: m.size, Received: time.Unix(m.received, 0).UTC()}, flags: m.flags, mod: m.mod, ref: m.ref(), mb: mb,
-			keywords: tables[binary.BigEndian.Uint32(k[22:])].keywordsOf(&m)})
+		bad = m.parse(0, v)
+		d, folder := mb.deletedMessage(k, &m), binary.BigEndian.Uint32(k[22:])
+		d.Folder, d.keywords = names[folder], tables[folder].keywordsOf(&m)
+		if markOf(k) == offeredMark { // it precedes any row of the same message that a stolen home has chosen
+			offered = append(offered, d)
+		} else if markOf(k) != safeguardMark {
+			out = append(out, d)
+		}
 		return bad == nil
 	})
 	if err = errors.Join(err, bad); err != nil {
 		return nil, err
 	}
+	out = append(out, offered...)
 	slices.Reverse(out)
 	return slices.DeleteFunc(out, func(d DeletedMessage) bool { had := there[d.ref.Seq]; there[d.ref.Seq] = true; return had }), nil
+}
+
+// deletedMessage describes a row, without its folder and keywords.
+func (mb *Mailbox) deletedMessage(key []byte, m *msg) DeletedMessage {
+	return DeletedMessage{
+		Key:   string(key[18:]),
+		Day:   time.Unix(int64(deletedDay(key))*secondsPerDay, 0).UTC(),
+		Info:  Info{UID: UID(binary.BigEndian.Uint32(key[26:])), Size: m.size, Received: time.Unix(m.received, 0).UTC()},
+		flags: m.flags,
+		mod:   m.mod,
+		ref:   m.ref(),
+		mb:    mb,
+	}
 }
 
 // Restore recovers deleted messages into the folder, and returns how many were still recoverable. It ignores the quota.
@@ -275,7 +293,12 @@ func (f *Folder) keepDeleted(uids []UID, day uint32, b *batch) error {
 	})
 }
 
-// forgetDeleted removes all recoverable messages of a mailbox that is being removed.
+// forgetDeleted removes the recoverable messages of a mailbox that is being removed, except for the safeguarded ones.
 func (mb *Mailbox) forgetDeleted(b *batch) error {
-	return mb.s.j.View().Scan(deletedPrefix(mb.id), nil, func(k, _ []byte) bool { b.Delete(slices.Clone(k)); return true })
+	return mb.s.j.View().Scan(deletedPrefix(mb.id), nil, func(k, _ []byte) bool {
+		if markOf(k) != safeguardMark {
+			b.Delete(slices.Clone(k))
+		}
+		return true
+	})
 }

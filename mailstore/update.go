@@ -21,6 +21,8 @@ type Update struct {
 	Missing []int
 	// Repaired counts the messages that differed from what the replica's position promised.
 	Repaired int
+	// Untrusted, if the caller sets it, is the office whose removals are safeguarded.
+	Untrusted mesh.NodeID
 
 	mb     *Mailbox
 	d      *Delta
@@ -35,7 +37,8 @@ type Update struct {
 	shared map[int]*sharedBody // messages that get their bytes from bodies, by index
 
 	entries   []log.Entry
-	size      int64 // of the bodies in entries, and of the structures of shared ones
+	removed   [][]byte // the keys of the messages that entries remove
+	size      int64    // of the bodies in entries, and of the structures of shared ones
 	delivered map[transport.MessageID]bool
 }
 
@@ -352,6 +355,9 @@ func (u *Update) Add(ctx context.Context, index int, draft *log.Draft, structure
 	}
 	u.entries = append(u.entries, log.Entry{Kind: log.KindAppend, Body: draft, Meta: encode(&stored)})
 	u.size += draft.Size()
+	if m.DeletedOn != 0 {
+		u.entries = append(u.entries, u.mb.s.keepRows(u.mb.id, safeguardMark, u.Untrusted, append(deletedPrefix(u.mb.id), r.Deleted...))...)
+	}
 	if err := u.remember(delivered, m.Received); err != nil {
 		return err
 	}
@@ -397,11 +403,12 @@ func (u *Update) setFlags(folder uint32, uids []UID, mod ModSeq, system bits, ke
 	}
 }
 
-// expunge removes messages, which stay recoverable unless day is 0.
+// expunge removes messages, which stay recoverable unless day is 0. A day in the future makes no other rows expire.
 func (u *Update) expunge(folder uint32, uids []UID, mod ModSeq, day uint32) {
+	u.removed = append(u.removed, u.mb.messageKeys(folder, uids)...)
 	for part := range slices.Chunk(sortedUnique(uids), perRecord) {
 		u.entries = append(u.entries, log.Entry{Kind: log.KindExpunge, Meta: encode(&expungeRecord{Version: recordVersion, Mailbox: u.mb.id,
-			Folder: folder, ModSeq: mod, UIDs: packUIDs(part), Force: true, Day: day})})
+			Folder: folder, ModSeq: mod, UIDs: packUIDs(part), Force: true, Day: day, IsHeld: day > u.mb.s.today()})})
 	}
 }
 
@@ -423,6 +430,10 @@ func (u *Update) remember(id transport.MessageID, unixTime int64) error {
 // write appends the collected entries to the log. Entries that belong together are adjacent, and only
 // Add passes bodies, so a long list can be split after any entry that is not a message.
 func (u *Update) write(ctx context.Context) error {
+	if u.Untrusted != 0 {
+		keys := slices.DeleteFunc(u.removed, u.mb.s.isNewDraft)
+		u.entries = append(u.mb.s.keepRows(u.mb.id, safeguardMark, u.Untrusted, keys...), u.entries...)
+	}
 	for len(u.entries) > 0 {
 		n := min(len(u.entries), perRecord)
 		for n < len(u.entries) && (u.entries[n-1].Kind == log.KindAppend || u.entries[n].Kind == log.KindAppend) {
@@ -443,7 +454,7 @@ func (u *Update) write(ctx context.Context) error {
 			return fmt.Errorf("update the replica of %s: %w", u.mb.id, err)
 		}
 	}
-	u.entries, u.size = nil, 0
+	u.entries, u.removed, u.size = nil, nil, 0
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/log"
+	"posthouse/transport"
 )
 
 func deletedKeys(deleted []mailstore.DeletedMessage) (keys [][]byte) {
@@ -51,6 +52,45 @@ func sendDeleted(c *Conn, d *mailstore.DeletedMessage) error {
 	}
 	defer body.Close()
 	return sendBody(c, &item{Deleted: []byte(d.Key), Flags: d.SystemFlags(), Received: d.Info.Received.Unix(), Size: m.Body.Size()}, body)
+}
+
+// SendDeleted sends messages to ReceiveDeleted, and returns once they are on its disk.
+func SendDeleted(c *Conn, messages []mailstore.DeletedMessage) error {
+	for i := range messages {
+		if err := sendDeleted(c, &messages[i]); err != nil {
+			return err
+		}
+	}
+	return errors.Join(c.Write(&item{}), c.readAnswer())
+}
+
+// ReceiveDeleted adds the messages that are in no folder of a live mailbox to its recoverable ones. It uses only d.Journal.
+func ReceiveDeleted(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox) error {
+	var known mailstore.Copies
+	err := known.AddAll(mb)
+	for isLast := false; err == nil && !isLast; {
+		isLast, err = d.adoptDeleted(ctx, c, mb, &known)
+	}
+	return c.conclude(err)
+}
+
+func (d *Deps) adoptDeleted(ctx context.Context, c *Conn, mb *mailstore.Mailbox, known *mailstore.Copies) (isLast bool, _ error) {
+	var x item
+	if err := c.Read(&x); err != nil || x.Deleted == nil {
+		return true, err
+	}
+	m, err := d.message(ctx, c.r, &x)
+	if err != nil {
+		return false, err
+	}
+	defer m.Draft.Discard()
+
+	sum, err := mailstore.Sum(m.Draft)
+	if err != nil || known.TakeSum(m.Received, x.Size, sum) {
+		return false, err
+	}
+	message := mailstore.AppendMessage{Draft: m.Draft, Structure: m.Structure, Flags: x.Flags, Received: m.Received}
+	return false, mb.Adopt(ctx, []mailstore.Adoption{{AppendMessage: message, ID: transport.MessageID(sum[:16])}})
 }
 
 // RestoreDeleted adds the recoverable deleted messages of a backup that a local mailbox lacks.

@@ -35,7 +35,8 @@ type Deps struct {
 	RowPrefixes func(mesh.MailboxID) []string
 	// Replica is the position of the replica that Receive completes, if any. A replica must stay usable, so
 	// it accepts only a mailbox that continues it, and loses no message before the last round.
-	Replica *mailstore.Position
+	Replica   *mailstore.Position
+	Untrusted mesh.NodeID // the office whose removals from that replica are safeguarded, or 0
 }
 
 // maxFrame bounds the bytes that one end holds at once. The state of a million messages takes about 10 MB.

@@ -72,7 +72,7 @@ func (d *Deps) compare(ctx context.Context, m mesh.MailboxID, p *plan) (*mailsto
 	if need := p.Bytes + p.DeletedBytes - here; need > 0 && need+need/8 > free {
 		return nil, nil, fmt.Errorf("not enough disk space at the destination: the mailbox needs %d MB, and %d MB are free", need>>20+1, free>>20)
 	}
-	in, err := d.Store.Receive(ctx, m, &p.State)
+	in, err := d.Store.Receive(ctx, m, &p.State, d.Untrusted)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -149,6 +149,7 @@ func (in *incoming) begin(ctx context.Context, d Deps, h Holder) (a answer, err 
 	} else if err != nil {
 		return a, err
 	}
+	in.update.Untrusted = in.checkpoint.Untrusted
 	needed := int64(0)
 	for _, i := range in.update.Missing {
 		needed += min(in.Delta.Messages[i].Size, maxMessageBytes)

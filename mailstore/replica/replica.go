@@ -61,6 +61,9 @@ type Checkpoint struct {
 	Mark Mark `cbor:"6,keyasint,omitzero"`
 	// Incarnation counts the home's rollbacks before the last round. The Holder sets it; it is nil if an older version stored the checkpoint.
 	Incarnation *uint64 `cbor:"7,keyasint,omitempty"`
+	// Untrusted is the office whose removals the next round may carry, if those must be safeguarded. The Holder sets it, and
+	// a round that is not partial resets it.
+	Untrusted mesh.NodeID `cbor:"8,keyasint,omitempty"`
 }
 
 // MaxRounds is the number of rounds that one exchange can carry.

@@ -264,6 +264,8 @@ func (s *Source) checkMark() {
 func (c Checkpoint) after(d *mailstore.Delta) Checkpoint {
 	c.Round++
 	c.Position = c.Position.After(d)
-	c.IsComplete = c.IsComplete || !d.IsPartial
+	if !d.IsPartial {
+		c.IsComplete, c.Untrusted = true, 0
+	}
 	return c
 }

@@ -58,6 +58,8 @@ func (v *Mover) take(ctx context.Context, peer mesh.NodeID, c *move.Conn, interr
 		// The move completes the replica, which stays usable meanwhile. Rounds that were prepared before are void.
 		checkpoint := *was.Replica
 		checkpoint.Round++
+		checkpoint.Untrusted = was.Untrusted(peer, v.Offices.IsCandidate)
+		deps.Untrusted = checkpoint.Untrusted
 		a.Ready, a.Replica, a.From, deps.Replica = true, &checkpoint, was.From, &checkpoint.Position
 		renew = func() error { return errOtherReplica }
 	}

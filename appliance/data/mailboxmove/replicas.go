@@ -149,8 +149,14 @@ func (v *Mover) DropReplica(ctx context.Context, m mesh.MailboxID, seen Arrival)
 	if a.Replica == nil || a != seen {
 		return nil
 	}
-	if u, ok := v.Company.State().UserByMailbox(m); ok && (u.Home == v.Offices.Self() || a.IsFinal && u.HomeVersion < a.Version) {
+	u, ok := v.Company.State().UserByMailbox(m)
+	if ok && (u.Home == v.Offices.Self() || a.IsFinal && u.HomeVersion < a.Version) {
 		return errors.New("the mailbox is being moved to this office")
+	}
+	if ok && u.Deleted == 0 { // an untrusted home can empty its mailbox, and then call the replica superseded
+		if err := v.Store.Mail().SafeguardAll(ctx, m, a.Untrusted(a.From, v.Offices.IsCandidate)); err != nil {
+			return err
+		}
 	}
 	return v.RemoveCopy(ctx, m)
 }

@@ -171,7 +171,9 @@ func (s *Service) delete(ctx context.Context, r apitypes.OfficeReclaimRequest) e
 		return err
 	}
 	if !r.DeletedMail {
-		return s.d.EraseMailbox(ctx, mailbox)
+		if err := s.d.EraseMailbox(ctx, mailbox); err != nil { // it leaves the safeguarded messages
+			return err
+		}
 	}
 	_, err = s.h.Store.Mail().GiveUp(ctx, func(m mesh.MailboxID) bool { return m == mailbox })
 	return err

@@ -64,6 +64,20 @@ func Load(r rows.Reader) (map[mesh.MailboxID]Record, error) {
 	return records, errors.Join(err, decodeErr)
 }
 
+// Untrusted returns the office whose removals a replica must safeguard, or 0. That is the first branch-only one among the
+// homes since the replica last had every change, because a home can empty a mailbox and then move it. current is the present home.
+func (a Record) Untrusted(current mesh.NodeID, isCandidate func(mesh.NodeID) bool) mesh.NodeID {
+	switch {
+	case a.Replica != nil && a.Replica.Untrusted != 0:
+		return a.Replica.Untrusted
+	case a.From != 0 && !isCandidate(a.From):
+		return a.From
+	case !isCandidate(current):
+		return current
+	}
+	return 0
+}
+
 // WithHome returns a copy of the record in which the replica follows the office home, that is,
 // receives its updates from that office. If that changes From, the position and the mark in the previous
 // office's log are reset.

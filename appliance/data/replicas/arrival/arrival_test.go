@@ -8,6 +8,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/replica"
+	"posthouse/mesh"
 )
 
 func TestReplicaRecordExtendsThatOfAMove(t *testing.T) {
@@ -27,5 +28,26 @@ func TestLogPositionIsForgottenWhenTheHomeChanges(t *testing.T) {
 	}
 	if mark := old.WithHome(2).Replica.Mark; mark != (replica.Mark{}) {
 		t.Errorf("another home is asked for the mark %v", mark)
+	}
+}
+
+func TestUntrustedIsTheFirstBranchSinceTheReplicaWasCurrent(t *testing.T) {
+	const candidate, branch, otherBranch = 1, 2, 3
+	isCandidate := func(id mesh.NodeID) bool { return id == candidate }
+	for _, c := range []struct {
+		name                        string
+		stored, from, current, want mesh.NodeID
+	}{
+		{"candidate", 0, candidate, candidate, 0},
+		{"first round of a branch", 0, 0, branch, branch},
+		{"moved to a branch", 0, candidate, branch, branch},
+		{"moved from a branch", 0, branch, candidate, branch},
+		{"moved between branches", 0, branch, otherBranch, branch},
+		{"partial round after that move", branch, candidate, candidate, branch},
+	} {
+		a := Record{From: c.from, Replica: &replica.Checkpoint{Untrusted: c.stored}}
+		if got := a.Untrusted(c.current, isCandidate); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+		}
 	}
 }

@@ -95,6 +95,7 @@ func (r *Replicator) removeUnneeded(ctx context.Context, stored map[mesh.Mailbox
 		isNeeded, isPlacedHere := r.isNeeded(ctx, m, a)
 		if !isNeeded {
 			isWaiting = r.Moves.DropReplica(ctx, m, a) != nil || isWaiting
+			r.recheck.Notify()
 		} else if !isPlacedHere {
 			isWaiting = true
 			if u, ok := r.Company.State().UserByMailbox(m); ok && (!a.Ready || r.isBranchOnly()) {

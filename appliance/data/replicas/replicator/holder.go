@@ -88,6 +88,7 @@ func (h *holder) Lock(m mesh.MailboxID, version uint64) (checkpoint replica.Chec
 	if a.Replica != nil {
 		checkpoint = *a.WithHome(h.home).Replica
 	}
+	checkpoint.Untrusted = a.Untrusted(h.home, h.r.Offices.IsCandidate)
 	return checkpoint, unlock, err
 }
 

@@ -77,6 +77,8 @@ type Deps struct {
 	IsInMaintenance func() bool
 	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.
 	SaturatedLimit func(mesh.NodeID) int64
+	// IsStolen reports whether a machine has been reported stolen.
+	IsStolen func(*domain.Machine, *domain.Node) bool
 	// OnTakeover is called when a replica at this office becomes the live mailbox. It runs each
 	// feature's part.Part.OnTakeover hook.
 	OnTakeover func(context.Context, mesh.MailboxID, *takeover.Record) error
@@ -92,8 +94,9 @@ type dependencies struct {
 // offices. It is safe for concurrent use.
 type Replicator struct {
 	dependencies
-	sender *sender
-	review task.Signal // makes runCleanup look at the stored replicas
+	sender  *sender
+	review  task.Signal // makes runCleanup look at the stored replicas
+	recheck task.Signal // wakes reviewSafeguarded
 
 	mu        sync.Mutex
 	confirmed map[mesh.MailboxID]int64 // when a heartbeat last confirmed each stored replica, in Unix seconds
@@ -115,9 +118,14 @@ func New(h part.Host, d Deps) *Replicator {
 func (r *Replicator) Part() part.Part {
 	s := r.sender
 	return part.Part{
-		Name:           "replicas",
-		Securing:       part.NothingToSecure("users cannot change its rows"),
-		Services:       []part.Service{{Name: roundService, Serve: r.serveRounds}, {Name: queryService, Serve: r.serveQuery}},
+		Name:     "replicas",
+		Securing: part.NothingToSecure("users cannot change its rows"),
+		Services: []part.Service{
+			{Name: roundService, Serve: r.serveRounds},
+			{Name: queryService, Serve: r.serveQuery},
+			{Name: offerService, Serve: r.serveOffer},
+		},
+		Tasks:          []task.Task{{Name: "review of safeguarded mail", Wake: &r.recheck, Step: r.reviewSafeguarded}},
 		RegisterData:   s.watchStore,
 		MailboxRows:    func(m mesh.MailboxID) []string { return []string{takeover.RowPrefix(m)} },
 		RemovalBlocker: r.removalBlocker,
@@ -129,6 +137,7 @@ func (r *Replicator) Part() part.Part {
 			s.reconfigure.Notify()
 			if c.Parts&(domain.Lineages|domain.Nodes|domain.Values|domain.Moves) != 0 {
 				r.review.Notify()
+				r.recheck.Notify()
 			}
 		},
 		Run: []func(context.Context) error{s.runTracker, s.runSmall, s.runLarge, r.runCleanup},
