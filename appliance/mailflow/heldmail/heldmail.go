@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/alerts"
@@ -45,10 +45,8 @@ type tally struct {
 
 // Service is safe for concurrent use.
 type Service struct {
-	h part.Host
-
-	mu   sync.Mutex
-	held map[string]tally // by office name, as of the last review
+	h    part.Host
+	held atomic.Value // map[string]tally by office name, as of the last review
 }
 
 // New returns a Service.
@@ -67,9 +65,8 @@ func (s *Service) Part() part.Part {
 // IsFull implements queue.Deps.HoldsTooMuch.
 func (s *Service) IsFull(office mesh.NodeID) bool {
 	name := s.h.Company.State().NodeName(office)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.held[name].senders) >= maxMessages || s.held[name].sizeBytes >= maxBytes
+	held, _ := s.held.Load().(map[string]tally) // nil before the first review
+	return len(held[name].senders) >= maxMessages || held[name].sizeBytes >= maxBytes
 }
 
 // review releases the mail of allowed senders, and reports the rest.
@@ -96,10 +93,7 @@ func (s *Service) review(ctx context.Context) error {
 		held[name] = tally{held[name].sizeBytes + leg.Size, append(held[name].senders, textfit.PrintableLine(leg.Unverified.Address))}
 	}
 
-	s.mu.Lock()
-	s.held = held
-	s.mu.Unlock()
-
+	s.held.Store(held)
 	s.h.Alerts.ClearUnless(alerts.SenderHeld, func(name string) bool { return held[name].senders != nil })
 	for name, t := range held {
 		senders := apitypes.FormatList(slices.Compact(slices.Sorted(slices.Values(t.senders))))
@@ -118,7 +112,7 @@ func (s *Service) Marked(sender transport.UnverifiedSender) {
 	name := s.h.Company.State().NodeName(sender.Office)
 	alert := alerts.Warningf(alerts.SenderMarked, name,
 		"Mail from %s was delivered with a warning, because that office may not send as %s.", name, textfit.PrintableLine(sender.Address))
-	s.h.Alerts.Set(alert.WithNext("Find it in the message trace. If it is genuine, allow the sender. "+
+	s.h.Alerts.Set(alert.WithNext("Find it in the message trace. If it is genuine, allow the sender with posthouse office senders. "+
 		"If the office's machine was stolen, run: posthouse office report-stolen %s.", name))
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -135,7 +134,11 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 			out[i].MayBeHarmful = filter.MayBeHarmful(reason)
 			out[i].OriginalID = originalID(l)
 			out[i].Subject, out[i].Author = qs.readHeader(l.Queue)
-			qs.describeSender(&out[i], l.Unverified)
+			if !l.Unverified.IsZero() {
+				out[i].UnverifiedSender = textfit.PrintableLine(l.Unverified.Address)
+				out[i].SentBy = qs.h.Company.State().NodeName(l.Unverified.Office)
+				out[i].Reason = out[i].SentBy + " may not send as " + out[i].UnverifiedSender
+			}
 		}
 		for _, r := range l.Recipients {
 			out[i].Recipients = append(out[i].Recipients, r.Address)
@@ -143,16 +146,6 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 	})
 	slices.SortStableFunc(out, func(a, b apitypes.QuarantinedMessage) int { return a.Accepted.Compare(b.Accepted) })
 	return out, err
-}
-
-// describeSender explains why a message with an unverified sender is held.
-func (m *Manager) describeSender(message *apitypes.QuarantinedMessage, sender transport.UnverifiedSender) {
-	if sender.IsZero() {
-		return
-	}
-	message.UnverifiedSender = textfit.PrintableLine(sender.Address)
-	message.SentBy = m.h.Company.State().NodeName(sender.Office)
-	message.Reason = fmt.Sprintf("%s may not send as %s", message.SentBy, message.UnverifiedSender)
 }
 
 // readHeader returns a message's subject and the first address in From. They are empty if the message cannot be read.
