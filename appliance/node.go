@@ -59,6 +59,7 @@ import (
 	"posthouse/appliance/mailflow/resend"
 	"posthouse/appliance/mailflow/returnedmail"
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/sendercheck"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/monitor/counters"
@@ -174,6 +175,7 @@ type Node struct {
 	removals      *removal.Service
 	outage        *outage.Service
 	relaying      *relaying.Service
+	senderCheck   *sendercheck.Service
 	resend        *resend.Service
 	queueCopies   *queuecopies.Service
 	heldMail      *heldmail.Service
@@ -257,6 +259,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 		func(user, to string) bool { return n.mailSettings.IsWaitingMailPaused(user, to) })
 	n.companyRules = newCompanyRules(n)
 	n.localDelivery = newLocalDelivery(n)
+	n.senderCheck = newSenderCheck(n)
 	n.relaying = newRelaying(n)
 	n.sending = newSending(n)
 	n.mailSources = mailsources.New(n.host("filter"))

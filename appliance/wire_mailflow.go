@@ -40,6 +40,7 @@ import (
 	"posthouse/appliance/mailflow/reputation"
 	"posthouse/appliance/mailflow/resend"
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/sendercheck"
 	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/security/theft"
@@ -110,6 +111,7 @@ func newQueueCopies(n *Node) *queuecopies.Service {
 		Replicas:          replicaSettings{n},
 		Trail:             func() queuecopies.Trail { return n.cluster.Recovery.Trail },
 		IsCurrent:         func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
+		Senders:           n.senderCheck,
 		IsStolen:          theft.IsStolen,
 		FollowsWithdrawal: withdrawal.FollowsWithdrawal,
 		Vet: func(peer mesh.NodeID, env *transport.Envelope, rcpts []transport.Recipient) *transport.Fault {
@@ -130,7 +132,7 @@ func (r replicaSettings) PlaceOf(id mesh.NodeID) mesh.NodeID {
 
 func newMailingLists(n *Node) *mailinglists.Service {
 	return mailinglists.New(n.host("mailinglists"), mailinglists.Deps{Users: n.accounts, PrepareMailbox: n.mailboxes.Prepare,
-		Queue: officemail.ListQueue{Mailer: n.mailer}, AwaitsRestore: n.mailboxes.AwaitsRestore,
+		Queue: officemail.ListQueue{Mailer: n.mailer}, AwaitsRestore: n.mailboxes.AwaitsRestore, MayUse: n.senderCheck.MayUse,
 		Forwarding: n.forwardingPolicy(), OnExternalChange: n.security.forwarding.Recheck,
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
 			return strings.TrimSuffix(n.cluster.Members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
@@ -145,12 +147,24 @@ func listParts(n *Node) (operations, pages Part, err error) {
 	return admin.Part(), s.Part(), err
 }
 
+func newSenderCheck(n *Node) *sendercheck.Service {
+	h := n.host("relay")
+	return sendercheck.New(h, sendercheck.Deps{
+		Sign:      n.sign,
+		IsStolen:  theft.IsStolen,
+		IsAllowed: func(office mesh.NodeID, address string) bool { return n.heldMail.IsAllowed(office, address) },
+		Marked:    func(sender transport.UnverifiedSender) { n.heldMail.Marked(sender) },
+		Warning:   func() string { return filtering.Warning(h) },
+	})
+}
+
 func newRelaying(n *Node) *relaying.Service {
 	return relaying.New(n.host("relay"), relaying.Deps{Store: n.localDelivery, IsDiskFull: n.space.IsDiskFull,
 		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) }, // the history is opened during startup
 		IsTooOld:     n.cluster.Peers.IsTooOld,
 		Disk:         n.diskWatch.Context,
 		Confirm:      n.cluster.Recovery.ConfirmDelivery,
+		Senders:      n.senderCheck,
 		CheckAuthor:  n.withdrawals.CheckRelayed,
 		BranchLimit:  func() int { return n.filter.BranchLimit() },
 		Gateways: func() []mesh.NodeID {

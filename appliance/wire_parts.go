@@ -199,6 +199,7 @@ func makeParts(n *Node) (parts, error) {
 		n.mailboxes.Part(),
 		hosted.LabelNoticesPart(n.host("labels")),
 		n.relaying.Part(),
+		n.senderCheck.Part(),
 		n.localDelivery.Part(),
 		n.mailer.Part(),
 		n.withdrawals.Part(),

@@ -196,7 +196,8 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 			Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: foldershares.IsColleague,
 				SharedFolders: n.folderShares.SharedFolders, ShareFolder: n.folderShares.ShareFolder},
 			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.record.NodeID, Rows: n.store.Rows, Location: mailaccess.SubscriptionRows}},
-		Router: n.router,
+		Router:       n.router,
+		OfficeMayUse: n.senderCheck.MayUse,
 		CheckAccepting: func() error {
 			if n.cluster.Peers.IsRevoked() {
 				return routing.ErrRevoked

@@ -59,7 +59,7 @@ func newCalendars(n *Node) (*calendarserver.Service, error) {
 		Addresses: n.references.Tracker(), Mailer: n.mailer, Settings: n.mailSettings, Networks: n.security.rules, Autoconfig: n.autoconfig,
 		Portal: n.webSignIn.Portal(), Rooms: n.roomBookings, Outage: n.outage, RemovedEvents: n.removals.RemovedEvents,
 		CalendarLog: n.logger("webcalendar"), PlannerLog: n.logger("planner"), ConvertWinmail: outlook.ConvertWinmail,
-		MessagePath: webmail.Notified, IsHeld: func(m mesh.MailboxID) bool { return n.holds.IsHeld(m) }})
+		Transfers: n.senderCheck, MessagePath: webmail.Notified, IsHeld: func(m mesh.MailboxID) bool { return n.holds.IsHeld(m) }})
 }
 
 func newPreferences(n *Node) (*preferences.Preferences, error) {

@@ -74,7 +74,7 @@ const (
 )
 
 // Envelope holds a message's metadata other than its recipients. It is written when the message is first accepted, and
-// only Hops changes afterward. Never reuse a CBOR key.
+// only a relay amends it afterward. Never reuse a CBOR key.
 type Envelope struct {
 	ID   MessageID `cbor:"1,keyasint"`
 	From string    `cbor:"2,keyasint"` // reverse-path without brackets; "" is the null sender
@@ -124,6 +124,8 @@ type Envelope struct {
 	// Unverified is set by an office that received the message from a branch-only office that may not speak for its sender.
 	// The mail that the message causes inherits it.
 	Unverified UnverifiedSender `cbor:"29,keyasint,omitzero"`
+	// Statement is signed by the office that has relayed the message to a branch-only office, and lets that office forward it.
+	Statement string `cbor:"30,keyasint,omitempty"`
 }
 
 // UnverifiedSender is a sender that a branch-only office has named without the right to do so.

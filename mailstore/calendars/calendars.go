@@ -181,6 +181,8 @@ type Deps struct {
 	// Delegate returns the address of the user with the mailbox delegate, or "" if that user cannot get the invitations of
 	// owner now, as after either was offboarded. If it is nil, no invitations are copied.
 	Delegate func(owner, delegate mesh.MailboxID) string
+	// Transfers may be nil, and every transfer of a meeting is then believed.
+	Transfers Transfers
 	// Users identifies the company's users across address changes. If it is nil, addresses never change.
 	Users Users
 	// UpdateAddresses calls Rewrite if addresses in a mailbox have changed since they were stored. The

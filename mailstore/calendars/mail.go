@@ -125,7 +125,7 @@ func (x *change) signed(text []byte, auto bool) []byte {
 		x.now.Format("Mon, 02 Jan 2006 15:04:05 -0700"))
 	if x.p.Room != nil || auto {
 		b.WriteString("Auto-Submitted: auto-replied\r\n") // RFC 3834
-	} else if x.sentBy() != "" {
+	} else if x.sentBy() != "" && x.d.CannotName(x.sentBy()) == "" {
 		fmt.Fprintf(&b, "Sender: %s\r\n", plainmail.NameAddr(x.sender.Name, x.sender.Address)) // RFC 5322 section 3.6.2
 	}
 	b.Write(text)

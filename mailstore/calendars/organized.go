@@ -162,6 +162,14 @@ func (s *Store) CancelMeeting(ctx context.Context, m mesh.MailboxID, id string) 
 	})
 }
 
+// Transfers proves to other offices who has handed a meeting over. Users are given by their IDs.
+type Transfers interface {
+	// SignTransfer returns this office's statement, which has only letters, digits, hyphens and underscores.
+	SignTransfer(uid, from, to string) (string, error)
+	// IsTransferred reports whether the statements, in their order, lead from one organizer to another. It skips other texts.
+	IsTransferred(uid, from, to string, statements []string) bool
+}
+
 // TransferMeeting makes another user the organizer of a meeting. The mailbox's owner remains a guest.
 // It returns ErrNoObject if the owner organizes no meeting with that ID.
 //
@@ -182,8 +190,16 @@ func (s *Store) TransferMeeting(ctx context.Context, m mesh.MailboxID, id string
 			return err
 		}
 		kept, message := who.HandOver(data, to.Address, to.Name)
-		if self := s.d.Users.ID(x.p.Address); !slices.Contains(x.formerOrganizers, self) {
+		self := s.d.Users.ID(x.p.Address)
+		if !slices.Contains(x.formerOrganizers, self) {
 			x.formerOrganizers = append(x.formerOrganizers, self)
+		}
+		if s.d.Transfers != nil {
+			statement, err := s.d.Transfers.SignTransfer(v.object.UID, self, s.d.Users.ID(to.Address))
+			if err != nil {
+				return err
+			}
+			x.formerOrganizers = append(x.formerOrganizers, statement)
 		}
 		x.tell([]schedule.Message{message}, v.object.UID)
 		next := v.object
@@ -212,6 +228,10 @@ func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical
 	}
 	organizer := organizerOf(m)
 	isFromFormer := old != nil && isFormer(ical.Address(organizerOf(old)))
+	if isFromFormer && x.d.Transfers != nil {
+		former, next := x.d.Users.ID(ical.Address(organizerOf(old))), x.d.Users.ID(ical.Address(organizer))
+		isFromFormer = x.d.Transfers.IsTransferred(uid, former, next, formers)
+	}
 	switch {
 	case who.IsOrganizer(m):
 		if x.p.Room != nil || method(m) != "REQUEST" || !isFormer(from.Address) || old != nil && !isFromFormer && !who.IsOrganizer(old) {

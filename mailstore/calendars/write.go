@@ -135,7 +135,7 @@ type change struct {
 	sender             Member
 	// owner matches the addresses of the calendar's owner, if that is not p.
 	owner func(address string) bool
-	// formerOrganizers has the IDs of the users who handed the meeting over; who loads it.
+	// formerOrganizers has the IDs of the users who handed the meeting over, and the statements of Transfers; who loads it.
 	formerOrganizers []string
 }
 

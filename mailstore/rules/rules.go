@@ -547,8 +547,8 @@ func (s *Store) loops(p Person, to string, st *mime.Structure, h []byte) bool {
 // because there may be no other copy.
 func (s *Store) forward(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Person, f forward, env *transport.Envelope,
 	st *mime.Structure, body transport.Body) (elsewhere bool, err error) {
-	report := env.From == "" // its failure would not be reported, so keep a copy
-	elsewhere = !f.keep && !report
+	report := env.From == ""                                  // its failure would not be reported, so keep a copy
+	elsewhere = !f.keep && !report && env.Unverified.IsZero() // a gateway would hold the only copy
 	key := sentKey(m) + env.ID.String() + f.key
 	if done, err := t.Get(key); err != nil || done != nil {
 		return elsewhere, err

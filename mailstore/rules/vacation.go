@@ -50,6 +50,8 @@ func (s *Store) replyText(m mesh.MailboxID, r AutoReply, env *transport.Envelope
 func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structure, h []byte) bool {
 	local, _, _ := strings.Cut(strings.ToLower(env.From), "@")
 	switch {
+	case !env.Unverified.IsZero():
+		return false
 	case local == "", local == "mailer-daemon", local == "listserv", local == "majordomo", strings.HasPrefix(local, "owner-"),
 		strings.HasSuffix(local, "-request"),
 		strings.HasSuffix(local, "-owner"), strings.HasPrefix(local, "noreply"), strings.HasPrefix(local, "no-reply"):

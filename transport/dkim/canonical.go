@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"posthouse/mailstore/mime"
@@ -140,6 +141,11 @@ func ReadMessage(stored transport.Body) (m *Message, ok bool, err error) {
 			return nil, false, fmt.Errorf("read header: %w", err)
 		}
 	}
+}
+
+// HasBareCR reports whether the header has a CR without an LF, at which other programs may begin another field.
+func (m *Message) HasBareCR() bool {
+	return slices.ContainsFunc(m.header, func(f field) bool { return strings.Count(string(f), "\r") != strings.Count(string(f), "\r\n") })
 }
 
 // Values returns the raw values of the header fields with a name, which is given in lower case.

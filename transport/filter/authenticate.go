@@ -11,7 +11,8 @@ import (
 // unverifiedField marks the message of a Claim that is not allowed, so that no user's sender list overrides the treatment.
 const unverifiedField = "X-Posthouse-Unverified"
 
-const unverifiedLine = unverifiedField + ": nothing authenticates the company address in From"
+// UnverifiedLine is that field as it is added to a message.
+const UnverifiedLine = unverifiedField + ": nothing authenticates the company address in From"
 
 // namedLine explains the warning for an external author who is named like a company address. It does not affect proof of the author.
 const namedLine = "X-Posthouse-Warning: the name of the external sender contains a company address"
@@ -85,5 +86,5 @@ func (f *Filter) treatClaim(sender *claimedSender, v *transport.Verdict, claim C
 	default:
 		v.Junk = true
 	}
-	v.Header = append(v.Header, unverifiedLine)
+	v.Header = append(v.Header, UnverifiedLine)
 }

@@ -128,7 +128,7 @@ func TestClaimsAreTreated(t *testing.T) {
 		}
 
 		v, fault := w.Check(t.Context(), outside(), nil, text)
-		isMarked := slices.Contains(v.Header, unverifiedLine)
+		isMarked := slices.Contains(v.Header, UnverifiedLine)
 		if fault != nil || v.Junk != (treatment == TreatAsJunk) || (v.SubjectPrefix != "") != (treatment == TreatWithWarning) ||
 			isMarked == (treatment == TreatAsAllowed) {
 			t.Errorf("treatment %d: got %+v, %v", treatment, v, fault)

@@ -329,11 +329,11 @@ func describe(v transport.Verdict, fault *transport.Fault, isAllowed bool) strin
 		return "rejected: " + fault.Text
 	case v.Quarantine != "":
 		return "quarantined: " + DisplayReason(v.Quarantine)
-	case v.Junk && slices.Contains(v.Header, unverifiedLine):
+	case v.Junk && slices.Contains(v.Header, UnverifiedLine):
 		return "delivered to the Junk folder, because nothing authenticates the company address in From"
 	case v.Junk:
 		return "delivered to the Junk folder"
-	case slices.Contains(v.Header, unverifiedLine):
+	case slices.Contains(v.Header, UnverifiedLine):
 		return "delivered with a warning, because nothing authenticates the company address in From"
 	case slices.Contains(v.Header, namedLine):
 		return "delivered with a warning, because the name of the external sender contains a company address"

@@ -171,7 +171,7 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 		}
 		env.Junk, env.Proven = v.Junk, v.Proven
 		if len(v.Header) > 0 { // also set with a subject prefix
-			longer, err := in.annotate(ctx, draft, v, buf[:])
+			longer, err := Annotate(ctx, in.d.NewDraft, draft, v, buf[:])
 			if err != nil {
 				return "", err
 			}
@@ -251,8 +251,8 @@ func write(draft *log.Draft, buf []byte, rest io.Reader, parts ...[]byte) error 
 	return err
 }
 
-// annotate returns a sealed copy of a draft with the verdict's header fields and subject prefix. It copies through buf.
-func (in *Intake) annotate(ctx context.Context, old *log.Draft, v transport.Verdict, buf []byte) (*log.Draft, error) {
+// Annotate replaces a draft with a sealed copy that has the verdict's header fields and subject prefix. buf may be nil.
+func Annotate(ctx context.Context, newDraft func() *log.Draft, old *log.Draft, v transport.Verdict, buf []byte) (*log.Draft, error) {
 	r, err := old.Open()
 	if err != nil {
 		return nil, fmt.Errorf("read message back: %w", err)
@@ -267,7 +267,7 @@ func (in *Intake) annotate(ctx context.Context, old *log.Draft, v transport.Verd
 		newHead = prefixSubjects(head, v.SubjectPrefix)
 	}
 
-	d := in.d.NewDraft()
+	d := newDraft()
 	rest := io.NewSectionReader(r, int64(len(head)), old.Size()-int64(len(head)))
 	err = write(d, buf, rest, []byte(strings.Join(v.Header, "\r\n")+"\r\n"), newHead)
 	if err == nil {

@@ -127,15 +127,15 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 		}
 		return s.send(ctx, b)
 	}
-	body, err := leg.Body.Open()
+	f := legFrame{Envelope: leg.Envelope, Rcpts: leg.Rcpts, Size: leg.Body.Size()}
+	body, err := s.openBody(&f.Envelope, leg.Body)
 	if err != nil {
 		// A damaged message must not block later ones. It is deferred, and the log's own alert names the file.
 		src.Finish(leg, repeatResult(len(leg.Rcpts), transport.AsFault(fmt.Errorf("open message: %w", err)).Result(s.r.d.Name(s.r.d.Self))))
 		return nil
 	}
 	defer body.Close()
-	f := legFrame{Envelope: leg.Envelope, Rcpts: leg.Rcpts, Size: leg.Body.Size()}
-	if leg.Envelope.StateIndex != 0 && s.r.d.StateIndex != nil {
+	if s.r.d.StateIndex != nil {
 		f.StateIndex = s.r.d.StateIndex()
 	}
 	f.N = s.call(f.Size, answer)
@@ -168,6 +168,16 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 		})
 	}
 	return s.send(ctx, b)
+}
+
+// openBody vouches for a message in its envelope, and opens it.
+func (s *stream) openBody(env *transport.Envelope, body transport.Body) (transport.BodyReader, error) {
+	if s.r.d.Senders != nil {
+		if err := s.r.d.Senders.Vouch(s.peer, env, body); err != nil {
+			return nil, err
+		}
+	}
+	return body.Open()
 }
 
 // bufferSize is the size of a write, and of link's compressed blocks. A write never holds parts of two messages, so

@@ -78,8 +78,18 @@ type Offer struct {
 	Peer       mesh.NodeID
 	Envelope   *transport.Envelope
 	Recipients []transport.Recipient
-	// StateIndex is the peer's Deps.StateIndex. It is 0 if the envelope has none.
+	// StateIndex is the peer's Deps.StateIndex, or 0.
 	StateIndex uint64
+}
+
+// Senders checks the senders of messages between nodes.
+type Senders interface {
+	// Vouch amends the envelope of a message that is about to go to a peer.
+	Vouch(peer mesh.NodeID, env *transport.Envelope, body transport.Body) error
+	// Check amends the envelope of a sealed message from a peer, whose Deps.StateIndex is stateIndex. It returns body, or
+	// discards that and returns another sealed draft.
+	Check(ctx context.Context, peer mesh.NodeID, stateIndex uint64, env *transport.Envelope, rcpts []transport.Recipient,
+		body *log.Draft) (*log.Draft, error)
 }
 
 // Deps holds the relay's dependencies.
@@ -102,6 +112,8 @@ type Deps struct {
 	StateIndex func() uint64
 	// Admit, if set, may refuse a valid message before its data is read.
 	Admit func(Offer) *transport.Fault
+	// Senders may be nil, and all senders are then believed.
+	Senders Senders
 	// Confirm, if set, makes everything that this node has stored a part of the history that its peers check. It precedes
 	// the last result of a burst, and must return within a few seconds.
 	Confirm  func(ctx context.Context, peer mesh.NodeID)

@@ -218,7 +218,7 @@ func (r *Relay) addHop(peer mesh.NodeID, env *transport.Envelope) {
 }
 
 // Vet validates and amends the envelope of a message that peer has sent in another way, as if peer had relayed it. The
-// recipients may be of both kinds. Deps.Admit is not asked.
+// recipients may be of both kinds. Deps.Admit and Deps.Senders are not asked.
 func (r *Relay) Vet(peer mesh.NodeID, env *transport.Envelope, rcpts []transport.Recipient) *transport.Fault {
 	for _, isOffer := range []bool{false, true} {
 		isOtherKind := func(to transport.Recipient) bool { return to.Mailbox.IsZero() != isOffer }
@@ -274,7 +274,7 @@ func (s *server) end(ctx context.Context) error {
 	}
 	return s.work(ctx, in.N, len(in.Rcpts), func(lasting context.Context) (results []transport.Result) {
 		if in.draft != nil {
-			defer in.draft.Discard() // does nothing once the log has the draft
+			defer func() { in.draft.Discard() }() // does nothing once the log has the draft
 		}
 		if in.offer {
 			results = s.take(in)
@@ -313,7 +313,7 @@ func (s *server) start(ctx context.Context, in *incoming, before []chan struct{}
 	}
 	defer close(started)
 	defer waitTurn() // even after a failure, because later messages wait only for this one
-	st, err := sealAndParse(ctx, in.draft)
+	st, err := s.sealAndParse(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -353,11 +353,21 @@ func (s *server) deliver(ctx context.Context, in *incoming, before []chan struct
 	return rs
 }
 
-// sealAndParse seals a draft and parses it locally, because a MIME structure from a peer could not be trusted.
-func sealAndParse(ctx context.Context, d *log.Draft) (*mime.Structure, error) {
-	if err := d.Seal(ctx); err != nil {
+// sealAndParse seals a message, checks its senders and parses it locally, because a MIME structure from a peer could not be
+// trusted. It may replace in.draft.
+func (s *server) sealAndParse(ctx context.Context, in *incoming) (*mime.Structure, error) {
+	if err := in.draft.Seal(ctx); err != nil {
 		return nil, fmt.Errorf("store message: %w", err)
 	}
+	if s.r.d.Senders != nil {
+		checked, err := s.r.d.Senders.Check(ctx, s.peer, in.StateIndex, &in.Envelope, in.Rcpts, in.draft)
+		if err != nil {
+			return nil, err
+		}
+		in.draft = checked
+	}
+
+	d := in.draft
 	br, err := d.Open()
 	if err != nil {
 		return nil, fmt.Errorf("read message back: %w", err)
@@ -376,7 +386,7 @@ func (s *server) take(in *incoming) []transport.Result {
 	err := error(nil)
 	if in.fault != nil {
 		err = in.fault
-	} else if st, e := sealAndParse(in.disk, in.draft); e != nil {
+	} else if st, e := s.sealAndParse(in.disk, in); e != nil {
 		err = e
 	} else if rs, err = s.r.d.Gateway.Take(in.disk, s.peer, in.Envelope, in.Rcpts, in.draft, st); err == nil {
 		return rs

@@ -28,7 +28,10 @@ supports the usual options:
   -bp         list the mail queue, like mailq
 
 Other sendmail options are accepted and ignored. A recipient without a domain, such as
-root, means the Posthouse user with that name, or postmaster if there is no such user.`,
+root, means the Posthouse user with that name, or postmaster if there is no such user.
+
+Only root may name any sender. Another account may use the addresses of its own Posthouse
+user, postmaster, addresses that belong to no one, and those of a device at 127.0.0.1.`,
 		Example: "  posthouse sendmail anna@company.com < report.txt", DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			o, err := readSendmail(args)

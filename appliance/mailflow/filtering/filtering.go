@@ -156,7 +156,7 @@ func New(h part.Host, d Deps) *Filter {
 	f.Filter = filter.New(filter.Deps{Settings: f.settings, Rspamd: h.Config.Rspamd, Dial: h.Env.Dial, Host: h.Config.Host,
 		Ours: func(name string) bool { return f.snapshot().isCompanyHost(name) }, CountExternal: d.CountExternal,
 		Resolver: senderDNS{h.Env.Resolver, f}, IsOldServer: f.isOldServer,
-		Warning:   func() string { return "[" + h.Company.Language().T("Unverified sender") + "]" },
+		Warning:   func() string { return Warning(h) },
 		IsNotSpam: d.IsNotSpam, TreatClaim: d.TreatClaim, IsLearning: d.IsLearning, Answered: f.answered, Logger: h.Log})
 	return f
 }
@@ -187,6 +187,9 @@ func (f *Filter) Part() part.Part {
 		Run:   []func(context.Context) error{f.teach},
 	}
 }
+
+// Warning returns the prefix for the subject of a message with an unverified sender.
+func Warning(h part.Host) string { return "[" + h.Company.Language().T("Unverified sender") + "]" }
 
 // Check scans a message for spam and viruses, and calls OnReject if the message is rejected.
 // Package intake calls it before accepting a message.

@@ -63,7 +63,10 @@ type Mail struct {
 		Resolve(mesh.Address) route.Resolution
 		Routing() route.State
 		SenderOnBehalf(login string, author mesh.Address) *mail.Address
+		MayProgramName(own, sender mesh.Address) bool
 	}
+	// OfficeMayUse is as in sendmail.Deps.
+	OfficeMayUse func(address string) bool
 	// CheckAccepting returns an error if this office no longer accepts mail from local programs.
 	CheckAccepting func() error
 	// Accept queues a message from a local program, once for its ID.

@@ -35,6 +35,8 @@ func (s *Service) servePrograms(g *lifecycle.Group, m Mail) {
 		Host: func() string { return s.h.Config.Host }, Domain: s.h.Company.Name, MaxMessageBytes: s.h.Company.MaxMessageBytes, Log: log,
 		AddressExists: func(a mesh.Address) bool { return len(m.Router.Resolve(a).Targets) > 0 },
 		OnBehalf:      m.Router.SenderOnBehalf,
+		MayName:       m.Router.MayProgramName,
+		OfficeMayUse:  m.OfficeMayUse,
 		QueueMessage: func(ctx context.Context, id transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
 			if err := m.CheckAccepting(); err != nil {
 				return "", err

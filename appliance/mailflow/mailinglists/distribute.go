@@ -7,7 +7,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"slices"
 
+	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/transport"
 	"posthouse/transport/dkim"
@@ -51,7 +53,10 @@ func (s *Service) distribute(ctx context.Context, t *rows.Tx, l List, m *message
 // mail that fails it even under p=none. A strict policy requires it anyway, since a later conversion may break the signature.
 func (s *Service) mustRewriteFrom(ctx context.Context, m *message, staysAligned bool) bool {
 	author, ok := m.author()
+	isForeign := func(a mime.Address) bool { return !s.d.MayUse(a.Email()) }
 	switch {
+	case slices.ContainsFunc(slices.Concat(m.structure.Envelope.From, m.structure.Envelope.Sender), isForeign):
+		return true // no statement vouches for a changed header
 	case !ok || m.hasSplitName(): // clients and DMARC disagree about the author of such a field
 		return true
 	case s.state.IsLocalDomain(author.Host): // the gateway signs for a colleague's address unless the post came from outside

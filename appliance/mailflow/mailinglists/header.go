@@ -23,6 +23,9 @@ const (
 	prefixField        = "X-List-Prefix"   // a prefix that was added to the subject
 )
 
+// agentFields name who has sent a message for its author, so they go when From is replaced.
+var agentFields = []string{"Sender", "Resent-From", "Resent-Sender"}
+
 // Changes is what a header reports about the lists that have sent the message, the latest first. A sender can forge all of it.
 type Changes struct {
 	Lists    int
@@ -77,6 +80,8 @@ func rewriteHeader(l List, m *message, subscribeURL string, rewritesFrom bool) [
 			if author == nil {
 				author = f.Value
 			}
+			continue
+		case rewritesFrom && slices.ContainsFunc(agentFields, f.Is):
 			continue
 		case f.Is("Subject") && !hasSubject:
 			hasSubject = true

@@ -67,6 +67,8 @@ type Deps struct {
 	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
 	// AwaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
 	AwaitsRestore func(context.Context, mesh.MailboxID) bool
+	// MayUse reports whether other offices accept a sender from this office.
+	MayUse func(address string) bool
 	// BaseURL returns the URL, without a final slash, of the company's web pages.
 	BaseURL func() string
 }

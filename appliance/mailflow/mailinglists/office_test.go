@@ -62,6 +62,7 @@ func newOffice(t *testing.T, policy Policy) *office {
 	o.host.Apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: colleague, Home: hq}})
 	o.host.Open()
 	o.Service = New(o.host.Host(), Deps{Users: o, Queue: o, Forwarding: o, BaseURL: func() string { return "https://mail.company.test" },
+		MayUse:         func(string) bool { return true },
 		AwaitsRestore:  func(context.Context, mesh.MailboxID) bool { return false },
 		PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }})
 	var err error

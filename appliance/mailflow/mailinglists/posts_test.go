@@ -290,3 +290,20 @@ func TestForbiddenForwardingIsHeldAtTheHome(t *testing.T) {
 	o.must(o.RemoveMembers(t.Context(), o.list, []string{reader}))
 	expect(o.fromOutside(stranger, "").forwarded(""), archiveFolder)
 }
+
+func TestAListReplacesSendersThatItsOfficeMayNotUse(t *testing.T) {
+	o := newOffice(t, PolicyAnyone)
+	o.d.MayUse = func(string) bool { return false }
+	post := o.signedIn(colleague)
+	post.text = "Sender: <" + moderator + ">\r\n" + post.text
+	o.deliver(post)
+
+	posts, _ := o.take()
+	if len(posts) != 1 {
+		t.Fatalf("%d posts were sent", len(posts))
+	}
+	text := posts[0].text
+	if !strings.Contains(text, "via News\" <"+news+">") || strings.Contains(text, "Sender:") {
+		t.Errorf("the post is:\n%s", text)
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/link"
+	"posthouse/transport/relay"
 )
 
 // stallTimeout ends a stream on which nothing moves. Copies yield to all other traffic, so it is long.
@@ -47,6 +48,8 @@ type Deps struct {
 	IsCurrent func() bool
 	// Vet is relay.Relay.Vet.
 	Vet func(mesh.NodeID, *transport.Envelope, []transport.Recipient) *transport.Fault
+	// Senders checks a copy as its origin's mail when it is taken over.
+	Senders relay.Senders
 	// IsStolen reports whether a machine of an office has been reported stolen.
 	IsStolen func(*domain.Machine, *domain.Node) bool
 	// FollowsWithdrawal reports whether a message was submitted after its author's access had been withdrawn.

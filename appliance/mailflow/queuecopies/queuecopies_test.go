@@ -309,6 +309,18 @@ func TestTheHolderDoesNotVouchForABranch(t *testing.T) {
 	})
 }
 
+func TestTheHolderChecksACopyAsItsOriginsMail(t *testing.T) {
+	run(t, func(w *world) {
+		w.plzen.accept("forged sender", func(m *queue.Message) { m.Envelope.From = forgedSender }, anna)
+		wait(time.Hour)
+		w.destroy(w.plzen)
+		w.praha.expectQueue("forged sender to anna")
+		if got := w.praha.queued()[0].Envelope.Unverified; got.Office != w.plzen.ID {
+			t.Errorf("the unverified sender is %+v", got)
+		}
+	})
+}
+
 func TestAHolderWithoutRoomIsPassedOver(t *testing.T) {
 	run(t, func(w *world) {
 		w.praha.stop()

@@ -178,12 +178,18 @@ func (s *holder) takeOver(ctx context.Context, d doubts, row *copyRow, then op, 
 			t.Held = append(t.Held, t.Rcpts[i].Key())
 		}
 	}
+	checked, err := s.d.Senders.Check(ctx, d.origin, 0, &t.Envelope, t.Rcpts, body)
+	if err != nil {
+		return err
+	}
+	defer checked.Discard()
+
 	r := record{Origin: d.origin, Change: change{Op: then, Key: row.Key}}
 	receipt, err := r.entry(nil)
 	if err != nil {
 		return err
 	}
-	if err := s.h.Store.Queue().TakeOver(ctx, t, body, receipt); err != nil {
+	if err := s.h.Store.Queue().TakeOver(ctx, t, checked, receipt); err != nil {
 		return fmt.Errorf("take over message %s: %w", row.Key.Message, err)
 	}
 	done.queued++

@@ -45,6 +45,20 @@ type world struct {
 	delivered []string // "subject to address"
 }
 
+// forgeryFinder implements relay.Senders. No office may use the envelope sender forgedSender.
+type forgeryFinder struct{ relay.Senders }
+
+const forgedSender = "director@company.test"
+
+func (forgeryFinder) Check(
+	_ context.Context, office mesh.NodeID, _ uint64, env *transport.Envelope, _ []transport.Recipient, body *log.Draft,
+) (*log.Draft, error) {
+	if env.From == forgedSender {
+		env.Unverified = transport.UnverifiedSender{Address: env.From, Office: office}
+	}
+	return body, nil
+}
+
 type office struct {
 	*parttest.Office
 	w *world
@@ -132,6 +146,7 @@ func (o *office) start(hasService bool) {
 		Trail:             func() Trail { return o },
 		IsCurrent:         func() bool { return true },
 		Vet:               vetter.Vet,
+		Senders:           forgeryFinder{},
 		IsStolen:          func(*domain.Machine, *domain.Node) bool { return w.isStolen.Load() },
 		FollowsWithdrawal: func(_ *domain.Machine, env *transport.Envelope) bool { return env.Login == "leaver@company.test" },
 	})

@@ -36,6 +36,8 @@ type Deps struct {
 	Disk func() context.Context
 	// CheckAuthor defers a message whose author has lost her access, until its office has applied that change.
 	CheckAuthor func(env *transport.Envelope, senderIndex uint64) *transport.Fault
+	// Senders is documented in relay.Deps.
+	Senders relay.Senders
 	// Confirm is documented in relay.Deps.
 	Confirm func(context.Context, mesh.NodeID)
 	// Gateways returns the offices to which external mail is offered, the best first.
@@ -89,7 +91,7 @@ func (s *Service) Open() *relay.Relay {
 			index, _ := state.Applied()
 			return index
 		},
-		Admit: s.admit, Confirm: s.d.Confirm,
+		Admit: s.admit, Senders: s.d.Senders, Confirm: s.d.Confirm,
 		Home: home{s}, Gateway: s.meter, NewDraft: h.Store.Journal().NewDraft, Disk: s.d.Disk, Now: h.Now, Logger: h.Log})
 	return s.relay
 }

@@ -7,6 +7,7 @@ import (
 	"net/mail"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"posthouse/appliance/core/gate"
 	"posthouse/appliance/core/siterouter"
@@ -121,17 +122,25 @@ func (r Senders) Check(ctx context.Context, s *smtpd.Session, from mesh.Address,
 		}
 		return transport.OriginSubmission, nil
 	}
-	isSender := func(a string) bool { return r.state.AddressKey(a) == r.state.AddressKey(from.String()) }
-	for _, device := range r.state.Devices(r.h.Offices.Self()) {
-		if slices.ContainsFunc(device.Senders, isSender) && r.isAddressOf(device, s.Remote) {
-			accounts.RecordDeviceUse(ctx, r.h, device)
-			return transport.OriginDevice, nil
-		}
+	if device := r.deviceFor(from, s.Remote); device != nil {
+		accounts.RecordDeviceUse(ctx, r.h, device)
+		return transport.OriginDevice, nil
 	}
 	if err := r.CheckOpenToInternet(); err != nil {
 		return 0, err
 	}
 	return transport.OriginOutside, nil
+}
+
+// deviceFor returns the device that lets a client send from an address, or nil.
+func (r *Router) deviceFor(from mesh.Address, client netip.Addr) *domain.Device {
+	isSender := func(a string) bool { return r.state.AddressKey(a) == r.state.AddressKey(from.String()) }
+	for _, device := range r.state.Devices(r.h.Offices.Self()) {
+		if slices.ContainsFunc(device.Senders, isSender) && r.isAddressOf(device, client) {
+			return device
+		}
+	}
+	return nil
 }
 
 // isAddressOf reports whether a client has one of a device's addresses. A proxy never has, and the router only if the device
@@ -191,6 +200,22 @@ func (r *Router) ErrHome(home mesh.NodeID, cause error) error {
 func (r *Router) CanSendAs(user string, a mesh.Address) bool {
 	u, ok := r.state.Login(user)
 	return ok && sharing.CanSendFrom(r.state, u.ID, a)
+}
+
+// MayProgramName implements sendmail.Deps.MayName. The address of a user, group or alias needs the right of the account's own
+// user, or a device on the loopback address, through which any account could send anyway.
+func (r *Router) MayProgramName(own, sender mesh.Address) bool {
+	owner, _ := r.state.AddressOwner(sender.String())
+	if owner.IsZero() || strings.EqualFold(sender.Local, "postmaster") {
+		return true
+	}
+
+	u, isUser := r.state.Login(own.String())
+	hasOwnUser := isUser && !strings.EqualFold(own.Local, "postmaster") // which stands for every other account
+	if hasOwnUser && sharing.CanSubmitFrom(r.state, u.ID, sender) {
+		return true
+	}
+	return r.deviceFor(sender, netip.AddrFrom4([4]byte{127, 0, 0, 1})) != nil
 }
 
 // SenderOnBehalf implements intake.OnBehalfFunc.

@@ -20,7 +20,9 @@ func TestAnAssistantsProgramNamesHer(t *testing.T) {
 		Domain:          func() string { return "company.test" },
 		MaxMessageBytes: func() int64 { return 1000 },
 		Log:             slog.New(slog.DiscardHandler),
+		OfficeMayUse:    func(string) bool { return true },
 		AddressExists:   func(a mesh.Address) bool { return a.Local != "root" },
+		MayName:         func(own, _ mesh.Address) bool { return own.Local == "anna" },
 		OnBehalf: func(login string, author mesh.Address) *mail.Address {
 			if login != "anna@company.test" || author.Local != "boss" {
 				return nil

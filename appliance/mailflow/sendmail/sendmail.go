@@ -4,7 +4,7 @@
 //
 // A name without a domain, such as root, refers to the company's user of that name if there is one,
 // and to the postmaster otherwise. The postmaster is therefore also the sender of mail from root
-// and other local accounts.
+// and other local accounts. Only root and the node's own account may name any sender.
 //
 // The package does not route or queue messages; Deps.QueueMessage does.
 package sendmail
@@ -19,6 +19,7 @@ import (
 	"net"
 	"net/http"
 	"net/mail"
+	"os"
 	"os/user"
 	"strconv"
 	"strings"
@@ -44,6 +45,10 @@ type Deps struct {
 	QueueMessage func(ctx context.Context, id transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error)
 	// OnBehalf is optional. It is asked about the company's user who has the name of the Unix user.
 	OnBehalf intake.OnBehalfFunc
+	// MayName reports whether an unprivileged account, which stands for the address own, may name a sender.
+	MayName func(own, sender mesh.Address) bool
+	// OfficeMayUse reports whether other offices accept a sender from this office.
+	OfficeMayUse func(address string) bool
 	// MaxMessageBytes returns the maximum message size.
 	MaxMessageBytes func() int64
 	Log             *slog.Logger
@@ -61,8 +66,9 @@ type userKey struct{}
 // ConnContext stores the name of the Unix user at the other end of c in the context. Use it as
 // http.Server.ConnContext.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
-	name := "nobody"
+	name := "root" // only this process can make another kind of connection
 	if u, ok := c.(*net.UnixConn); ok {
+		name = "nobody"
 		if raw, err := u.SyscallConn(); err == nil {
 			raw.Control(func(fd uintptr) {
 				if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
@@ -145,13 +151,15 @@ func (s *Server) take(r *http.Request) (string, error) {
 		return "", transport.Faultf(550, "5.1.3", "The message has no recipients")
 	}
 	own, err := s.address(domain, user)
-	if err != nil { // the user name is not a valid local part
+	if err != nil || !s.d.OfficeMayUse(own.String()) { // the name is invalid, or that of a user of another office
 		own = mesh.Address{Local: "postmaster", Domain: domain}
 	}
 	from := own
 	if q.Has("from") {
 		from = mesh.Address{}
-		if f := strings.Trim(q.Get("from"), "<>"); f != "" {
+		if f := strings.Trim(q.Get("from"), "<>"); f == user {
+			from = own
+		} else if f != "" {
 			if from, err = s.address(domain, f); err != nil {
 				return "", err
 			}
@@ -169,12 +177,44 @@ func (s *Server) take(r *http.Request) (string, error) {
 		hash := sha256.Sum256([]byte("sendmail\x00" + user + "\x00" + q.Get("id"))) // so that it cannot be another message's
 		copy(id[:], hash[:])
 	}
-	head, _ = intake.SetSender(signed(head, author), own.String(), s.d.OnBehalf)
+	head = signed(head, author)
+	if err := s.checkSenders(user, own, from, head); err != nil {
+		return "", err
+	}
+	head, _ = intake.SetSender(head, own.String(), s.d.OnBehalf)
 	queued, err := s.d.QueueMessage(r.Context(), id, from, to, io.MultiReader(bytes.NewReader(head), rest))
 	if err == nil {
 		s.d.Log.Info("accepted message from local program", "user", user, "msg_id", queued, "from", from.String(), "rcpts", len(to))
 	}
 	return queued, err
+}
+
+// checkSenders refuses a message in which an unprivileged account names a sender that it may not use.
+func (s *Server) checkSenders(user string, own, from mesh.Address, head []byte) error {
+	if user == "root" || user == userName(uint32(os.Geteuid())) {
+		return nil
+	}
+
+	senders := []mesh.Address{from}
+	for f := range mime.Fields(head) {
+		if !f.Is("From") && !f.Is("Sender") {
+			continue
+		}
+		list, _ := mime.ParseAddresses(f.Value, mime.MaxAddresses) // the intake refuses a longer list, and an invalid address
+		for _, a := range list {
+			if sender, err := mesh.ParseAddress(a.Mailbox + "@" + a.Host); err == nil {
+				senders = append(senders, sender)
+			}
+		}
+	}
+
+	for _, sender := range senders {
+		if sender != own && !s.d.MayName(own, sender) {
+			return transport.Faultf(553, "5.7.1", "The account %s may not send as %s. An administrator can allow it with: "+
+				"posthouse device add NAME --from 127.0.0.1 --as %[2]s --office OFFICE", user, sender)
+		}
+	}
+	return nil
 }
 
 // address parses an address as programs write it: with a domain, or as the name of a user of this machine.

@@ -36,6 +36,7 @@ func serve(t *testing.T, got *taken) string {
 		Host: func() string { return "hq.company.test" }, Domain: func() string { return "company.test" },
 		MaxMessageBytes: func() int64 { return 1000 },
 		Log:             slog.New(slog.DiscardHandler),
+		OfficeMayUse:    func(string) bool { return true },
 		AddressExists:   func(a mesh.Address) bool { return a.Local == "anna" },
 		QueueMessage: func(_ context.Context, _ transport.MessageID, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
 			for _, a := range to {

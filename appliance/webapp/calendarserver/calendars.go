@@ -118,7 +118,7 @@ func (p *Service) openCalendars() {
 		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.d.Addresses.Update,
 		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.d.Mailboxes.AwaitTakeover, IsResource: p.isResource,
 		BookMigrated: p.d.Rooms.BookMigrated, ComparisonDue: p.d.Rooms.CompareSoon, Delegate: p.delegateAddress,
-		ConvertWinmail: p.d.ConvertWinmail, IsHeld: p.d.IsHeld,
+		ConvertWinmail: p.d.ConvertWinmail, IsHeld: p.d.IsHeld, Transfers: p.d.Transfers,
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.d.Addresses.ChangesSince(backup, m)
@@ -346,8 +346,8 @@ func (p *Service) RecordDelivery(e queue.Event) {
 // arrived is the delivery hook. It stores an invitation in the calendar before the message can be read, and consumes the
 // generated messages that nobody needs to read. The sender checks at entry determine who has sent external mail.
 func (p *Service) arrived(ctx context.Context, a *part.Arrival) (err error) {
-	if a.Envelope.Junk || a.Use == mailstore.Junk {
-		return nil // spam must not add events
+	if a.Envelope.Junk || a.Use == mailstore.Junk || !a.Envelope.Unverified.IsZero() {
+		return nil // spam and forgeries must not add events
 	}
 	from := calendars.Sender{Address: strings.ToLower(a.Envelope.From), MessageURL: p.d.MessagePath(&a.Structure.Envelope, p.h.Now())}
 	from.Is = func(x string) bool { return strings.EqualFold(x, from.Address) }

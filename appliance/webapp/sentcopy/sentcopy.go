@@ -58,7 +58,8 @@ func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text io.Re
 // noteSent tells the outbox about the draft of such a copy. A branch-only office may do that too, because only one that has
 // served the form knows the draft's ID.
 func (p *Service) noteSent(ctx context.Context, a *part.Arrival) error {
-	if a.Envelope.EnvID != sentCopy || a.Envelope.Origin != transport.OriginLocal {
+	isFromOffice := a.Envelope.Origin == transport.OriginLocal || !a.Envelope.Unverified.IsZero()
+	if a.Envelope.EnvID != sentCopy || !isFromOffice {
 		return nil
 	}
 	author, exists := p.state.Login(a.Envelope.From)
