@@ -109,7 +109,8 @@ func newQueue(n *Node) *queue.Queue {
 			// An unreachable origin could not collect the mail, which would then wait even after this office's line has returned.
 			return prefersOther && peers.IsReachable(origin) || peers.MayHaveGivenUp(origin)
 		},
-		OnReturn: func() { n.returnedMail.OnReturn() },
+		HoldsTooMuch: n.heldMail.IsFull,
+		OnReturn:     func() { n.returnedMail.OnReturn() },
 		Event: func(e queue.Event) {
 			n.counters.QueueEvent(e, n.now())
 			n.internetMail.QueueEvent(e)
@@ -278,6 +279,7 @@ func newReplicas(n *Node) *replicator.Replicator {
 			return n.parts.tookOver(ctx, m, r)
 		},
 		TakeMark: n.takeMark, HasMark: n.hasMark, ReportFork: func(peer mesh.NodeID) { n.cluster.Recovery.ReportFork(peer) },
+		IsStolen: theft.IsStolen,
 	})
 }
 
