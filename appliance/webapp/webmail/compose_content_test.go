@@ -108,9 +108,9 @@ func (c *composeTest) formatting() {
 	if dialogs := b.Dialogs(); len(dialogs) == 0 || !strings.Contains(dialogs[len(dialogs)-1], "remove all formatting") {
 		c.Errorf("formatting was removed without confirmation: %q", dialogs)
 	}
-	b.Type("Hello. ")
+	b.Type(" and screws")
 	c.closeForm()
-	if draft := c.wantDraft("Hello. Yes, gladly.", "> Can you deliver by Friday?"); strings.Contains(draft, "text/html") {
+	if draft := c.wantDraft("Yes, gladly.", "Washers and screws", "> Can you deliver by Friday?"); strings.Contains(draft, "text/html") {
 		c.Errorf("the draft is not plain text:\n%s", draft)
 	}
 }

@@ -113,7 +113,7 @@ func (c *composeTest) twoTabs() {
 	phone := desk.NewTab()
 	phone.Open(browsertest.Eval[string](desk, "location.href"))
 	phone.WaitText(".compose-editor", "From the desk.")
-	phone.Type("From the phone. ")
+	phone.Type(" From the phone.")
 	phone.ChooseFiles(".compose-attach", c.file("plan.txt", []byte("plan")))
 	c.save(phone)
 
@@ -133,7 +133,7 @@ func (c *composeTest) twoTabs() {
 	if len(drafts) != 2 {
 		c.Fatalf("%d drafts, want both versions: %q", len(drafts), drafts)
 	}
-	c.wantTexts(strings.Join(drafts, ""), "From the desk. Stale. More.", "From the phone. From the desk.", "plan.txt")
+	c.wantTexts(strings.Join(drafts, ""), "From the desk. Stale. More.", "From the desk. From the phone.", "plan.txt")
 }
 
 // reloadAndLeaving leaves the page as soon as something is typed, in several ways.
