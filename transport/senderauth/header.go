@@ -43,7 +43,7 @@ func ReadHeader(body transport.Body) (*Header, error) {
 		authors, isCut := mime.ParseAddresses([]byte(value), mime.MaxAddresses)
 		h.IsAmbiguous = h.IsAmbiguous || isCut
 		for _, a := range authors {
-			h.Named = append(h.Named, addressesIn(a.Name+" "+a.Mailbox)...)
+			h.Named = append(h.Named, AddressesIn(a.Name+" "+a.Mailbox)...)
 			if domain := plainDomain(a.Host); domain != "" {
 				h.IsAmbiguous = h.IsAmbiguous || h.domain != "" && h.domain != domain
 				h.domain = domain
@@ -52,7 +52,7 @@ func ReadHeader(body transport.Body) (*Header, error) {
 		}
 
 		if strict, _ := mail.ParseAddressList(strings.ReplaceAll(value, "\r\n", "")); len(strict) == 0 || h.domain == "" {
-			h.Mentioned = append(h.Mentioned, addressesIn(mime.DecodeText([]byte(value)))...)
+			h.Mentioned = append(h.Mentioned, AddressesIn(mime.DecodeText([]byte(value)))...)
 		}
 	}
 
@@ -60,7 +60,7 @@ func ReadHeader(body transport.Body) (*Header, error) {
 		for _, value := range m.Values("sender") {
 			senders, _ := mime.ParseAddresses([]byte(value), mime.MaxAddresses)
 			for _, a := range senders {
-				h.Mentioned = append(h.Mentioned, addressesIn(a.Mailbox+"@"+a.Host+" "+a.Name)...)
+				h.Mentioned = append(h.Mentioned, AddressesIn(a.Mailbox+"@"+a.Host+" "+a.Name)...)
 			}
 		}
 	}
@@ -72,8 +72,8 @@ func ReadHeader(body transport.Body) (*Header, error) {
 	return h, nil
 }
 
-// addressesIn returns whatever looks like an address in a text.
-func addressesIn(text string) (found []mesh.Address) {
+// AddressesIn returns whatever looks like an address in a text.
+func AddressesIn(text string) (found []mesh.Address) {
 	if !strings.Contains(text, "@") {
 		return nil
 	}

@@ -1,6 +1,9 @@
 package sendercheck
 
 import (
+	"io"
+	stdmime "mime"
+	"net/mail"
 	"slices"
 	"strings"
 
@@ -9,6 +12,7 @@ import (
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/dkim"
+	"posthouse/transport/senderauth"
 )
 
 // unreadable is the claim of a header in which a recipient might find any author. No office has a right to it.
@@ -29,12 +33,13 @@ func (s *Service) readClaims(env *transport.Envelope, body transport.Body) ([]st
 	for _, name := range senderFields {
 		for _, value := range m.Values(name) {
 			list, isCut := mime.ParseAddresses([]byte(value), mime.MaxAddresses)
-			if isCut || len(addresses) > mime.MaxAddresses {
+			if isCut || len(value) > mime.MaxValue || len(addresses) > mime.MaxAddresses {
 				return []string{unreadable}, nil
 			}
 			for _, a := range list {
 				addresses = append(addresses, a.Mailbox+"@"+a.Host)
 			}
+			addresses = append(addresses, strayAddresses(value)...)
 		}
 	}
 
@@ -46,6 +51,23 @@ func (s *Service) readClaims(env *transport.Envelope, body transport.Body) ([]st
 	}
 	slices.Sort(claims)
 	return slices.Compact(claims), nil
+}
+
+// strayAddresses returns all addresses in the text of a malformed field, because mail clients differ in which one they show.
+func strayAddresses(value string) (addresses []string) {
+	acceptCharset := func(_ string, text io.Reader) (io.Reader, error) { return text, nil } // only the syntax matters
+	parser := mail.AddressParser{WordDecoder: &stdmime.WordDecoder{CharsetReader: acceptCharset}}
+	if _, err := parser.ParseList(strings.ReplaceAll(value, "\r\n", "")); err == nil {
+		return nil
+	}
+
+	for _, a := range senderauth.AddressesIn(mime.DecodeText([]byte(value))) {
+		local := strings.TrimLeft(a.Local, "'[") // punctuation before an address in a name
+		if local != "" {
+			addresses = append(addresses, local+"@"+a.Domain)
+		}
+	}
+	return addresses
 }
 
 // isCompanyAddress reports whether the company's SPF record could make mail from an address pass DMARC (RFC 7489 section 3.1.2).

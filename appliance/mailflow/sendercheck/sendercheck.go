@@ -164,7 +164,11 @@ func (s *Service) mayUse(office mesh.NodeID, address string) bool {
 	if err != nil {
 		return false
 	}
-	return s.isSystemAddress(office, a) || s.rights.covers(office, address) || s.d.IsAllowed(office, address)
+
+	// Some mail clients decode a local part, although RFC 2047 section 5 forbids that, and then show another address.
+	isEncoded := strings.Contains(a.Local, "=?")
+	hasRight := s.isSystemAddress(office, a) || s.rights.covers(office, address)
+	return hasRight && !isEncoded || s.d.IsAllowed(office, address)
 }
 
 // isSystemAddress reports whether an address is one from which an office's notices and programs send.

@@ -50,6 +50,52 @@ func TestABranchNamesOnlyItsOwnSenders(t *testing.T) {
 	})
 }
 
+func TestAnUnusualFromHidesNoColleague(t *testing.T) {
+	const encoded = "=?utf-8?q?boss=40company.test=00?="
+	withWorld(t, func(w *world) {
+		for _, tc := range []struct{ from, want string }{
+			{`"\"Novak, Petr\"" <petr@company.test>`, ""},
+			{"Novak, Petr <petr@company.test>", ""},
+			{"'petr@company.test' <petr@company.test>", ""},
+			{"Petr @company.test <petr@company.test>", ""},
+			{"petr@company.test (for boss@company.test)", ""},
+			{"=?windows-1250?q?Nov=E1k_for_boss=40company.test?=\r\n <petr@company.test>", ""},
+			{"boss(petr@company.test)@company.test", boss},
+			{"<petr@company.test> <boss@company.test>", boss},
+			{"boss@company.test <petr@company.test>", boss},
+			{"boss@company.test: petr@company.test;", boss},
+			{"boss@company.test@example.net", boss},
+			{"boss@company.test\x00.example.net", boss},
+			{`"boss@company.test"`, boss},
+			{"=?utf-8?q?Boss_=3Cboss=40company.test=3E?=", boss},
+			{`"Joe <joe@example.net>"@company.test`, "joe <joe@example.net>@company.test"},
+			{encoded + "@plzen.company.test", encoded + "@plzen.company.test"},
+			{"petr+" + encoded + "@company.test", "petr+" + encoded + "@company.test"},
+			{"<petr@company.test>" + strings.Repeat(" x\r\n", mime.MaxValue) + " <boss@company.test>", unreadable},
+		} {
+			w.expectHeld(tc.from[:min(len(tc.from), 80)], newMessage("From: "+tc.from), tc.want)
+		}
+	})
+}
+
+func TestASubaddressOfAnAliasBelongsToItsUser(t *testing.T) {
+	withWorld(t, func(w *world) {
+		w.hq.Apply(&domain.UpdateUser{User: w.hq.User("petr").ID, Aliases: &[]string{"sales@company.test"}})
+		w.expectHeld("the tagged alias", writtenBy("sales+fair@company.test"), "")
+		w.expectHeld("the user's name as a tag", writtenBy("boss+petr@company.test"), "boss+petr@company.test")
+	})
+}
+
+func TestTheNullSenderNeitherFailsNorExempts(t *testing.T) {
+	withWorld(t, func(w *world) {
+		for author, want := range map[string]string{petr: "", "postmaster@company.test": "", boss: boss} {
+			m := writtenBy(author)
+			m.env.From = ""
+			w.expectHeld("an automatic reply from "+author, m, want)
+		}
+	})
+}
+
 func TestTheEnvelopeOfABranchProvesNothing(t *testing.T) {
 	withWorld(t, func(w *world) {
 		m := writtenBy(petr)
