@@ -108,10 +108,18 @@ func (o *lockedOffice) servePage(ctx context.Context) error {
 		return err
 	}
 
-	l, err := proxies.New(o.cfg, o.env.Logger).Listen(o.env.Listen)(ctx, "tcp", o.cfg.Listen.HTTPS)
+	listen := proxies.New(o.cfg, o.env.Logger).Listen(o.env.Listen)
+	l, err := listen(ctx, "tcp", o.cfg.Listen.HTTPS)
 	if err != nil {
-		return err
+		o.env.Logger.Warn("the unlocking page waits for its port", "err", err)
 	}
+	for err != nil { // at boot, the machine may not have the configured address yet
+		if !mesh.Sleep(ctx, time.Second) {
+			return nil
+		}
+		l, err = listen(ctx, "tcp", o.cfg.Listen.HTTPS)
+	}
+
 	const maxConnections = 500
 	secure := tls.NewListener(netutil.LimitListener(l, maxConnections), &tls.Config{Certificates: []tls.Certificate{certificate}})
 	return o.serve(ctx, secure, page)

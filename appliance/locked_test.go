@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"posthouse/appliance/core/api"
@@ -37,7 +38,13 @@ func TestIntegrationLockedOfficeOpensWithItsRecoveryKey(t *testing.T) {
 	env.Encryption = kernel
 
 	listen, addresses := env.Listen, make(chan string, 1)
+	hasAddress := false
 	env.Listen = func(ctx context.Context, network, address string) (net.Listener, error) {
+		if network == "tcp" && !hasAddress { // the network comes up after the first attempt
+			hasAddress = true
+			return nil, syscall.EADDRNOTAVAIL
+		}
+
 		l, err := listen(ctx, network, address)
 		if err == nil && network == "tcp" {
 			addresses <- l.Addr().String()
