@@ -87,11 +87,12 @@ runs as the owner of the data directory.`,
 			var again *appliance.RestartError
 			for {
 				env := machine(cfg.Resolver, logger)
+				container := cfg.DataDir
 				cfg, err := appliance.AwaitUnlock(ctx, cfg, env)
 				if errors.Is(err, context.Canceled) {
 					return nil
 				} else if err != nil {
-					return startError(err)
+					return startError(dataowner.AddRemedy(err, container))
 				}
 				if cfg.IsEncrypted() {
 					os.Setenv("TMPDIR", cfg.DataDir) // it fails only for a path with a null byte

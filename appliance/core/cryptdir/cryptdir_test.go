@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -224,6 +225,47 @@ func TestPartKernelLocksTheDirectory(t *testing.T) {
 	want("locked")
 	must(t, withoutRoot(func() error { return o.Unlock(o.key) }))
 	want("encrypted")
+}
+
+func TestPartDirectoryThatAnAdministratorHasHandled(t *testing.T) {
+	disk := newLoopDisk(t, "encrypt")
+	link := disk.dir + "-link"
+	must(t, os.Symlink(disk.dir, link))
+	o := newOffice(fscrypt.Kernel{}, link)
+	want := func(why, state string) {
+		t.Helper()
+		if got := o.open(); got != state {
+			t.Fatalf("%s: the start is %s, want %s", why, got, state)
+		}
+	}
+
+	must(t, os.MkdirAll(o.path("encrypted/other"), 0o700))
+	if err := o.create(); err == nil || !strings.Contains(err.Error(), "move it away") {
+		t.Fatalf("Create with an existing directory: %v", err)
+	}
+	want("an existing directory", "plain")
+	must(t, os.Remove(o.path("encrypted/other")))
+	must(t, os.Remove(o.path("encrypted")))
+
+	must(t, o.create())
+	must(t, o.commit())
+	run(t, "umount", disk.dir)
+	run(t, "mount", "-o", "loop", disk.image, disk.dir)
+
+	start := func() error {
+		_, err := o.Open()
+		return err
+	}
+	if err := withoutRoot(start); !errors.Is(err, os.ErrPermission) || strings.Contains(err.Error(), "replace") {
+		t.Errorf("another owner: %v", err)
+	}
+	run(t, "chown", "-R", strconv.Itoa(nobody), disk.dir)
+	must(t, withoutRoot(func() error { return o.Unlock(o.key) }))
+	must(t, withoutRoot(start))
+
+	must(t, os.Rename(o.path("encrypted"), o.path("original")))
+	run(t, "cp", "-a", o.path("original"), o.path("encrypted"))
+	want("a plain copy", "refused")
 }
 
 func TestPartUnsupportedFileSystemIsLeftAlone(t *testing.T) {

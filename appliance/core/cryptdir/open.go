@@ -20,6 +20,9 @@ func (d Dir) Open() (*config.Config, error) {
 		return d.cfg, nil
 	}
 
+	if errors.Is(dirErr, fs.ErrPermission) { // the data is intact, and only has another owner
+		return nil, dirErr
+	}
 	if isLocked && file.StoredHalf != nil {
 		isLocked = d.Unlock(Combine(file.DiskHalf, *file.StoredHalf)) != nil
 	}
