@@ -100,6 +100,8 @@ type Office struct {
 
 	// kernel lets the office encrypt its data directory. A locked office is not simulated.
 	kernel *cryptdirtest.Kernel
+	// isViewEncrypted says to which of the two data directories view belongs.
+	isViewEncrypted bool
 }
 
 // process is one run of a node.
@@ -236,6 +238,10 @@ func (o *Office) start() {
 			o.w.tb.Fatal(err)
 		}
 		cfg = opened
+		if o.isViewEncrypted != cfg.IsEncrypted() {
+			o.isViewEncrypted = cfg.IsEncrypted()
+			o.view.Rewind(0)
+		}
 	}
 	node, err := appliance.New(appliance.ApplySavedNames(cfg, env), env, "sim")
 	p.node = node

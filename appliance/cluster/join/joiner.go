@@ -27,6 +27,8 @@ type Failure struct {
 	Permanent bool   // an immediate retry cannot succeed
 	// Cause is the underlying error, or nil.
 	Cause error
+	// Server is the key of the server that has refused the request, or zero.
+	Server mesh.KeyHash
 }
 
 // Error returns the problem followed by the next step, if there is one.
@@ -449,7 +451,7 @@ func (j *Joiner) requestAdmission(ctx context.Context, addr string, in Intent, t
 					"or runs: posthouse office verify %s CODE.", q.Name)
 			}
 		}
-		return nil, &Failure{Code: a.Code, Text: a.Text, NextStep: known.next, Permanent: known.final}
+		return nil, &Failure{Code: a.Code, Text: a.Text, NextStep: known.next, Permanent: known.final, Server: s.PeerKey}
 	}
 	if secret != nil && !hmac.Equal(a.ServerProof, mac(secret, "mesh", s.Exporter, own, s.PeerKey)) {
 		return nil, impostor(addr)

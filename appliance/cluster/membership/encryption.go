@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/cluster/twins"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/cryptdir"
+	"posthouse/mesh"
 )
 
 // This file has both sides of a join with an encrypted disk. See "Joining with an encrypted disk" in DESIGN.md.
@@ -84,13 +85,14 @@ func (ms *Members) checkCanEncrypt() error {
 }
 
 // encrypt creates the encrypted directory and restarts the node in it, where it creates a new key. It keeps the node's ID.
-func (ms *Members) encrypt(in join.Intent) error {
+func (ms *Members) encrypt(in join.Intent, server mesh.KeyHash) error {
 	cl := ms.cl
 	if err := ms.checkCanEncrypt(); err != nil { // the server may have ignored Request.CanEncrypt
 		return err
 	}
 
 	plain := cl.Record.Get()
+	plain.AdmittingKey = server.String()
 	content, err := plain.Encode()
 	if err != nil {
 		return err
@@ -102,6 +104,22 @@ func (ms *Members) encrypt(in join.Intent) error {
 	ms.ReportProgress("this office restarts with an encrypted disk")
 	cl.d.Restart(in)
 	return nil
+}
+
+// prepareEnrollment returns the Request.Enrollment for j. Without a token or a code, any machine may answer, so the keys go only
+// to the server for which they were created.
+func (ms *Members) prepareEnrollment(j *join.Joiner, in join.Intent) ([]byte, error) {
+	cl := ms.cl
+	isServerProven := join.IsToken(in.Target) || in.VerificationCode != ""
+	if isServerProven || !cl.Config.IsEncrypted() {
+		return cl.d.Escrow.Enrollment()
+	}
+	if cl.hasHeldCompany() { // a revoked office sends no keys, and enrolls them once it is a member
+		return []byte("{}"), nil
+	}
+
+	j.IsKnownKey = func(key mesh.KeyHash) bool { return key.String() == cl.Record.Get().AdmittingKey }
+	return cl.d.Escrow.Enrollment()
 }
 
 // commitEncryption makes the directory of an admitted node permanent. The candidates come first, so that it can be unlocked.

@@ -253,13 +253,13 @@ func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
 
 func (ms *Members) join(ctx context.Context, in join.Intent) {
 	cl := ms.cl
-	enrollment, err := cl.d.Escrow.Enrollment()
+	j := ms.NewJoiner(in)
+	enrollment, err := ms.prepareEnrollment(j, in)
 	if err != nil {
 		ms.ReportProgress(apitypes.FormatSentence(err.Error()))
 		return
 	}
 
-	j := ms.NewJoiner(in)
 	describe := j.NewRequest
 	obstacle := ms.checkCanEncrypt()
 	j.NewRequest = func() join.Request {
@@ -276,7 +276,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 			return
 		}
 		if f.Code == join.CodeEncrypt {
-			obstacle = ms.encrypt(in)
+			obstacle = ms.encrypt(in, f.Server)
 			if obstacle == nil {
 				return
 			}

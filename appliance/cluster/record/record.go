@@ -35,6 +35,7 @@ type Record struct {
 	// be those of a VM template, and the node does not use them.
 	IsKeyUsed bool `json:"key_used,omitempty"`
 	// AdmittingKey is the key hash of the office that last accepted this node's join, in hexadecimal. The comparison code depends on it.
+	// In a pending encrypted directory, it is that of the office that has demanded the encryption.
 	AdmittingKey string `json:"admitting_key,omitempty"`
 	// IsKeyTaken is set when the company has refused the key because it belongs to another office.
 	IsKeyTaken bool `json:"key_taken,omitempty"`
