@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/netip"
+	"sync"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -56,11 +57,14 @@ type Service struct {
 
 	// enrolledFor is the number of the candidates' key at the last enrollment. A promotion changes it. Only maintain uses it.
 	enrolledFor uint64
+
+	mu       sync.Mutex // guards refusals
+	refusals map[mesh.NodeID]refusal
 }
 
 // New returns the Service of an office, whether or not it is encrypted.
 func New(h part.Host, m Mesh) *Service {
-	return &Service{h: h, state: h.Company.State(), mesh: m, dir: cryptdir.New(h.Env, h.Config)}
+	return &Service{h: h, state: h.Company.State(), mesh: m, dir: cryptdir.New(h.Env, h.Config), refusals: map[mesh.NodeID]refusal{}}
 }
 
 // Part returns the operations, calls, tasks and alerts.

@@ -207,6 +207,35 @@ func TestARevokedOfficeStaysLocked(t *testing.T) {
 	}
 }
 
+func TestARevokedMachineIsReportedOnce(t *testing.T) {
+	hq, branch := newCompany(t, home)
+	hq.Apply(&domain.RevokeNode{Node: branch.ID})
+	hq.expect(branch, elsewhere, codeUnknown)
+	hq.expect(branch, elsewhere, codeUnknown)
+
+	want := []string{"Refused to unlock the disk of plzen at " + elsewhere}
+	if text := hq.alert(alerts.UnlockRefused).Text; !strings.Contains(text, elsewhere) || !slices.Equal(hq.Audit(), want) {
+		t.Errorf("alert: %q, audit log: %q", text, hq.Audit())
+	}
+}
+
+func TestACopyIsReportedButARestartIsNot(t *testing.T) {
+	hq, branch := newCompany(t, home)
+	branch.IsCutOff.Store(false)
+	hq.expect(branch, elsewhere, codeRunning)
+	if text := hq.alert(alerts.UnlockRefused).Text; text != "" {
+		t.Errorf("after one request: %q", text)
+	}
+
+	series := hq.refusals[branch.ID]
+	series.first = series.first.Add(-restartGrace)
+	hq.refusals[branch.ID] = series
+	hq.expect(branch, elsewhere, codeRunning)
+	if hq.alert(alerts.UnlockRefused).Subject != "plzen" {
+		t.Error("the copy raises no alert")
+	}
+}
+
 func TestAnOfficeGetsOnlyItsOwnHalf(t *testing.T) {
 	hq, branch := newCompany(t, home)
 	other := start(t, hq.AddOffice("shop", false), true)
