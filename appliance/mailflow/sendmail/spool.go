@@ -2,6 +2,9 @@ package sendmail
 
 import (
 	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
 	"io"
 	"os"
 )
@@ -10,7 +13,9 @@ import (
 const spoolBlockBytes = 256 << 10
 
 // spool holds a message for repeated attempts: its start in an unlinked temporary file, and the rest in memory.
+// The message is encrypted with a key that is never stored, because the file's blocks outlast it, even at an encrypted office.
 type spool struct {
+	key       [32]byte
 	file      *os.File
 	fileBytes int64
 	rest      bytes.Buffer
@@ -18,6 +23,9 @@ type spool struct {
 
 // fill reads the message. What cannot be written to the file stays in memory, so that a program can still report a full disk.
 func (s *spool) fill(message io.Reader) error {
+	rand.Read(s.key[:])
+	message = s.crypt(message)
+
 	for {
 		_, err := io.CopyN(&s.rest, message, spoolBlockBytes)
 		if err == io.EOF {
@@ -56,9 +64,15 @@ func (s *spool) sizeBytes() int64 { return s.fileBytes + int64(s.rest.Len()) }
 func (s *spool) open() io.Reader {
 	rest := bytes.NewReader(s.rest.Bytes())
 	if s.file == nil {
-		return rest
+		return s.crypt(rest)
 	}
-	return io.MultiReader(io.NewSectionReader(s.file, 0, s.fileBytes), rest)
+	return s.crypt(io.MultiReader(io.NewSectionReader(s.file, 0, s.fileBytes), rest))
+}
+
+// crypt encrypts or decrypts the message from its start.
+func (s *spool) crypt(r io.Reader) io.Reader {
+	block, _ := aes.NewCipher(s.key[:]) // the size is valid
+	return cipher.StreamReader{S: cipher.NewCTR(block, make([]byte, aes.BlockSize)), R: r}
 }
 
 func (s *spool) close() {
