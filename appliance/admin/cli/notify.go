@@ -28,7 +28,8 @@ func notify(ctx context.Context, socket string) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}}}
 	defer node.CloseIdleConnections()
-	state, pause := daemon.SdNotifyReady+"\nSTATUS=Running; see posthouse status for details", probeEvery
+	state, pause := daemon.SdNotifyReady, probeEvery
+	var lastStatus string
 	for {
 		if !mesh.Sleep(ctx, pause) {
 			daemon.SdNotify(false, daemon.SdNotifyStopping+"\nSTATUS=Posthouse is stopping")
@@ -39,8 +40,22 @@ func notify(ctx context.Context, socket string) {
 			continue
 		}
 		resp.Body.Close()
+
+		status := "Running; see posthouse status for details"
+		isLocked := resp.StatusCode == http.StatusServiceUnavailable
+		if isLocked {
+			status = "Locked; see posthouse status for details"
+		}
+		if status != lastStatus {
+			state += "\nSTATUS=" + status
+			lastStatus = status
+		}
 		daemon.SdNotify(false, state)
-		if state, pause = daemon.SdNotifyWatchdog, limit/4; !watched {
+
+		state, pause = daemon.SdNotifyWatchdog, limit/4
+		if isLocked {
+			pause = time.Second
+		} else if !watched {
 			<-ctx.Done()
 			pause = 0
 		}

@@ -85,6 +85,7 @@ runs as the owner of the data directory.`,
 			defer wg.Wait()
 			defer cancel()
 			var again *appliance.RestartError
+			plainTempDir := os.TempDir()
 			for {
 				env := machine(cfg.Resolver, logger)
 				container := cfg.DataDir
@@ -94,9 +95,11 @@ runs as the owner of the data directory.`,
 				} else if err != nil {
 					return startError(dataowner.AddRemedy(err, container))
 				}
+				tempDir := plainTempDir // an encrypted directory may have been discarded
 				if cfg.IsEncrypted() {
-					os.Setenv("TMPDIR", cfg.DataDir) // it fails only for a path with a null byte
+					tempDir = cfg.DataDir
 				}
+				os.Setenv("TMPDIR", tempDir) // it fails only for a path with a null byte
 				if err := logs.CaptureCrashes(cfg.DataDir); err != nil {
 					logger.Warn("a crash would be reported only in the system journal", "err", err)
 				}
