@@ -34,6 +34,8 @@ type company struct {
 	noted   map[string]bool
 	// roomFailure is the error of every request to book the room for a migrated meeting.
 	roomFailure error
+	// isForging makes the statements about transfers invalid.
+	isForging bool
 }
 
 // queued is a message whose sender and recipient were looked up when it was submitted.
@@ -60,7 +62,7 @@ func newCompany(t *testing.T) *company {
 		Ours:       func(a string) bool { return strings.HasSuffix(a, "@x") },
 		Main:       func(a string) string { return cmp.Or(c.primary[c.owners[a]], a) },
 		Room:       func(a string) string { return map[string]string{"r": "Room"}[c.owners[a]] },
-		IsResource: func(a string) bool { return c.owners[a] == "r" }, BookMigrated: c.bookMigrated,
+		IsResource: func(a string) bool { return c.owners[a] == "r" }, BookMigrated: c.bookMigrated, Transfers: c,
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			id := string(m[:1])
 			p := calendars.Person{Mailbox: m, Address: c.primary[id], Zone: time.UTC, Mine: func(a string) bool { return c.owners[a] == id }}

@@ -74,3 +74,50 @@ func TestChangedVacationReplyIsSentAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestUnverifiedMailGetsNoReplyAndStaysInAForwardingMailbox(t *testing.T) {
+	j, petr := journaltest.NewDisk(t).Open(t), mesh.MailboxID{1}
+	var sent []transport.Envelope
+	s := rules.New(rules.Deps{
+		Rows:             rows.New(j, time.Now),
+		Now:              time.Now,
+		CanonicalAddress: strings.ToLower,
+		Log:              slog.New(slog.DiscardHandler),
+		Person:           func(mesh.MailboxID) (rules.Person, bool) { return rules.Person{Address: "petr@x", Zone: utc}, true },
+		Send: func(_ context.Context, env *transport.Envelope, _ transport.Recipient, _ io.Reader) error {
+			sent = append(sent, *env)
+			return nil
+		},
+	})
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(j.Start(t.Context()))
+	must(s.SetAutoReply(t.Context(), petr, rules.AutoReply{Text: "At a fair."}))
+	general, err := s.Get(petr)
+	must(err)
+	general.ForwardTo = "petr@y"
+	general.KeepCopy = false
+	must(s.Set(t.Context(), petr, general))
+
+	const raw = "To: petr@x\r\nSubject: hello\r\n\r\nx\r\n"
+	structure, err := mime.Parse(strings.NewReader(raw), int64(len(raw)))
+	must(err)
+	arrive := func(id byte, sender transport.UnverifiedSender) (place mailstore.Place) {
+		sent = nil
+		env := &transport.Envelope{ID: transport.MessageID{id}, From: "boss@x", Origin: transport.OriginOutside, Unverified: sender}
+		must(s.Arrived(t.Context(), petr, env, structure, text(raw), &place))
+		return place
+	}
+
+	forged := transport.UnverifiedSender{Address: "boss@x", Office: 2}
+	if place := arrive(1, forged); place.Done || len(sent) != 1 || sent[0].Unverified != forged {
+		t.Errorf("a forgery is stored as %+v, and causes %+v", place, sent)
+	}
+	if place := arrive(2, transport.UnverifiedSender{}); !place.Done || len(sent) != 2 {
+		t.Errorf("other mail is stored as %+v, and causes %+v", place, sent)
+	}
+}

@@ -49,6 +49,8 @@ type Copy struct {
 	State     State
 	// ThrottledUser is set while the recipient waits for this user's hourly limit.
 	ThrottledUser string
+	// IsUnverified is set while the recipient is quarantined with ReasonUnverified.
+	IsUnverified bool
 }
 
 func copyOf(n legID, r *row, x *rcpt) Copy {
@@ -61,6 +63,7 @@ func copyOf(n legID, r *row, x *rcpt) Copy {
 		Address:       x.R.Address,
 		State:         x.State,
 		ThrottledUser: x.ThrottledUser,
+		IsUnverified:  x.isHeldAsUnverified(),
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/transport"
 	"posthouse/transport/queue"
 )
 
@@ -132,6 +133,25 @@ func TestBranchCannotActOnTheMailOfOthers(t *testing.T) {
 			}
 		}
 		w.expectQueued("hq "+jan+" waiting", "praha "+jan+" waiting")
+	})
+}
+
+func TestBranchCannotDeleteMailThatIsHeldForItsSender(t *testing.T) {
+	run(t, func(w *world) {
+		m := &queue.Message{Envelope: transport.Envelope{ID: messageID, From: "eva@company.test", EntryNode: w.plzen.ID}}
+		m.Envelope.Unverified = transport.UnverifiedSender{Address: m.Envelope.From, Office: w.plzen.ID} // this relay checks nothing
+		m.Body, m.Structure = w.plzen.draft()
+		leg := transport.Bundle{Dest: w.plzen.route(jan), Rcpts: []transport.Recipient{{Address: jan}}}
+		_, err := w.plzen.Queue.Accept(w.t.Context(), m, []transport.Bundle{leg})
+		w.must(err)
+		wait(5 * time.Second)
+
+		w.expectError(w.act(queue.ActionDelete, w.plzen, jan), "queue.unconfirmed", "hq")
+		w.expectSent()
+		held, err := w.hq.Queue.QuarantinedExternal()
+		if err != nil || len(held) != 1 || held[0].Unverified.Office != w.plzen.ID {
+			w.t.Errorf("the gateway holds %+v (error %v)", held, err)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package queueadmin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -82,7 +83,8 @@ func (m *Manager) serveOrder(ctx context.Context, from peer.Caller, o order) (co
 	if err := m.h.Lifecycle.CheckStarted(); err != nil {
 		return confirmation{}, err
 	}
-	if !m.h.Offices.IsCandidate(from.Office) {
+	isFromBranch := !m.h.Offices.IsCandidate(from.Office)
+	if isFromBranch {
 		o = o.limitedTo(from.Office)
 		o.By = m.h.Company.State().NodeName(from.Office)
 	}
@@ -94,8 +96,30 @@ func (m *Manager) serveOrder(ctx context.Context, from peer.Caller, o order) (co
 	if err != nil {
 		return confirmation{}, err
 	}
+
+	var refusal error
+	if isFromBranch && o.Action == queue.ActionDelete {
+		refusal = m.spareUnverified(p)
+	}
+	if refusal != nil && !errors.Is(refusal, peer.ErrForbidden) {
+		return confirmation{}, refusal
+	}
+
 	_, c, err := m.perform(ctx, o, p)
-	return c, err
+	return c, cmp.Or(err, refusal)
+}
+
+// spareUnverified removes the mail that is held for its sender from a plan, because it is the evidence against the office that
+// has sent it. It returns peer.ErrForbidden if there is any.
+func (m *Manager) spareUnverified(p plan) error {
+	copies, err := m.copiesIn(p)
+	for _, c := range copies {
+		if c.IsUnverified {
+			delete(p, recipientOf(c))
+			err = peer.ErrForbidden
+		}
+	}
+	return err
 }
 
 func (m *Manager) actOnSecondCopies(ctx context.Context, o order) error {

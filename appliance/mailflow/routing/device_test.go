@@ -7,7 +7,9 @@ import (
 	"posthouse/appliance/core/alerts"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/siterouter"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 )
 
 func TestRouterIsADeviceOnlyIfNamedOrStillTrusted(t *testing.T) {
@@ -38,5 +40,42 @@ func TestRouterIsADeviceOnlyIfNamedOrStillTrusted(t *testing.T) {
 	}
 	if all := hq.Alerts.Conditions(); len(all) > 0 {
 		t.Errorf("alerts after the trust has ended: %v", all)
+	}
+}
+
+func TestWhichSendersAProgramMayName(t *testing.T) {
+	hq := parttest.NewOffice(t)
+	shop := hq.AddOffice("shop", false)
+	for _, name := range []string{"anna", "boss", "billing", "scanner", "till"} {
+		hq.AddUser(name)
+	}
+	address := func(name string) mesh.Address { return mesh.Address{Local: name, Domain: parttest.Domain} }
+	addDevice := func(name string, office mesh.NodeID, network string) {
+		device := domain.Device{ID: identity.NewID(), Name: name, Node: office, CIDR: network, Senders: []string{address(name).String()}}
+		hq.Apply(&domain.PutDevice{Device: device})
+	}
+	addDevice("billing", hq.ID, "127.0.0.1/32")
+	addDevice("scanner", hq.ID, "10.0.0.7/32")
+	addDevice("till", shop.ID, "127.0.0.1/32")
+	r := New(hq.Host(), Deps{})
+
+	for _, c := range []struct {
+		own, sender string
+		want        bool
+	}{
+		{"anna", "anna", true},
+		{"anna", "postmaster", true},
+		{"anna", "boss", false},
+		{"anna", "BOSS", false},
+		{"anna", "boss+news", false},
+		{"postmaster", "boss", false},
+		{"postmaster", "noreply", true},
+		{"postmaster", "billing", true},
+		{"postmaster", "scanner", false},
+		{"postmaster", "till", false},
+	} {
+		if got := r.MayProgramName(address(c.own), address(c.sender)); got != c.want {
+			t.Errorf("%s as %s: %t, want %t", c.own, c.sender, got, c.want)
+		}
 	}
 }

@@ -73,7 +73,7 @@ func strayAddresses(value string) (addresses []string) {
 // isCompanyAddress reports whether the company's SPF record could make mail from an address pass DMARC (RFC 7489 section 3.1.2).
 func (s *Service) isCompanyAddress(address string) bool {
 	name := address[strings.LastIndexByte(address, '@')+1:]
-	organization := dkim.Organization(mesh.DomainKey(name))
+	organization := dkim.Organization(strings.TrimRight(mesh.DomainKey(name), ".")) // IDNA maps other full stops to that
 	isRelated := func(own string) bool { return dkim.Organization(mesh.DomainKey(own)) == organization }
 	return slices.ContainsFunc(s.state.LocalDomains(), func(d *domain.Domain) bool { return slices.ContainsFunc(d.Names(), isRelated) })
 }

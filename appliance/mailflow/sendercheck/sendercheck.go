@@ -14,6 +14,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -90,12 +91,16 @@ func (s *Service) Check(
 	if unverified.Office != office || !isForMailbox { // another office's forgery has been marked before
 		return body, nil
 	}
-	return s.mark(ctx, env, body)
+	return s.mark(ctx, env, rcpts, body)
 }
 
 // mark turns a message that has failed into what mail from the Internet with an unproven company address is.
-func (s *Service) mark(ctx context.Context, env *transport.Envelope, body *log.Draft) (*log.Draft, error) {
-	if env.Origin != transport.OriginOutside { // a stranger's forgery says nothing about the office that has accepted it
+func (s *Service) mark(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body *log.Draft) (*log.Draft, error) {
+	office := s.state.NodeName(env.Unverified.Office)
+	prefix := s.d.Warning()
+	if s.isOwnCopy(env, rcpts) { // only its author reads it, and she knows whether that is true
+		prefix = "[" + s.h.Company.Language().T("Sent in your name at %s", office) + "]"
+	} else if env.Origin != transport.OriginOutside { // a stranger's forgery says nothing about the office that has accepted it
 		s.d.Marked(env.Unverified)
 	}
 	env.Origin = transport.OriginOutside
@@ -105,12 +110,18 @@ func (s *Service) mark(ctx context.Context, env *transport.Envelope, body *log.D
 
 	// Readers stop at the first Received field that is not a relay's, so they never see those that the office has written.
 	received := fmt.Sprintf("Received: from %s (unverified)\r\n\tby %s with ESMTP; %s",
-		s.state.NodeName(env.Unverified.Office), s.h.Config.Host, s.h.Now().UTC().Format(time.RFC1123Z))
+		office, s.h.Config.Host, s.h.Now().UTC().Format(time.RFC1123Z))
 	verdict := transport.Verdict{
 		Header:        []string{"Authentication-Results: " + s.h.Config.Host + "; auth=fail", filter.UnverifiedLine, received},
-		SubjectPrefix: s.d.Warning(),
+		SubjectPrefix: prefix,
 	}
 	return intake.Annotate(ctx, s.h.Store.Journal().NewDraft, body, verdict, nil)
+}
+
+// isOwnCopy reports whether a message that has failed is a visitor's copy of what she has sent, and names no one else.
+func (s *Service) isOwnCopy(env *transport.Envelope, rcpts []transport.Recipient) bool {
+	author, isUser := s.state.Login(env.Unverified.Address)
+	return env.EnvID == sharing.OwnCopyEnvID && isUser && len(rcpts) == 1 && rcpts[0].Mailbox == author.Mailbox
 }
 
 // judge returns the sender that an office must not use in a message, or zero. It amends env if it relies on a statement.
@@ -182,7 +193,14 @@ func (s *Service) isSystemAddress(office mesh.NodeID, a mesh.Address) bool {
 	}
 
 	x, isKnown := s.state.Node(office)
-	return isKnown && a.DomainKey() == mesh.DomainKey(x.Host) && !s.state.IsLocalDomain(a.Domain)
+	if !isKnown || a.DomainKey() != mesh.DomainKey(x.Host) || s.state.IsLocalDomain(a.Domain) {
+		return false
+	}
+
+	// Such an address passes DMARC, so it must not have the name of another office's user.
+	name, _, _ := strings.Cut(a.Local, "+")
+	namesake, isUser := s.state.Login(name)
+	return !isUser || s.rights.covers(office, namesake.Address)
 }
 
 // wasCandidate reports whether an office is a candidate, or a machine that a candidate has replaced and that was not stolen.

@@ -29,6 +29,9 @@ func TestABranchNamesOnlyItsOwnSenders(t *testing.T) {
 			"FROM : BOSS@COMPANY.TEST":                             boss,
 			"From: bara@company.test":                              bara,
 			"From: boss+x@company.test":                            "boss+x@company.test",
+			"From: petr@plzen.company.test":                        "",
+			"From: boss@plzen.company.test":                        "boss@plzen.company.test",
+			"From: boss@company.test。":                             "boss@company.test。",
 			"From: ceo@company.test":                               "ceo@company.test",
 			"From: boss@mail.company.test":                         "boss@mail.company.test",
 			"From: boss@ｃompany.test":                              "boss@ｃompany.test",
@@ -244,6 +247,28 @@ func TestAHomeMarksMailAsExternal(t *testing.T) {
 		m = w.brno.relay(w.hq, m, colleague)
 		if m.env.Unverified != want || strings.Count(m.text, "[Unverified sender]") != 1 {
 			t.Errorf("forwarded with %+v:\n%s", m.env.Unverified, m.text)
+		}
+	})
+}
+
+func TestAVisitorsOwnCopySaysWhereItWasSent(t *testing.T) {
+	withWorld(t, func(w *world) {
+		m := writtenBy(boss)
+		m.env.Origin = transport.OriginLocal
+		m.env.EnvID = sharing.OwnCopyEnvID
+		to := func(name string) []transport.Recipient {
+			return []transport.Recipient{{Mailbox: w.hq.User(name).Mailbox}}
+		}
+
+		own := w.plzen.relay(w.hq, m, to("boss"))
+		isTrusted := own.env.Login != "" || own.env.Unverified.IsZero()
+		if !strings.Contains(own.text, "Subject: [Sent in your name at plzen] Pay") || isTrusted || len(w.marked) > 0 {
+			t.Errorf("reported %v for %+v", w.marked, own)
+		}
+
+		other := w.plzen.relay(w.brno, m, to("bara"))
+		if !strings.Contains(other.text, "Subject: [Unverified sender] Pay") || len(w.marked) != 1 {
+			t.Errorf("reported %v for %+v", w.marked, other)
 		}
 	})
 }

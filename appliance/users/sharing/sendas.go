@@ -69,6 +69,9 @@ func CanSendAs(state *domain.Machine, user, box *domain.User) bool {
 // ORCPT parameter (RFC 3461 section 4.2).
 const SentCopyORcpt = "posthouse;sent-copy"
 
+// OwnCopyEnvID is the envelope ID of the author's copy of a message that she has sent at another office than her home.
+const OwnCopyEnvID = "posthouse-sent-copy"
+
 // SentCopyRecipient returns the recipient that delivers a copy to the Sent folder of box.
 func SentCopyRecipient(box *domain.User) transport.Recipient {
 	return transport.Recipient{Address: box.Address, Notify: transport.NotifyNever, ORcpt: SentCopyORcpt}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"posthouse/appliance/core/part"
 	"posthouse/transport"
 )
 
@@ -25,5 +26,17 @@ func TestWhichInvitationsAreRefusedForGood(t *testing.T) {
 		if got := isPermanentFault(tt.err); got != tt.want {
 			t.Errorf("%s: %t", tt.name, got)
 		}
+	}
+}
+
+func TestUnverifiedMailDoesNotReachTheCalendar(t *testing.T) {
+	const boss = "boss@company.test"
+	env := &transport.Envelope{From: boss, Origin: transport.OriginOutside}
+	env.Unverified = transport.UnverifiedSender{Address: boss, Office: 2}
+	a := &part.Arrival{Envelope: env}
+
+	withoutCalendars := new(Service) // any attempt to read the message or a calendar panics
+	if err := withoutCalendars.arrived(t.Context(), a); err != nil || !a.IsDefault() {
+		t.Errorf("error %v, place %+v", err, a.Place)
 	}
 }

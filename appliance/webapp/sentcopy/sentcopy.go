@@ -17,9 +17,6 @@ import (
 	"posthouse/transport"
 )
 
-// sentCopy is the envelope ID of a copy for the author's Sent folder.
-const sentCopy = "posthouse-sent-copy"
-
 // Mailer sends the messages that this office generates.
 type Mailer interface {
 	// SendCopy accepts a message for delivery, without applying the company's rules again.
@@ -49,7 +46,7 @@ func (p *Service) Part() part.Part { return part.Part{Name: "sent copies", OnArr
 // SaveSentCopy sends a copy of a message to its author's Sent folder. It is used for messages
 // written at an office other than the author's home office.
 func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text io.Reader) error {
-	env := &transport.Envelope{From: user.Address, Login: user.Address, EnvID: sentCopy, Body: transport.Body8Bit}
+	env := &transport.Envelope{From: user.Address, Login: user.Address, EnvID: sharing.OwnCopyEnvID, Body: transport.Body8Bit}
 	env.Origin = transport.OriginLocal
 	rand.Read(env.ID[:])
 	return p.mailer.SendCopy(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
@@ -59,7 +56,7 @@ func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text io.Re
 // served the form knows the draft's ID.
 func (p *Service) noteSent(ctx context.Context, a *part.Arrival) error {
 	isFromOffice := a.Envelope.Origin == transport.OriginLocal || !a.Envelope.Unverified.IsZero()
-	if a.Envelope.EnvID != sentCopy || !isFromOffice {
+	if a.Envelope.EnvID != sharing.OwnCopyEnvID || !isFromOffice {
 		return nil
 	}
 	author, exists := p.state.Login(a.Envelope.From)
@@ -82,7 +79,7 @@ func (p *Service) fileSentCopy(ctx context.Context, a *part.Arrival) error {
 	u, ok := p.state.Login(a.Envelope.Login)
 	switch {
 	case !ok:
-	case a.Envelope.EnvID == sentCopy && u.Mailbox == a.Recipient.Mailbox:
+	case a.Envelope.EnvID == sharing.OwnCopyEnvID && u.Mailbox == a.Recipient.Mailbox:
 		a.Use, a.Flags = mailstore.Sent, []mailstore.Flag{mailstore.Seen}
 	case a.Recipient.ORcpt == sharing.SentCopyORcpt:
 		box, ok := p.state.UserByMailbox(a.Recipient.Mailbox)
