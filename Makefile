@@ -146,6 +146,7 @@ sim: posthouse-sim ## simulate random faults and load for MINUTES from seed FROM
 	@bin/posthouse-sim random --seeds 20 --seed 300000000
 	@bin/posthouse-sim random --seeds 20 --seed 400000000
 	@bin/posthouse-sim random --seeds 20 --seed 500000000
+	@bin/posthouse-sim random --seeds 20 --seed 600000000
 	@bin/posthouse-sim random --seeds 10 --seed $(FROM) --with failover
 	@bin/posthouse-sim run a-week-away
 

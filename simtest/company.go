@@ -104,7 +104,7 @@ func (w *World) configure(p Plan) {
 	for _, o := range w.Offices {
 		o.isBranchOnly = p.Sites[o.Name].IsBranchOnly
 		o.isRelay = p.Sites[o.Name].IsRelay
-		if p.usesCalendars() || p.has(EvUse) {
+		if p.usesCalendars() || p.has(EvUse) || p.has(EvHonest) {
 			o.cfg.Listen.HTTPS = netip.AddrPortFrom(o.Addr, 443).String()
 		}
 	}

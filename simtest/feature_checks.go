@@ -35,7 +35,9 @@ func (f *featureLoad) settle() {
 	isBehind := func(m *markedMail) bool {
 		return m.feature.isCollected() && m.rule == QuarantineRule && m.releases == 0
 	}
-	if slices.ContainsFunc(f.mail, isBehind) {
+	// A gateway may hold a visitor's message after a rule has.
+	isHeldTwice := func(m *markedMail) bool { return m.mayBeUnverified && m.rule == QuarantineRule }
+	if slices.ContainsFunc(f.mail, isBehind) || slices.ContainsFunc(f.mail, isHeldTwice) {
 		time.Sleep(settleTime)
 		f.releaseQuarantine()
 	}
@@ -51,6 +53,10 @@ func (f *featureLoad) releaseQuarantine() {
 	for _, entry := range held.Entries {
 		err := api.ReleaseQuarantined.Do(Ctx(), w.admin(), apitypes.QueueSelector{Office: entry.Office, ID: entry.ID})
 		w.note("%s is released at %s: %s", entry.Subject, entry.Office, outcomeText(err))
+		if entry.UnverifiedSender != "" {
+			f.checkHeld(entry)
+			continue
+		}
 		for _, m := range f.mail {
 			if m.subject() == entry.Subject {
 				m.releases++
@@ -153,6 +159,9 @@ func (f *featureLoad) countCopies(m *markedMail, place string, contents []conten
 			continue
 		}
 		n++
+		if c.isUnverified && !m.mayBeUnverified {
+			f.w.violation(HonestMailIsTrusted, "%s has reached %s with a warning about its sender", f.describe(m), place)
+		}
 		if !strings.Contains(c.decoded, m.attachment()) {
 			f.w.violation(OneOutcome, "%s has lost its attachment on the way to %s", f.describe(m), place)
 		}

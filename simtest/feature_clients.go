@@ -50,8 +50,12 @@ func (w *World) sendFromOutside(at *Office, to, message string) answer {
 	return wasAccepted
 }
 
-// sendByProgram makes the request of posthouse sendmail.
 func (w *World) sendByProgram(m *markedMail, at *Office) answer {
+	return w.sendmail(at, url.Values{"from": {m.author}, "to": m.recipients, "id": {m.name()}}, m.message(""))
+}
+
+// sendmail makes the request of posthouse sendmail, as root.
+func (w *World) sendmail(at *Office, query url.Values, message string) answer {
 	w.mu.Lock()
 	socket := w.tcp[config.MailSocket(at.cfg.ControlSocket)]
 	w.mu.Unlock()
@@ -61,8 +65,7 @@ func (w *World) sendByProgram(m *markedMail, at *Office) answer {
 	dial := func(context.Context, string, string) (net.Conn, error) { return socket.Dial(socket.Addr()) }
 	client := http.Client{Timeout: clientLimit, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 
-	query := url.Values{"from": {m.author}, "to": m.recipients, "id": {m.name()}}
-	response, err := client.Post("http://node/?"+query.Encode(), "", strings.NewReader(m.message("")))
+	response, err := client.Post("http://node/?"+query.Encode(), "", strings.NewReader(message))
 	if err != nil {
 		return wasUnanswered
 	}
@@ -100,7 +103,10 @@ func (f *featureLoad) sendByWebmail(m *markedMail, user, front *Office) answer {
 	}
 
 	return repeatUntilAccepted(m, func() answer {
-		response := f.signIn(user, front).post(draft, action)
+		browser := f.signIn(user, front)
+		f.noteVisit(m, user, front)
+		response := browser.post(draft, action)
+		f.noteVisit(m, user, front)
 		draft.Set("repeat", "yes") // the author declines if she is asked whether to send it anyway
 		if response.location == nil || response.location.Path != "/webmail" {
 			return wasUnanswered // an error page does not promise that nothing was sent

@@ -106,6 +106,9 @@ func (f *featureLoad) prepare() {
 		if e.Do == EvRemove {
 			once(w.addStaff, e.Do)
 		}
+		if e.Do == EvHonest {
+			once(w.newHonestBranch(w.Office(e.A[0])).prepare, e.Do)
+		}
 		if e.Do != EvUse {
 			continue
 		}

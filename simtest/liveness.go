@@ -133,6 +133,9 @@ func (x *player) checkRecovery() {
 	w.ledger.checkFiling()
 	x.features.check()
 	x.checkGreen()
+	for _, o := range w.members() {
+		w.checkSenderAlarms(o, o.Status())
+	}
 	w.checkBookings()
 	w.checkArchive()
 	x.checkHolds()

@@ -56,6 +56,8 @@ type markedMail struct {
 	answer      answer
 	answered    time.Time
 	wasSentAway bool // by an office that did not reach the author's home
+	// mayBeUnverified is true if a branch-only office may have sent it for a visitor whose home it did not reach.
+	mayBeUnverified bool
 	// wasRequestedAgain is true if the client repeated its request.
 	wasRequestedAgain bool
 	atProvider        *providertest.Message
@@ -128,6 +130,8 @@ type content struct {
 	name     string // of the marked text in it, or ""
 	decoded  string // all of its parts
 	isReport bool   // a delivery status notification
+	// isUnverified is true if its home has marked it as not from the colleague.
+	isUnverified bool
 }
 
 func (m *markedMail) isCopy(c content) bool { return c.name == m.name() && !c.isReport }
@@ -143,6 +147,7 @@ func readContent(text string) (c content) {
 
 	c.decoded = decoded.String()
 	c.isReport = strings.HasPrefix(message.Header.Get("Content-Type"), "multipart/report")
+	c.isUnverified = message.Header.Get(unverifiedField) != ""
 	if match := markedText.FindStringSubmatch(c.decoded); match != nil {
 		c.name = match[1]
 	}

@@ -212,14 +212,16 @@ func TestAMessageThatABranchHasSentIsNotRepeatedAtTheHome(t *testing.T) {
 		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		u := branch.openWebmail(t, "plzen")
 		draft := newWebDraft("repeated", plzenUser, "hq@"+Domain)
+		w.expectUnverified("praha", plzenUser) // her home does not see the message
 
 		for _, change := range []func(...string){w.Stop, w.Start} {
 			change("plzen")
 			time.Sleep(steady)
 			u.post(draft, "send")
 			time.Sleep(steady)
-			if n := len(bySubject(t, w, "hq", "hq", "INBOX")["repeated"]); n != 1 {
-				t.Errorf("the recipient has %d copies", n)
+			inbox := bySubject(t, w, "hq", "hq", "INBOX")
+			if marked, unmarked := len(inbox["[Unverified sender] repeated"]), len(inbox["repeated"]); marked != 1 || unmarked != 0 {
+				t.Errorf("the recipient has %d copies with a warning, and %d without", marked, unmarked)
 			}
 		}
 	})

@@ -107,6 +107,7 @@ const (
 	EvFreeBusy Kind = "free-busy" // A is asked when B's user is free
 	EvSurvey   Kind = "survey"    // every running office tries each service; see record.Trial
 
+	EvHonest   Kind = "honest"   // the branch A plays the honestCase Way; N numbers the message
 	EvUse      Kind = "use"      // one message from A to B by the Feature Way; N is a Rule; Span is how far ahead it is scheduled
 	EvProvider Kind = "provider" // the providers of collected mailboxes get the fault Way; N: see DropSessions
 
@@ -178,6 +179,9 @@ var faultKinds = []Kind{EvCut, EvSlow, EvLossy, EvKill, EvCrashAt, EvStop, EvFai
 
 // RandomPlan returns the plan for a seed. If nodes is 0, the seed selects the number of offices.
 func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
+	if seed >= firstHonestSeed {
+		return honestPlan(seed, nodes, length)
+	}
 	if seed >= firstOnlyCandidateSeed {
 		return onlyCandidatePlan(seed, nodes, length)
 	}

@@ -346,6 +346,8 @@ func (x *player) do(e Event) {
 	case EvRenumber:
 		x.r.Faults[e.Do]++
 		w.Renumber(o.Name, e.Way)
+	case EvHonest:
+		x.run(e.Do, func() { w.newHonestBranch(o).play(e.Way, e.N) })
 	case EvTransfer:
 		x.run(e.Do, func() {
 			for _, m := range w.Offices {
@@ -536,6 +538,7 @@ func (x *player) watch(stop chan struct{}) {
 			if p != nil && o.process() == p {
 				o.noteEmptyQueues(s)
 				x.checkAlarms(o, s)
+				x.w.checkSenderAlarms(o, s)
 			}
 			if s.Master == o.Name && s.Master != "" && !o.isUnaware.Load() {
 				x.leads(o.Name, s.Generation, s.Term)

@@ -98,7 +98,7 @@ func (x *player) checkTraffic(length time.Duration, idleRate float64) {
 	}
 	for kind, n := range x.r.Faults {
 		switch kind {
-		case EvMail, EvProbe, EvBook, EvFreeBusy, EvUse:
+		case EvMail, EvProbe, EvBook, EvFreeBusy, EvUse, EvHonest:
 		case EvFailOver, EvAutoFailover, EvMoveBack, EvRestore, EvLoseDisk, EvDestroy, EvRevoke, EvJoin, EvPromote, EvHold:
 			// Copies start afresh.
 			moves, faults = moves+n, faults+n
@@ -106,7 +106,7 @@ func (x *player) checkTraffic(length time.Duration, idleRate float64) {
 			faults += n
 		}
 	}
-	mail := w.neededBytes() + int64(x.r.Faults[EvUse]*useCost)
+	mail := w.neededBytes() + int64((x.r.Faults[EvUse]+x.r.Faults[EvHonest])*useCost)
 	other := int64(idleRate*length.Seconds()) + int64((1+faults)*len(w.Offices)*faultCost+(1+moves)*users*userCost)
 	limit := int64(trafficFactor+moves)*mail + 2*other
 	w.note("the lines carried %d kB; the mail needs %d kB, and the limit is %d kB", total/1000, mail/1000, limit/1000)

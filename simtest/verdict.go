@@ -24,7 +24,8 @@ const (
 	ArchiveIsComplete                           // it has every accepted message, and its copies match
 	TrafficIsProportionate                      // a body crosses a line once for each office that needs it
 	GreenIsTrue                                 // an office that reports good health has no missing or stuck mail
-	invariants             = 17
+	HonestMailIsTrusted                         // no office holds or marks it for its sender
+	invariants             = 18
 )
 
 // invariantTexts holds a one-line description of each invariant.
@@ -46,6 +47,7 @@ var invariantTexts = [1 + invariants]string{
 	ArchiveIsComplete:      "the archive has every accepted message, and complete copies",
 	TrafficIsProportionate: "the bytes on the lines stay proportionate to the mail",
 	GreenIsTrue:            "an office that reports good health has no missing or stuck mail",
+	HonestMailIsTrusted:    "a branch's honest mail is neither held nor marked as forged",
 }
 
 // checked counts n checks of an invariant, regardless of their result.

@@ -99,6 +99,9 @@ type World struct {
 	hasReplicas    bool                 // set before the faults begin
 	mailboxIDs     map[string]string    // by local part; set with hasReplicas
 
+	unverified   sync.Map // the set of officeSender that may raise an alert
+	senderAlarms sync.Map // the set of texts that newSenderAlarms has returned
+
 	ledger  *Ledger
 	clock   func(time.Duration)
 	readers sync.WaitGroup
@@ -451,6 +454,7 @@ func (w *World) Close() {
 	}
 	w.stopReading()
 	w.wg.Wait()
+	w.reportSenderAlarms()
 	for _, o := range slices.Concat(w.Offices, w.clones) {
 		o.Stop()
 		o.waitExited()

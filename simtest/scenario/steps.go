@@ -52,6 +52,11 @@ func (c *checker) step(i int, s Step) {
 		c.names("step.others", i, s.Others)
 		oneOf(c, "step.way", i, simtest.Feature(s.Way), simtest.Features())
 		oneOf(c, "step.number", i, s.Number, []int{0, 1, 2})
+	case simtest.EvHonest:
+		oneOf(c, "step.way", i, s.Way, simtest.HonestCases())
+		if len(c.s.Office) < 3 {
+			c.bad("step.do", i, "requires at least three offices")
+		}
 	case simtest.EvDestroy:
 		c.destruction(i)
 	case simtest.EvKill, simtest.EvCrashAt:

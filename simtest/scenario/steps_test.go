@@ -24,7 +24,7 @@ func describe(p simtest.Plan) string {
 }
 
 func TestAPrintedPlanIsTheSamePlan(t *testing.T) {
-	for _, first := range []uint64{1, 600, 10_000, 1_000_000, simtest.FirstFeatureSeed, 500_000_000} {
+	for _, first := range []uint64{1, 600, 10_000, 1_000_000, simtest.FirstFeatureSeed, 500_000_000, 600_000_000} {
 		for seed := first; seed < first+20; seed++ {
 			p := simtest.RandomPlan(seed, 0, 2*time.Minute)
 			s, problems := Parse(Format(p))
