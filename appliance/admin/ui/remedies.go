@@ -97,7 +97,6 @@ func officeRemedies() []remedy {
 		newRemedy(i18n.Text("A host name needs correcting"), officeRemedy, alerts.HostNameDiffers, alerts.HostNameInvalid, alerts.HostNameShared),
 		newRemedy(i18n.Text("A new office's code has not been compared"), officeRemedy, alerts.OfficeUnverified),
 		newRemedy(i18n.Text("An office is waiting to be unlocked"), officeRemedy, alerts.UnlockRequested),
-		newRemedy(i18n.Text("A revoked or copied machine asks for its key"), "/help/encryption", alerts.UnlockRefused),
 		newRemedy(i18n.Text("Confirm the recovery key"), officeRemedy, alerts.DiskKeyUnstored),
 		newRemedy(i18n.Text("A new office cannot encrypt its disk"), addOfficePath, alerts.CannotEncrypt),
 		newRemedy(i18n.Text("A server has not finished joining"), mergesPath, alerts.MergeStalled),

@@ -3,7 +3,6 @@ package escrow
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"time"
 
@@ -99,25 +98,7 @@ func (s *Service) approve(ctx context.Context, r apitypes.UnlockApproval) error 
 	return s.h.Company.RecordAudit(ctx, fmt.Sprintf("Approved unlocking the disk of %s at %s", office.Name, r.Address))
 }
 
-func (s *Service) refusalConditions(add func(alerts.Condition)) {
-	s.mu.Lock()
-	refusals := maps.Clone(s.refusals)
-	s.mu.Unlock()
-
-	for id, series := range refusals {
-		mayBeRestart := series.code == codeRunning && series.last.Sub(series.first) < restartGrace
-		if mayBeRestart || s.h.Now().Sub(series.last) > requestHold {
-			continue
-		}
-		name := s.state.NodeName(id)
-		add(alerts.Warningf(alerts.UnlockRefused, name,
-			"A revoked or copied machine of %s asks for its disk key from %s. It stays locked.", name, series.from.String()).
-			WithNext("If the machine is yours, switch it off. Otherwise, treat it as stolen."))
-	}
-}
-
 func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
-	s.refusalConditions(add)
 	for _, office := range diskstate.Encrypted(s.state) {
 		name := office.Name
 		record := diskstate.Of(s.state, office.ID)

@@ -58,13 +58,13 @@ type Service struct {
 	// enrolledFor is the number of the candidates' key at the last enrollment. A promotion changes it. Only maintain uses it.
 	enrolledFor uint64
 
-	mu       sync.Mutex // guards refusals
-	refusals map[mesh.NodeID]refusal
+	// refusedAt maps a mesh.NodeID to the time.Time of the last request that refuse has answered.
+	refusedAt sync.Map
 }
 
 // New returns the Service of an office, whether or not it is encrypted.
 func New(h part.Host, m Mesh) *Service {
-	return &Service{h: h, state: h.Company.State(), mesh: m, dir: cryptdir.New(h.Env, h.Config), refusals: map[mesh.NodeID]refusal{}}
+	return &Service{h: h, state: h.Company.State(), mesh: m, dir: cryptdir.New(h.Env, h.Config)}
 }
 
 // Part returns the operations, calls, tasks and alerts.

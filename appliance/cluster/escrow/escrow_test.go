@@ -207,32 +207,19 @@ func TestARevokedOfficeStaysLocked(t *testing.T) {
 	}
 }
 
-func TestARevokedMachineIsReportedOnce(t *testing.T) {
-	hq, branch := newCompany(t, home)
-	hq.Apply(&domain.RevokeNode{Node: branch.ID})
-	hq.expect(branch, elsewhere, codeUnknown)
-	hq.expect(branch, elsewhere, codeUnknown)
+func TestARevokedOrCopiedMachineIsAuditedOnce(t *testing.T) {
+	for _, code := range []string{codeUnknown, codeRunning} {
+		hq, branch := newCompany(t, home)
+		branch.IsCutOff.Store(false)
+		if code == codeUnknown {
+			hq.Apply(&domain.RevokeNode{Node: branch.ID})
+		}
+		hq.expect(branch, elsewhere, code)
+		hq.expect(branch, elsewhere, code)
 
-	want := []string{"Refused to unlock the disk of plzen at " + elsewhere}
-	if text := hq.alert(alerts.UnlockRefused).Text; !strings.Contains(text, elsewhere) || !slices.Equal(hq.Audit(), want) {
-		t.Errorf("alert: %q, audit log: %q", text, hq.Audit())
-	}
-}
-
-func TestACopyIsReportedButARestartIsNot(t *testing.T) {
-	hq, branch := newCompany(t, home)
-	branch.IsCutOff.Store(false)
-	hq.expect(branch, elsewhere, codeRunning)
-	if text := hq.alert(alerts.UnlockRefused).Text; text != "" {
-		t.Errorf("after one request: %q", text)
-	}
-
-	series := hq.refusals[branch.ID]
-	series.first = series.first.Add(-restartGrace)
-	hq.refusals[branch.ID] = series
-	hq.expect(branch, elsewhere, codeRunning)
-	if hq.alert(alerts.UnlockRefused).Subject != "plzen" {
-		t.Error("the copy raises no alert")
+		if want := []string{"Refused to unlock the disk of plzen at " + elsewhere}; !slices.Equal(hq.Audit(), want) {
+			t.Errorf("%s: audit log: %q", code, hq.Audit())
+		}
 	}
 }
 

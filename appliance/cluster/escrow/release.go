@@ -28,16 +28,6 @@ const (
 // requestHold is how long a refused request keeps out one from another address. It bounds the changes that a thief can cause.
 const requestHold = 10 * time.Minute
 
-// restartGrace is how long the master may still see an office running after its machine has restarted.
-const restartGrace = 2 * time.Minute
-
-// refusal is a series of requests from a revoked machine, or from the disk of an office that is running.
-type refusal struct {
-	code        string
-	from        netip.Addr
-	first, last time.Time
-}
-
 // Answer decides the request of a locked office that claims the given ID. key and from are those of the connection.
 func (s *Service) Answer(ctx context.Context, id mesh.NodeID, key mesh.KeyHash, from netip.Addr) (join.UnlockAnswer, error) {
 	if s.h.Offices.Master() != s.h.Offices.Self() || s.h.Gate.Check() != nil {
@@ -82,22 +72,12 @@ func (s *Service) Answer(ctx context.Context, id mesh.NodeID, key mesh.KeyHash, 
 
 // refuse answers a machine that no approval can unlock. A series of requests gets one audit entry.
 func (s *Service) refuse(ctx context.Context, id mesh.NodeID, from netip.Addr, code string) (join.UnlockAnswer, error) {
-	now := s.h.Now()
-	s.mu.Lock()
-	series := s.refusals[id]
-	isNew := series.code != code || now.Sub(series.last) > requestHold
-	if isNew {
-		series = refusal{code: code, first: now}
-	}
-	series.last = now
-	series.from = from
-	s.refusals[id] = series
-	s.mu.Unlock()
-
 	answer := join.UnlockAnswer{Code: code}
-	if !isNew {
+	last, isRepeated := s.refusedAt.Swap(id, s.h.Now())
+	if isRepeated && s.h.Now().Sub(last.(time.Time)) < requestHold {
 		return answer, nil
 	}
+
 	entry := fmt.Sprintf("Refused to unlock the disk of %s at %s", s.state.NodeName(id), from)
 	return answer, s.h.Company.RecordAuditAs(ctx, domain.SystemActor(s.h.Config.Name), entry)
 }

@@ -440,8 +440,6 @@ const (
 	DiskKeyUnstored = "disk.key-unstored"
 	// UnlockRequested reports that the master has refused to unlock an encrypted office.
 	UnlockRequested = "disk.unlock-requested"
-	// UnlockRefused reports that a revoked machine, or a copy of a running office's disk, asks for its disk key.
-	UnlockRefused = "disk.unlock-refused"
 	// BackupKeyReplaced reports that the backup key was replaced.
 	BackupKeyReplaced = "backup.key-replaced"
 	// BucketBehind reports that backups cannot be copied to the S3 bucket, or that it lacks a recent one.
