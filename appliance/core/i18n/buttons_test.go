@@ -16,13 +16,14 @@ var (
 	// commandOrFlag matches a command or flag, which a page must not mention if it has an equivalent button.
 	commandOrFlag = regexp.MustCompile(`posthouse [a-z]+| --[a-z-]+`)
 	// commandsWithoutButton matches commands that need root, are irreversible, or are for a machine that has no
-	// web interface yet or whose disk is at risk.
+	// web interface yet or whose disk is at risk. Pages can allow an office's sender only for a held message.
 	commandsWithoutButton = regexp.MustCompile(`posthouse (init|join|restore|doctor|serve|mesh (promote|follow)|store|filter setup|` +
 		`installer|(user|admin) two-factor reset|backup (prune|send)|update (source|key)|device list|office set (x|NEW) --replaces)[^.;,]*|` +
+		`posthouse office senders|` +
 		`posthouse dkim rotate|root( aus)?: posthouse recover[^.;,]*|(dpkg|apt install|apt-get|journalctl) --[^.;,]*`)
-	// accountName matches "posthouse" as the name of an actor or of the system user, not as a command.
+	// accountName matches "posthouse" as the name of an actor or of the system user, or in a key derivation label, not as a command.
 	accountName = regexp.MustCompile(`posthouse (on|bei|v|may|schreiben|zapisovat)\b|chown -R posthouse|` +
-		`the posthouse user\b|Benutzer posthouse\b`)
+		`the posthouse user\b|Benutzer posthouse\b|^posthouse data directory$`)
 )
 
 // exprText returns the string that an expression evaluates to, with x for each non-constant part.
@@ -65,7 +66,7 @@ func commandTexts(t *testing.T, file string) (out []string) {
 func TestPagesNameButtonsInsteadOfCommands(t *testing.T) {
 	found := 0
 	// No page displays the messages of these packages.
-	skipped := []string{"cli", "demo", "doctor", "config", "ui", "calendar", "webmail", "setup", "api", "push"}
+	skipped := []string{"cli", "demo", "doctor", "config", "ui", "calendar", "webmail", "setup", "api", "push", "sendmail"}
 	err := filepath.WalkDir("../..", func(file string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() && slices.Contains(skipped, d.Name()) {
 			return fs.SkipDir

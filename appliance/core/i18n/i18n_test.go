@@ -32,7 +32,7 @@ func pageTexts(t *testing.T) []string {
 	texts := append(slices.Concat(months, days), "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Drafts§folder", "Sent§folder",
 		"Junk§folder", "Trash§folder", "Archive§folder")
 	for _, dir := range []string{"core/i18n", "webapp/webmail", "webapp/contacts", "webapp/feeds", "users/layout", "users/welcome",
-		"mailflow/mailinglists/notices.go", "mailflow/filtering/filtering.go", "data/hosted/labelnotices.go",
+		"mailflow/mailinglists/notices.go", "mailflow/filtering/filtering.go", "data/hosted/labelnotices.go", "mailflow/sendercheck",
 		"webapp/onboarding/pages", "webapp/onboarding/welcome.go", "data/migration", "webapp/scheduling", "users/portal", "webapp/preferences",
 		"users/passwords/restriction.go", "webapp/eventtext", "mailflow/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "webapp/assistants/notice.go", "admin/ui", "admin/setup", "admin/screen", "admin/protect/sheet.go",
