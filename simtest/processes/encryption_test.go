@@ -224,6 +224,13 @@ func (c *diskCompany) searchStolenDisk(isEncrypted bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if isEncrypted { // on a real machine, the system journal is on this disk too
+		journal, err := os.ReadFile(c.Node("plzen").LogFile)
+		if err != nil {
+			t.Fatal(err)
+		}
+		image = append(image, journal...)
+	}
 	for name, forms := range wanted {
 		count := 0
 		for _, form := range forms {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,7 +58,14 @@ runs as the owner of the data directory.`,
 			}
 			out := newLines(a.Err)
 			defer out.Flush()
-			logger := slog.New(prompt{slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level}), out})
+			var isEncrypted atomic.Bool
+			conceal := func(_ []string, field slog.Attr) slog.Attr {
+				if isEncrypted.Load() {
+					return logs.Conceal(field)
+				}
+				return field
+			}
+			logger := slog.New(prompt{slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: conceal}), out})
 			// A socket left by a killed node blocks the next start. One that responds belongs to a running node and must stay.
 			if answers(c.Context(), cfg.ControlSocket) {
 				return &ExitError{exConflict,
@@ -96,6 +104,7 @@ runs as the owner of the data directory.`,
 					return startError(dataowner.AddRemedy(err, container))
 				}
 				tempDir := plainTempDir // an encrypted directory may have been discarded
+				isEncrypted.Store(cfg.IsEncrypted())
 				if cfg.IsEncrypted() {
 					tempDir = cfg.DataDir
 				}
