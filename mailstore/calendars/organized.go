@@ -237,6 +237,9 @@ func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical
 		if x.p.Room != nil || method(m) != "REQUEST" || !isFormer(from.Address) || old != nil && !isFromFormer && !who.IsOrganizer(old) {
 			return nil
 		}
+		if old != nil && who.IsOrganizer(old) && !x.hasOrganized(uid, from.Address, formers) {
+			return nil
+		}
 		r := who.TakeOver(old, m)
 		if r.Object != nil {
 			x.formerOrganizers = formers
@@ -249,6 +252,18 @@ func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical
 		}
 	}
 	return nil
+}
+
+// hasOrganized reports whether the sender of a handover has been the organizer of a meeting that the mailbox's owner organizes:
+// before the owner, or in a time that a restore has undone. Any other guest could replace the meeting with a handover.
+func (x *change) hasOrganized(uid, sender string, formers []string) bool {
+	id := x.d.Users.ID(sender)
+	if x.d.Transfers == nil || slices.Contains(x.formerOrganizers, id) {
+		return true
+	}
+
+	beforeHandover := formers[:len(formers)-1]
+	return x.d.Transfers.IsTransferred(uid, x.d.Users.ID(x.p.Address), id, beforeHandover)
 }
 
 // ReleaseBooking removes a meeting from a room's calendar without notifying anyone, provided that its

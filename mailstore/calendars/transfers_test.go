@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"posthouse/freebusy/ical"
 )
@@ -45,6 +46,28 @@ func TestGuestsAndRoomsFollowOnlyASignedTransfer(t *testing.T) {
 			if got := ical.Address(c.event(id).Get("ORGANIZER")); got != want.organizer {
 				t.Errorf("forged %t: user %s has the organizer %s, want %s", isForging, id, got, want.organizer)
 			}
+		}
+	}
+}
+
+func TestAHandoverDoesNotReplaceTheRecipientsOwnMeeting(t *testing.T) {
+	c := newCompany(t)
+	c.write("e", "1.ics", event("1", 10, "eva@x", "jan@x"))
+	c.settle()
+
+	// Olga makes her own meeting with the same UID, and gives it a later version.
+	c.now = now.Add(time.Hour)
+	c.write("o", "1.ics", event("1", 11, "olga@x", "guest@example.org"))
+	c.move("o", noon)
+	c.settle()
+	c.outside = nil
+
+	c.transfer("o", "e")
+	c.settle()
+	c.wantStart(ten, "e", "j")
+	for _, m := range c.outside {
+		if m.From == "eva@x" {
+			t.Errorf("sent in Eva's name:\n%s", m.Text)
 		}
 	}
 }
