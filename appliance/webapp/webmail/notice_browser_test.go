@@ -70,8 +70,10 @@ func testNoticeEnds(t *testing.T, b mailPageBrowser) {
 		t.Errorf("after a late z, %d messages are archived, want 1", archived)
 	}
 
+	// Only the browser's timers have elapsed, so the server may still offer the first action again.
 	b.Type("ez")
-	b.Wait(`document.querySelector(".row.open")?.textContent.includes("Mail 02") && !document.querySelector(".did, .htmx-request")`)
+	b.Wait(`document.querySelector(".row.open")?.textContent.includes("Mail 02") && !document.querySelector(".htmx-request") &&
+		(document.querySelector(".did")?.textContent.includes("Undone. Previous action") ?? true)`)
 	b.Press("#")
 	b.waitForConversation("Mail 01")
 	b.ClickText(".did a", "Dismiss")
