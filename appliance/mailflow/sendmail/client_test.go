@@ -35,6 +35,7 @@ func serveSecondAttempt(t *testing.T, message string) string {
 		MaxMessageBytes: func() int64 { return 1 << 30 },
 		Log:             slog.New(slog.DiscardHandler),
 		OfficeMayUse:    func(string) bool { return true },
+		MayName:         func(_, _ mesh.Address) bool { return true },
 		QueueMessage: func(_ context.Context, _ transport.MessageID, _ mesh.Address, _ []mesh.Address, body io.Reader) (string, error) {
 			sum := crc32.NewIEEE()
 			if size, err := io.Copy(sum, body); err != nil || sum.Sum32() != want {

@@ -40,6 +40,7 @@ func TestLongRecipientListsAreNeverTruncated(t *testing.T) {
 			accepted := 0
 			s := New(Deps{Host: func() string { return "hq.company.test" }, Domain: func() string { return "company.test" },
 				OfficeMayUse:    func(string) bool { return true },
+				MayName:         func(_, _ mesh.Address) bool { return true },
 				MaxMessageBytes: func() int64 { return 1 << 20 }, AddressExists: func(mesh.Address) bool { return false },
 				Log: slog.New(slog.DiscardHandler),
 				QueueMessage: func(_ context.Context, _ transport.MessageID, _ mesh.Address, to []mesh.Address, _ io.Reader) (string, error) {
