@@ -103,7 +103,8 @@ func onboardingPart(n *Node) (Part, error) {
 
 func newReferences(n *Node) *references.Service {
 	return references.New(n.host("references"),
-		references.Deps{Accounts: n.accounts, Parts: func() []Part { return n.parts }, IsForwardingBlocked: n.forwardingPolicy().Blocks})
+		references.Deps{Accounts: n.accounts, Parts: func() []Part { return n.parts },
+			IsForwardingBlocked: n.forwardingPolicy().Blocks, SignTransfer: n.senderCheck.SignTransfer, NeedsOrders: n.senderCheck.IsOn})
 }
 
 // listReferences is for the packages that are created before n.references.

@@ -267,7 +267,8 @@ func TestForgedMailAppliesNoAction(t *testing.T) {
 
 		director, _ := s.hq.state().Login(forgedDirector)
 		thief, _ := s.hq.state().Login(branchUser)
-		statement, err := serviceOf[*sendercheck.Service](s.praha, "senderCheck").SignTransfer("board", director.ID.String(), thief.ID.String())
+		meeting := s.hq.referencesOfKind(forgedDirector, apitypes.RefMeeting)[0].ID
+		statement, err := serviceOf[*sendercheck.Service](s.praha, "senderCheck").SignTransfer(meeting, director.ID.String(), thief.ID.String())
 		s.must(err)
 		former := "X-POSTHOUSE-FORMER-ORGANIZER:" + director.ID.String() + "\r\n"
 		send("unsigned-transfer", "REQUEST", "board", branchUser, former)

@@ -50,6 +50,15 @@ func isAboutOneMeeting(msg *ical.Component) bool {
 	return uid != ""
 }
 
+// namesOtherOrganizer reports whether an event of msg has a different organizer. Applying it could make the owner the
+// organizer of the sender's text, or send that text to a third party in a reply.
+func (c *Calendar) namesOtherOrganizer(msg *ical.Component, organizer string) bool {
+	isOther := func(event *ical.Component) bool {
+		return organizerOf(event) != "" && !c.isSameUser(organizerOf(event), organizer)
+	}
+	return slices.ContainsFunc(msg.Events(), isOther)
+}
+
 // invitesOwner reports whether the owner is an attendee of an event of msg.
 func (c *Calendar) invitesOwner(msg *ical.Component) bool {
 	return slices.ContainsFunc(msg.Events(), func(event *ical.Component) bool { return c.invited(event) != nil })
@@ -73,7 +82,7 @@ func (c *Calendar) Receive(oldObject, msg *ical.Component, from func(address str
 			return Received{Applied: true}
 		}
 		return c.applyReply(oldObject, msg, from)
-	case !known || !from(organizer) || c.Mine(organizer):
+	case !known || !from(organizer) || c.Mine(organizer) || c.namesOtherOrganizer(msg, organizer):
 		return Received{}
 	case oldObject == nil && Version(msg) <= c.Seen:
 		return Received{Applied: true}

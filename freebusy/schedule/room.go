@@ -183,7 +183,7 @@ func (c *Calendar) isRoomRequest(oldObject *ical.Component, request Request) boo
 		return false
 	}
 	organizer := organizerOf(msg.Events()[0])
-	if !request.From(organizer) || c.Mine(organizer) {
+	if !request.From(organizer) || c.Mine(organizer) || c.namesOtherOrganizer(msg, organizer) {
 		return false
 	}
 	if oldObject != nil && !c.isOrganizedBy(oldObject, organizer) {

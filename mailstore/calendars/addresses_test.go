@@ -36,6 +36,10 @@ type company struct {
 	roomFailure error
 	// isForging makes the statements about transfers invalid.
 	isForging bool
+	// orderID is part of the next orders. Two transfers that are otherwise alike need different ones.
+	orderID string
+	// isOrderOptional makes a new organizer accept any order.
+	isOrderOptional bool
 }
 
 // queued is a message whose sender and recipient were looked up when it was submitted.
@@ -301,7 +305,8 @@ func (c *company) transfer(from, to string) {
 	if err != nil || len(meetings) != 1 || !meetings[0].IsOrganizer {
 		c.Fatalf("meetings of user %s: %+v, %v", from, meetings, err)
 	}
-	c.ok(c.store.TransferMeeting(c.Context(), mailboxOf(from), meetings[0].ID, calendars.Member{Address: c.primary[to]}))
+	id := meetings[0].ID
+	c.ok(c.store.TransferMeeting(c.Context(), mailboxOf(from), id, calendars.Member{Address: c.primary[to]}, c.order(id, from, to)))
 }
 
 func TestTransferredMeetingKeepsItsGuestsAndRoom(t *testing.T) {

@@ -282,6 +282,7 @@ func New(d Deps) *Store {
 //	cal/M/m/HASH OF UID           meetingAt: the calendar that holds that meeting of M
 //	cal/M/r/HASH OF UID           Replacements: not yet made in that past meeting
 //	cal/M/t/HASH OF UID           IDs of the users who organized that meeting before M
+//	cal/M/order/HASH OF ID        M has taken a meeting over on that order; it outlasts the meeting
 //	cal/M/y/HASH OF UID           the proposed times and waiting changes of that meeting, as JSON
 //	cal/M/a/HASH OF UID/HASH      answer: a reply to M's event that has not been passed on yet
 //	cal/M/f/COLLECTION            Feed: a subscription to an Internet calendar

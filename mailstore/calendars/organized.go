@@ -162,21 +162,24 @@ func (s *Store) CancelMeeting(ctx context.Context, m mesh.MailboxID, id string) 
 	})
 }
 
-// Transfers proves to other offices who has handed a meeting over. Users are given by their IDs.
+// Transfers verifies the signed statements that a meeting has changed hands. A meeting is given by its FutureMeeting.ID,
+// and users by their IDs.
 type Transfers interface {
-	// SignTransfer returns this office's statement, which has only letters, digits, hyphens and underscores.
-	SignTransfer(uid, from, to string) (string, error)
+	// VerifyOrder reports whether a statement obliges a user to take a meeting over. orderID is unique to the order, or
+	// empty if none is required.
+	VerifyOrder(meeting, from, to, statement string) (orderID string, isValid bool)
 	// IsTransferred reports whether the statements, in their order, lead from one organizer to another. It skips other texts.
-	IsTransferred(uid, from, to string, statements []string) bool
+	IsTransferred(meeting, from, to string, statements []string) bool
 }
 
 // TransferMeeting makes another user the organizer of a meeting. The mailbox's owner remains a guest.
-// It returns ErrNoObject if the owner organizes no meeting with that ID.
+// It returns ErrNoObject if the owner organizes no meeting with that ID. order is the statement for
+// Transfers, and has only letters, digits, hyphens and underscores.
 //
 // The meeting keeps its UID and travels to the new organizer as a scheduling message, which is stored
 // in the same transaction. From then on, the new organizer's messages name the former organizers, so
 // that guests and rooms accept them in whatever order they arrive.
-func (s *Store) TransferMeeting(ctx context.Context, m mesh.MailboxID, id string, to Member) error {
+func (s *Store) TransferMeeting(ctx context.Context, m mesh.MailboxID, id string, to Member, order string) error {
 	return s.changeMeeting(ctx, m, id, func(x *change, v *storedMeeting) error {
 		who, err := x.who(v.object.UID)
 		if err != nil {
@@ -194,13 +197,7 @@ func (s *Store) TransferMeeting(ctx context.Context, m mesh.MailboxID, id string
 		if !slices.Contains(x.formerOrganizers, self) {
 			x.formerOrganizers = append(x.formerOrganizers, self)
 		}
-		if s.d.Transfers != nil {
-			statement, err := s.d.Transfers.SignTransfer(v.object.UID, self, s.d.Users.ID(to.Address))
-			if err != nil {
-				return err
-			}
-			x.formerOrganizers = append(x.formerOrganizers, statement)
-		}
+		x.formerOrganizers = append(x.formerOrganizers, order)
 		x.tell([]schedule.Message{message}, v.object.UID)
 		next := v.object
 		next.Data, next.ScheduleTag = kept.Bytes(), v.collection.Rev+1
@@ -211,15 +208,15 @@ func (s *Store) TransferMeeting(ctx context.Context, m mesh.MailboxID, id string
 
 // followTransfer handles a message about a meeting that has changed hands. For a guest or room, it
 // puts the new organizer into the stored copy old, so that the message applies as usual. If the
-// message hands the meeting to the mailbox's owner, it returns the result.
-func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical.Component, from Sender) *schedule.Received {
+// message hands the meeting to the mailbox's owner, it returns the result. Only then can it fail.
+func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical.Component, from Sender) (*schedule.Received, error) {
 	var formers []string
 	for _, p := range m.All(formerOrganizerProperty) {
 		formers = append(formers, p.Value)
 	}
 	m.Del(formerOrganizerProperty)
 	if !from.IsCalendar || len(formers) == 0 || method(m) == "REPLY" {
-		return nil
+		return nil, nil
 	}
 	organizerOf := func(o *ical.Component) *ical.Property { return o.Events()[0].Get("ORGANIZER") }
 	isFormer := func(address string) bool {
@@ -230,28 +227,49 @@ func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical
 	isFromFormer := old != nil && isFormer(ical.Address(organizerOf(old)))
 	if isFromFormer && x.d.Transfers != nil {
 		former, next := x.d.Users.ID(ical.Address(organizerOf(old))), x.d.Users.ID(ical.Address(organizer))
-		isFromFormer = x.d.Transfers.IsTransferred(uid, former, next, formers)
+		isFromFormer = x.d.Transfers.IsTransferred(hash(uid), former, next, formers)
 	}
 	switch {
 	case who.IsOrganizer(m):
 		if x.p.Room != nil || method(m) != "REQUEST" || !isFormer(from.Address) || old != nil && !isFromFormer && !who.IsOrganizer(old) {
-			return nil
+			return nil, nil
 		}
 		if old != nil && who.IsOrganizer(old) && !x.hasOrganized(uid, from.Address, formers) {
-			return nil
+			return nil, nil
 		}
-		r := who.TakeOver(old, m)
-		if r.Object != nil {
-			x.formerOrganizers = formers
-			put(x.t, x.space().uid("t", uid), formers)
-		}
-		return &r
+		return x.takeOver(who, old, m, from.Address, formers)
 	case isFromFormer && from.Is(ical.Address(organizer)) && !who.IsOrganizer(old) && schedule.Version(m) > schedule.Version(old):
 		for _, e := range old.Events() {
 			e.Set("ORGANIZER", organizer.Value, organizer.Params...)
 		}
 	}
-	return nil
+	return nil, nil
+}
+
+// takeOver makes the mailbox's owner the organizer, which invites the guests in the owner's name. It therefore requires an
+// order, the last of formers, and obeys each order once. It returns nil if the message remains ordinary mail.
+func (x *change) takeOver(who *schedule.Calendar, old, m *ical.Component, sender string, formers []string) (*schedule.Received, error) {
+	uid, orderID, isValid := uidOf(m), "", true
+	if x.d.Transfers != nil {
+		orderID, isValid = x.d.Transfers.VerifyOrder(hash(uid), x.d.Users.ID(sender), x.d.Users.ID(x.p.Address), formers[len(formers)-1])
+	}
+	if !isValid {
+		return nil, nil
+	}
+	orderKey := x.space().uid("order", orderID)
+	if _, isUsed, err := get[bool](x.t, orderKey); isUsed || err != nil {
+		return &schedule.Received{Applied: true}, err // a repeated delivery or a replay
+	}
+
+	r := who.TakeOver(old, m)
+	if r.Object != nil {
+		x.formerOrganizers = formers
+		put(x.t, x.space().uid("t", uid), formers)
+	}
+	if orderID != "" {
+		put(x.t, orderKey, true)
+	}
+	return &r, nil
 }
 
 // hasOrganized reports whether the sender of a handover has been the organizer of a meeting that the mailbox's owner organizes:
@@ -263,7 +281,7 @@ func (x *change) hasOrganized(uid, sender string, formers []string) bool {
 	}
 
 	beforeHandover := formers[:len(formers)-1]
-	return x.d.Transfers.IsTransferred(uid, x.d.Users.ID(x.p.Address), id, beforeHandover)
+	return x.d.Transfers.IsTransferred(hash(uid), x.d.Users.ID(x.p.Address), id, beforeHandover)
 }
 
 // ReleaseBooking removes a meeting from a room's calendar without notifying anyone, provided that its

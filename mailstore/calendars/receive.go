@@ -31,8 +31,8 @@ type Sender struct {
 func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Component, from Sender, known, quiet bool) (applied bool,
 	err error) {
 	return s.apply(ctx, m, data, func(x *change, who *schedule.Calendar, uid string, old *ical.Component) (schedule.Received, error) {
-		if r := x.followTransfer(who, uid, old, data, from); r != nil {
-			return *r, nil
+		if r, err := x.followTransfer(who, uid, old, data, from); r != nil {
+			return *r, err
 		}
 		if x.p.Room != nil {
 			return x.book(who, uid, old, data, from, known)

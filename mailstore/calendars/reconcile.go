@@ -197,7 +197,9 @@ func (c *Comparison) decide(x *change, b schedule.Booking, d Difference, source 
 	}
 	who := x.owned(x.p, x.now, "")
 	from := Sender{Address: address, Is: func(other string) bool { return x.d.Users.ID(other) == organizer }, IsCalendar: true}
-	x.followTransfer(who, d.UID, b.Object, invitation, from)
+	if _, err := x.followTransfer(who, d.UID, b.Object, invitation, from); err != nil {
+		return a, err
+	}
 	if start, ok := who.MissedStart(invitation); ok && source.IsTrusted && (c.missed.IsZero() || start.Before(c.missed)) {
 		c.missed = start
 	}

@@ -139,6 +139,9 @@ type ReferenceTransfer struct {
 	ReferenceKey
 	// To is the address of the user that the setting will point at.
 	To string `json:"to"`
+	// Order is a master candidate's signed order, which it adds when it passes the transfer of a meeting
+	// to another office. Other callers leave it empty.
+	Order string `json:"order,omitempty"`
 }
 
 // Handover passes the responsibilities of a user who is leaving to a colleague. An example is being

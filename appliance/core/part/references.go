@@ -56,6 +56,8 @@ type Reference struct {
 	// TargetID is the user or group that the reference points to. It is zero if the feature stores the
 	// target as an address (Target) instead.
 	TargetID mesh.ID
+	// Order is the signed order to transfer a meeting. It is set only for References.Transfer.
+	Order string
 }
 
 // AddressChanges maps stored addresses, in lower case, to their replacements.

@@ -1,6 +1,7 @@
 package sendercheck
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -153,27 +154,48 @@ func (s *Service) isSignedBy(office mesh.NodeID, purpose string, signed signedCo
 	return slices.ContainsFunc(x.RevokedKeys, isBy) && !s.d.IsStolen(s.state, x)
 }
 
-// transfer is the statement that a user has handed a meeting to another. The signature also covers the hash of the meeting's UID.
+// transfer is the statement that a user has handed a meeting to another. The signature also covers the hash of the meeting's ID.
 type transfer struct {
 	Signer mesh.NodeID `cbor:"1,keyasint"`
 	From   string      `cbor:"2,keyasint"` // user ID
 	To     string      `cbor:"3,keyasint"`
+	ID     string      `cbor:"4,keyasint"` // random
 }
 
-// SignTransfer implements calendars.Transfers.
-func (s *Service) SignTransfer(uid, from, to string) (string, error) {
-	hash := sha256.Sum256([]byte(uid))
-	return s.sign(transferPurpose, hash[:], transfer{Signer: s.h.Offices.Self(), From: from, To: to})
+// IsOn reports whether the check has begun, so that meeting transfers need statements.
+func (s *Service) IsOn() bool { return !s.rights.coversAll(everyOffice, s.h.Now()) }
+
+// SignTransfer returns this office's statement that a meeting changes hands; see calendars.Transfers.
+func (s *Service) SignTransfer(meeting, from, to string) (string, error) {
+	hash := sha256.Sum256([]byte(meeting))
+	return s.sign(transferPurpose, hash[:], transfer{Signer: s.h.Offices.Self(), From: from, To: to, ID: rand.Text()})
+}
+
+// VerifyOrder implements calendars.Transfers. The signer must be a candidate or the new organizer's home, because only those
+// may send in that user's name.
+func (s *Service) VerifyOrder(meeting, from, to, statement string) (orderID string, isValid bool) {
+	var t transfer
+	signed, isDecoded := decodeSigned(statement, &t)
+	id, err := mesh.ParseID(to)
+	successor, exists := s.state.User(id)
+	isEntitled := err == nil && exists && (s.wasCandidate(t.Signer) || successor.Home == t.Signer)
+	isThisTransfer := isDecoded && t.From == from && t.To == to
+
+	hash := sha256.Sum256([]byte(meeting))
+	if isEntitled && isThisTransfer && s.isSignedBy(t.Signer, transferPurpose, signed, hash[:]) {
+		return t.ID, true
+	}
+	return "", !s.IsOn()
 }
 
 // IsTransferred implements calendars.Transfers. Each step needs the signature of a candidate, or of a home of the user who has
 // handed the meeting over.
-func (s *Service) IsTransferred(uid, from, to string, statements []string) bool {
-	if s.rights.coversAll(everyOffice, s.h.Now()) {
+func (s *Service) IsTransferred(meeting, from, to string, statements []string) bool {
+	if !s.IsOn() {
 		return true
 	}
 
-	hash := sha256.Sum256([]byte(uid))
+	hash := sha256.Sum256([]byte(meeting))
 	organizer := from
 	for _, text := range statements {
 		var t transfer

@@ -95,6 +95,38 @@ func TestAMeetingChangesHandsOnlyByItsOrganizersOffice(t *testing.T) {
 	})
 }
 
+func TestOnlyACandidateOrTheSuccessorsHomeOrdersATransfer(t *testing.T) {
+	withWorld(t, func(w *world) {
+		id := func(name string) string { return w.hq.User(name).ID.String() }
+		sign := func(o *office, meeting, from, to string) string {
+			text, err := o.s.SignTransfer(meeting, id(from), id(to))
+			w.must(err)
+			return text
+		}
+
+		seen := map[string]bool{"": true}
+		for _, c := range []struct {
+			name, order string
+			want        bool
+		}{
+			{"by a candidate", sign(w.hq, "board", "petr", "bara"), true},
+			{"by a candidate again", sign(w.hq, "board", "petr", "bara"), true},
+			{"by the successor's home", sign(w.brno, "board", "petr", "bara"), true},
+			{"by the organizer's branch", sign(w.plzen, "board", "petr", "bara"), false},
+			{"for another meeting", sign(w.hq, "lunch", "petr", "bara"), false},
+			{"for another organizer", sign(w.hq, "board", "boss", "bara"), false},
+			{"for another successor", sign(w.hq, "board", "petr", "boss"), false},
+			{"without a statement", id("petr"), false},
+		} {
+			orderID, isValid := w.brno.s.VerifyOrder("board", id("petr"), id("bara"), c.order)
+			if isValid != c.want || isValid && seen[orderID] {
+				t.Errorf("%s: %q, %t; want %t and a new ID", c.name, orderID, isValid, c.want)
+			}
+			seen[orderID] = true
+		}
+	})
+}
+
 func FuzzStatement(f *testing.F) {
 	f.Add("", "From: "+boss+"\r\n\r\n", uint16(0), byte(0))
 	f.Add("ogEBAiA", "Delivered-To: x\r\n", uint16(3), byte(1))

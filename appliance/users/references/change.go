@@ -146,7 +146,18 @@ func (s *Service) transfer(ctx context.Context, t apitypes.ReferenceTransfer) er
 		return err
 	}
 	t.To = to.Address
+
+	if t.Kind == apitypes.RefMeeting && t.Order == "" {
+		holder, _ := s.h.Company.State().AddressOwner(t.Holder)
+		if t.Order, err = s.d.SignTransfer(t.ID, holder.String(), to.ID.String()); err != nil {
+			return err
+		}
+	}
+
 	return s.withReference(ctx, t.ReferenceKey, func(ctx context.Context, home *api.Client) error {
+		if !s.d.NeedsOrders() {
+			t.Order = "" // an older office refuses the field
+		}
 		return api.TransferReference.Do(ctx, home, t)
 	}, func(decl *part.References, r part.Reference) error {
 		if !r.CanTransfer {
@@ -155,6 +166,7 @@ func (s *Service) transfer(ctx context.Context, t apitypes.ReferenceTransfer) er
 		if to.ID == r.TargetID {
 			return nil
 		}
+		r.Order = t.Order
 		return decl.Transfer(ctx, r, to)
 	})
 }

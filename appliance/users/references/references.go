@@ -32,6 +32,10 @@ type Deps struct {
 	Parts func() []part.Part
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
+	// SignTransfer returns this office's order to transfer a meeting, given the IDs of its reference and of the two users.
+	SignTransfer func(meeting, from, to string) (string, error)
+	// NeedsOrders reports whether offices require such orders.
+	NeedsOrders func() bool
 }
 
 // Service lists and changes the settings that point at a user, address or office, such as

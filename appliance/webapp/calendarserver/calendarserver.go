@@ -103,7 +103,7 @@ type Deps struct {
 	ConvertWinmail func([]byte, *mime.Envelope) (*ical.Component, error)
 	// MessagePath returns the URL path that opens a message received at the given time.
 	MessagePath func(*mime.Envelope, time.Time) string
-	// Transfers is as in calendars.Deps.
+	// Transfers is as in calendars.Deps, but transferring a meeting requires it.
 	Transfers calendars.Transfers
 	// IsHeld is as in calendars.Deps.
 	IsHeld func(mesh.MailboxID) bool

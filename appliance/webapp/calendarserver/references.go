@@ -1,6 +1,7 @@
 package calendarserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -165,13 +166,17 @@ func (p *Service) transferMeeting(ctx context.Context, r part.Reference, to *dom
 				to.Address, settings.Group, accounts.DisplayName(room))
 		}
 	}
+	// The new organizer's home would refuse an order that a branch has given itself.
+	if _, isValid := p.d.Transfers.VerifyOrder(r.ID, holder.ID.String(), to.ID.String(), r.Order); !isValid {
+		return cmp.Or[error](p.h.Company.CheckCanAdminister(), errReferenceGone)
+	}
 	// A guest's office can catch up later, but the new organizer's office must take the meeting now.
 	if _, err := transferProbe.As(holder.Address).Local(serveTransferProbe).Do(ctx, p.h.Offices, to.Home, peer.None{}); err != nil {
 		return apitypes.Errorf(apitypes.Unavailable, "meeting.office", "This meeting cannot be transferred while office %s is unreachable.",
 			p.state.NodeName(to.Home))
 	}
 	organizer := calendars.Member{Address: strings.ToLower(to.Address), Name: accounts.DisplayName(to)}
-	err = p.calendars.TransferMeeting(ctx, holder.Mailbox, r.ID, organizer)
+	err = p.calendars.TransferMeeting(ctx, holder.Mailbox, r.ID, organizer, r.Order)
 	text := fmt.Sprintf("The meeting “%s” of %s was transferred to %s", r.Label, holder.Address, to.Address)
 	return p.auditCalendarChange(ctx, text, err)
 }
