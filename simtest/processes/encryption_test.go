@@ -213,7 +213,7 @@ func (c *diskCompany) searchStolenDisk(isEncrypted bool) {
 	} else {
 		c.formCompany()
 	}
-	c.addSignedInUser("anna", "hq")
+	c.addSignedInUser("boris", "hq")
 	c.addSignedInUser("petronela", "plzen")
 	maps.Copy(wanted, c.plantMail())
 	maps.Copy(wanted, readOfficeKeys(t, store))
