@@ -240,7 +240,8 @@ func (c *plainCompany) awaitCopies() (keeper string) {
 
 		for _, o := range JSON[apitypes.WhatIf](c.t, c.typed("hq", "", "whatif", "--json")).Offices {
 			for _, a := range o.Destroyed {
-				if a.Topic == apitypes.TopicStored && a.Level != apitypes.AnswerOK {
+				isAboutCopies := a.Topic == apitypes.TopicStored && a.Code != "stored.encrypted"
+				if isAboutCopies && a.Level != apitypes.AnswerOK {
 					return fmt.Errorf("if %s is destroyed: %s", o.Office, a.Text)
 				}
 			}

@@ -112,7 +112,7 @@ func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 			continue
 		}
 		c := alerts.Warningf(alerts.UnlockRequested, name, "%s is locked and its mail waits, because the master no longer has its key.", name).
-			WithNext("Enter the recovery key from the key sheet at that office.")
+			WithNext("At that office, enter the recovery key from its key sheet.")
 		if address := record.WaitingAt(); address != "" {
 			c = c.WithText("%s is locked and its mail waits. It asks for its key from the unknown address %s, so it may be stolen.", name, address).
 				WithNext("If the machine is at the office, run: posthouse office approve-unlock %s %s", name, address)
