@@ -81,7 +81,7 @@ func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 	h := n.host("webmail")
 	pages, err := webmail.New(h, webmail.Deps{Mail: n.mailAccess, Directory: webmail.NewCompany(h, n.sharing, n.calendars, n.retention),
 		Settings: n.mailSettings, Signatures: n.mailSettings.Signatures(), Calendars: n.calendars, Folders: n.folderShares,
-		ReferralURL: n.autoconfig.ReferralURL, AlternativeURLs: n.autoconfig.AlternativeURLs,
+		ReferralURL: n.autoconfig.ReferralURL, AlternativeURLs: n.autoconfig.AlternativeURLs, OfficeMayUse: n.senderCheck.MayUse,
 		SentCopies: n.sentCopies, Deliveries: n.history.Deliveries(historyDeps(n)), Streams: &n.connections, Recall: n.recall,
 		Groups: n.calendars.ContactGroups(), Outbox: n.outbox, Snooze: snoozed, Unsubscribe: unsubscribe.New(n.host("unsubscribe")),
 		Outage: n.outage, Documents: n.mailAccess, Phishing: n.removals, Planner: n.calendars.Pages()})

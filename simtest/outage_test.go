@@ -214,9 +214,13 @@ func TestAMessageThatABranchHasSentIsNotRepeatedAtTheHome(t *testing.T) {
 		draft := newWebDraft("repeated", plzenUser, "hq@"+Domain)
 		w.expectUnverified("praha", plzenUser) // her home does not see the message
 
-		for _, change := range []func(...string){w.Stop, w.Start} {
+		for i, change := range []func(...string){w.Stop, w.Start} {
 			change("plzen")
 			time.Sleep(steady)
+			isWarned := strings.Contains(u.get("/webmail/write").body, "This office cannot prove")
+			if isHomeDown := i == 0; isWarned != isHomeDown {
+				t.Errorf("the home is down: %t, but the author is warned: %t", isHomeDown, isWarned)
+			}
 			u.post(draft, "send")
 			time.Sleep(steady)
 			inbox := bySubject(t, w, "hq", "hq", "INBOX")

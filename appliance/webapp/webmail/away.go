@@ -29,6 +29,8 @@ type awayNotice struct {
 	Sent   bool // a message has just been sent
 	// IsUnsaved is set if the form shows what was posted, which no office has stored.
 	IsUnsaved bool
+	// IsUnverified is set if this office cannot prove to the others that a message is the user's.
+	IsUnverified bool
 	// HasReplica is set if the user can read mail here. Otherwise ReferralURL, unless it is "", leads to an office where she can.
 	HasReplica  bool
 	ReferralURL string
@@ -59,6 +61,7 @@ func (s *Webmail) renderAway(v *request, code int, form *composeForm) error {
 	office, since := s.d.Directory.HomeOutage(v.User)
 	form.Away = &awayNotice{Office: office, Since: outage.FormatTime(v.Lang, since, v.Now), Sent: v.URL.Query().Has("sent"),
 		IsUnsaved: v.Method == http.MethodPost, HasReplica: v.Replica != nil}
+	form.Away.IsUnverified = s.d.OfficeMayUse != nil && !s.d.OfficeMayUse(v.User.Address)
 	if s.d.ReferralURL != nil {
 		form.Away.ReferralURL = s.d.ReferralURL(v.User.Home)
 	}

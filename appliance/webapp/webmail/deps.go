@@ -50,6 +50,8 @@ type Deps struct {
 	Outage *outage.Service
 	// ReferralURL returns the address at which the users of an unreachable home can read their mail, or "". It may be nil.
 	ReferralURL func(home mesh.NodeID) string
+	// OfficeMayUse reports whether other offices accept a sender from this office. It may be nil.
+	OfficeMayUse func(address string) bool
 	// AlternativeURLs returns where the users of home can read their mail if a host fails. It may be nil.
 	AlternativeURLs func(home mesh.NodeID, failedHost string) []*url.URL
 	// Groups holds the users' contact groups. It may be nil.
