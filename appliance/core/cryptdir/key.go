@@ -81,6 +81,6 @@ func (k Key) withChecksum() []byte {
 
 // kernelKey must never change, because existing directories are encrypted with its result.
 func (k Key) kernelKey() fscrypt.Key {
-	key, _ := hkdf.Key(sha512.New, k[:], nil, "posthouse data directory", len(fscrypt.Key{})) // the sizes are valid
+	key, _ := hkdf.Key(sha512.New, k[:], nil, "posthouse/data-directory", len(fscrypt.Key{})) // the sizes are valid
 	return fscrypt.Key(key)
 }

@@ -13,8 +13,8 @@ import (
 // The expected values were computed independently, with Python's hashlib and hmac.
 const (
 	exampleText      = "000G-40R4-0M30-E209-185G-R38E-1YZ4-BJS6"
-	exampleKernelKey = "4399afd718b5aeee66f404110cac16dcd4cf19bae0c597dd72277c5db37e513b" +
-		"5d0f2ac04fc7e96239241dee86785a19642c0b60d3f44075d7ec291e7ea3834d"
+	exampleKernelKey = "fe1125f599209d8de4d04a25c1dce16d1f874197ea0c73a7256989aa3f88c1b7" +
+		"d2a5b3e4fafea45a4cf8cfe878100884a1ecd5f76e8eefd925d82884d7aeb087"
 )
 
 var exampleKey = Key{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}

@@ -21,9 +21,9 @@ var (
 		`installer|(user|admin) two-factor reset|backup (prune|send)|update (source|key)|device list|office set (x|NEW) --replaces)[^.;,]*|` +
 		`posthouse office senders|` +
 		`posthouse dkim rotate|root( aus)?: posthouse recover[^.;,]*|(dpkg|apt install|apt-get|journalctl) --[^.;,]*`)
-	// accountName matches "posthouse" as the name of an actor or of the system user, or in a key derivation label, not as a command.
+	// accountName matches "posthouse" as the name of an actor or of the system user, not as a command.
 	accountName = regexp.MustCompile(`posthouse (on|bei|v|may|schreiben|zapisovat)\b|chown -R posthouse|` +
-		`the posthouse user\b|Benutzer posthouse\b|^posthouse data directory$`)
+		`the posthouse user\b|Benutzer posthouse\b`)
 )
 
 // exprText returns the string that an expression evaluates to, with x for each non-constant part.

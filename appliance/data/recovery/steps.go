@@ -132,13 +132,12 @@ func (p *plan) failOver(ctx context.Context) error {
 
 // joinCommand returns the command for the new machine. The token admits only the successor's name, which a machine with the
 // lost one's host name may not derive by itself.
-func (p *plan) joinCommand() string {
+func (p *plan) joinCommand(staysEncrypted bool) string {
 	name, host := strings.ToLower(p.successor), mesh.DomainKey(p.lost.Host)
 	needsNames := strings.EqualFold(name, p.lost.Name) && !strings.HasPrefix(host, name+".")
 	if needsNames && hostname.IsLabel(name) && hostname.IsValid(host) {
 		return fmt.Sprintf("posthouse join %s --at %s --name %s --host %s", p.token.Secret, p.token.At, name, host)
 	}
-	staysEncrypted := !p.wasCandidate() && diskrules.WasEncrypted(p.Company.State(), p.lost.ID)
 	if staysEncrypted && !strings.EqualFold(name, p.lost.Name) {
 		return fmt.Sprintf("posthouse join %s --at %s --encrypt", p.token.Secret, p.token.At) // under the same name, it is the default
 	}
@@ -155,7 +154,8 @@ func (p *plan) awaitSuccessor(ctx context.Context) error {
 		}
 		p.update(func() { p.token = token })
 	}
-	p.update(func() { p.JoinCommand = p.joinCommand() })
+	staysEncrypted := !p.wasCandidate() && diskrules.WasEncrypted(p.Company.State(), p.lost.ID)
+	p.update(func() { p.JoinCommand = p.joinCommand(staysEncrypted) })
 	return poll(ctx, func() (isDone bool, err error) {
 		x, hasJoined := p.joinedSuccessor()
 		isDone = hasJoined && p.Offices.IsOnline(x.ID)

@@ -23,7 +23,7 @@ func TestTheStoredReasonIsThatOfARule(t *testing.T) {
 func TestAnAllowedSenderFollowsItsUser(t *testing.T) {
 	hq := parttest.NewOffice(t)
 	shop, depot := hq.AddOffice("shop", false), hq.AddOffice("depot", false)
-	anna := hq.AddUser("anna")
+	anna := hq.User("anna")
 	s := New(hq.Host())
 	for range 2 {
 		if err := s.change(t.Context(), apitypes.OfficeSender{Office: "shop", Sender: strings.ToUpper(anna.Address)}); err != nil {

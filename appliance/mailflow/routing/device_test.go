@@ -46,7 +46,7 @@ func TestRouterIsADeviceOnlyIfNamedOrStillTrusted(t *testing.T) {
 func TestWhichSendersAProgramMayName(t *testing.T) {
 	hq := parttest.NewOffice(t)
 	shop := hq.AddOffice("shop", false)
-	for _, name := range []string{"anna", "boss", "billing", "scanner", "till"} {
+	for _, name := range []string{"boss", "billing", "scanner", "till"} {
 		hq.AddUser(name)
 	}
 	address := func(name string) mesh.Address { return mesh.Address{Local: name, Domain: parttest.Domain} }
