@@ -138,13 +138,14 @@ func TestAppPasswordOpensClientsEverywhereAndNoPage(t *testing.T) {
 		// No office has cached this one when the home fails.
 		unused := newAppPassword(t, w, "praha", "Laptop")
 		w.Kill("praha")
-		for _, office := range []string{"hq", "plzen"} {
+		w.expectUnverified("plzen", unused.Address) // a branch cannot vouch for a visitor
+		for office, warning := range map[string]string{"hq": "", "plzen": "[Unverified sender] "} {
 			if err := sendWithPassword(w, office, unused, "hq@"+Domain, "outage at "+office); err != nil {
 				t.Fatalf("submission at %s while the home is down: %v", office, err)
 			}
 			w.Until("the message from "+office+" arrives", time.Minute, func() bool {
 				subjects, _ := w.Inbox("hq")
-				return slices.Contains(subjects, "outage at "+office)
+				return slices.Contains(subjects, warning+"outage at "+office)
 			})
 		}
 	})
