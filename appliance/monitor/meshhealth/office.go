@@ -131,7 +131,7 @@ func (m *Monitor) diagnose(view *mesh.View, x mesh.Member, h apitypes.OfficeHeal
 	switch restart := m.d.RestartOf(x.ID); {
 	case diskstate.IsLocked(m.h, x.ID):
 		return phrase.New("%s is locked: its server is on, but its encrypted disk is closed and its mail waits.", x.Name),
-			phrase.New("Ask someone on site whether the server is still there. If it is, approve the unlocking or enter its recovery key.")
+			phrase.New("Ask someone on site whether the server is still there. If it is, approve the unlocking or enter its recovery key there.")
 	case x.Maintenance:
 		return phrase.New("%s is in maintenance.", x.Name), nil
 	case slices.ContainsFunc(m.d.Links(), func(p link.PeerInfo) bool { return p.ID == x.ID && len(p.Twins) > 0 }):
