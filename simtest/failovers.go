@@ -163,7 +163,8 @@ func (w *World) failOverAt(by *Office, admin *api.Client, o *Office) error {
 		w.note("%s is failed over at %s: %s", o.Name, by.Name, result.Summary)
 	}
 	if left := slices.Concat(result.Staying, result.Failed); err == nil && len(left) > 0 {
-		return fmt.Errorf("not failed over: %s", strings.Join(left, "; "))
+		err = fmt.Errorf("not failed over: %s", strings.Join(left, "; "))
+		w.note("%v", err) // another office's refusal may replace this error
 	}
 	return err
 }

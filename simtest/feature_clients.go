@@ -111,6 +111,9 @@ func (f *featureLoad) sendByWebmail(m *markedMail, user, front *Office) answer {
 		if response.location == nil || response.location.Path != "/webmail" {
 			return wasUnanswered // an error page does not promise that nothing was sent
 		}
+		if front.isBranchOnly && response.location.Query().Has("sent") { // the home was lost only during the request
+			f.excuseVisit(m, front)
+		}
 		home := f.w.Home(user.Name)
 		m.wasSentAway = m.wasSentAway || front != home && !front.reaches(home)
 		return wasAccepted

@@ -74,7 +74,10 @@ func (f *featureLoad) noteVisit(m *markedMail, user, front *Office) {
 	if front.reaches(home) && slices.Contains(f.w.component(front), home) {
 		return
 	}
+	f.excuseVisit(m, front)
+}
 
+func (f *featureLoad) excuseVisit(m *markedMail, front *Office) {
 	m.mayBeUnverified = true
 	f.w.expectUnverified(front.Name, m.author)
 }
