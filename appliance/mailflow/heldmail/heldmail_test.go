@@ -23,25 +23,25 @@ func TestTheStoredReasonIsThatOfARule(t *testing.T) {
 func TestAnAllowedSenderFollowsItsUser(t *testing.T) {
 	hq := parttest.NewOffice(t)
 	shop, depot := hq.AddOffice("shop", false), hq.AddOffice("depot", false)
-	anna := hq.User("anna")
+	petra := hq.AddUser("petra")
 	s := New(hq.Host())
 	for range 2 {
-		if err := s.change(t.Context(), apitypes.OfficeSender{Office: "shop", Sender: strings.ToUpper(anna.Address)}); err != nil {
+		if err := s.change(t.Context(), apitypes.OfficeSender{Office: "shop", Sender: strings.ToUpper(petra.Address)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if !s.IsAllowed(shop.ID, anna.Address) || s.IsAllowed(depot.ID, anna.Address) || s.IsAllowed(shop.ID, anna.ID.String()) {
+	if !s.IsAllowed(shop.ID, petra.Address) || s.IsAllowed(depot.ID, petra.Address) || s.IsAllowed(shop.ID, petra.ID.String()) {
 		t.Error("the entry does not cover exactly one office and address")
 	}
 
-	renamed := "anna.nova" + strings.TrimPrefix(anna.Address, "anna")
-	hq.Apply(&domain.UpdateUser{User: anna.ID, Address: &renamed})
+	renamed := "petra.nova" + strings.TrimPrefix(petra.Address, "petra")
+	hq.Apply(&domain.UpdateUser{User: petra.ID, Address: &renamed})
 	listed, _ := s.list(t.Context())
 	if !s.IsAllowed(shop.ID, renamed) || !slices.Equal(listed, []apitypes.OfficeSender{{Office: "shop", Sender: renamed}}) {
 		t.Errorf("after a rename, the list has %v", listed)
 	}
 
-	hq.Apply(&domain.DeleteUser{User: anna.ID})
+	hq.Apply(&domain.DeleteUser{User: petra.ID})
 	listed, _ = s.list(t.Context())
 	if s.IsAllowed(shop.ID, renamed) || len(listed) > 0 {
 		t.Errorf("after a deletion, the list has %v", listed)
